@@ -6,18 +6,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Each time that entries do not reach a follower, Raft doubles its pause before the next try, up to ten seconds, and no heartbeat that is answered
-// meanwhile shortens it. A node that is back would go without entries for as long, and the cluster stand still if another one left. So the error
-// is kept from Raft while the follower is absent: it counts one failure, and tries again at once.
-
-// awaitAbsent returns when a follower answers heartbeats of a term, or is none of that term any more.
-func (i *instance) awaitAbsent(id raft.ServerID, term uint64) {
+// awaitFollower blocks until a follower answers a heartbeat of the given term, or until this node
+// stops leading that term or the follower stops being a member.
+//
+// Each time entries fail to reach a follower, Raft doubles its backoff, up to ten seconds, and a
+// successful heartbeat does not reset it. A node that came back would get no entries for that long,
+// and the cluster would stall if another node failed meanwhile. So the transport withholds the
+// error until the follower is back: Raft counts one failure and retries at once.
+func (i *instance) awaitFollower(id raft.ServerID, term uint64) {
 	if !i.started.Load() {
 		return
 	}
-	since := answer{term, i.rounds.begin()}
-	for !i.peers.reachable(id) && i.raft.State() == raft.Leader && i.raft.CurrentTerm() == term && i.node.isListed(string(id)) {
-		back, moved := i.rounds.confirm("", []raft.Server{{ID: id, Suffrage: raft.Voter}}, since)
+	since := raftadapter_Ack{term, i.rounds.Begin()}
+	for !i.followers.Reachable(id) && i.raft.State() == raft.Leader && i.raft.CurrentTerm() == term && i.node.isListed(string(id)) {
+		back, moved := i.rounds.Confirm("", []raft.Server{{ID: id, Suffrage: raft.Voter}}, since)
 		if back {
 			return
 		}

@@ -14,28 +14,30 @@ import (
 )
 
 const (
-	// catchUpWithin is how many entries a new node may lack when it becomes a voter; catchUpPoll is how
-	// often it is asked.
+	// catchUpWithin is how many entries a new node may lag behind when it becomes a voter.
+	// catchUpPoll is how often the leader checks.
 	catchUpWithin = 100
 	catchUpPoll   = 100 * time.Millisecond
-	// addPatience is how long a new node may be silent before it is given up.
-	addPatience = 15 * time.Second
-	// startTime is how long a person may be ahead of a node that has just been started.
-	startTime = 3 * time.Second
+	// addTimeout is how long a new node may be unreachable before the leader gives up on it.
+	addTimeout = 15 * time.Second
+	// startupGrace is how long an operator's request waits for a node that is still starting.
+	startupGrace = 3 * time.Second
 )
 
-// emptyNode is what a node with an empty data directory says instead of a cluster's id: it asks that
-// nothing of a former node of its name is left, before it starts Raft and asks to be taken in.
+// emptyNode is the cluster ID that a node with an empty data directory sends. It asks the leader to
+// remove any former member with its ID, before it starts Raft and asks to join.
 const emptyNode = "none"
 
-// AddNode takes a node into the cluster, and returns when it is a voter for good. Repeating the call is
-// safe. A node that says that it is empty is not added: what the cluster has under its id is removed.
-// Without a clusterID it is not the node that asks, but a person: then the node is asked who it is.
+// AddNode adds a node to the cluster, and returns the cluster's ID once the node's promotion to
+// voter is committed. The call is idempotent. A node that reports an empty data directory is not
+// added; instead, the member that has its ID is removed. An empty clusterID means that the caller
+// is an operator rather than the node, and the leader then asks the node for its identity.
 //
-// Raft's AddVoter makes a voter at once: with a fourth, still empty one among the voters, the loss of
-// one node stops the cluster. So the node first follows without a vote until it has nearly caught up.
+// Raft's AddVoter promotes at once, and with a fourth, still empty voter the loss of one node would
+// stop the cluster. So the node is a non-voter until it has nearly caught up.
 //
-// Only a leader can do it: engine.ErrNotLeader elsewhere. A *fsm.Refusal says what does not fit.
+// AddNode returns engine.ErrNotLeader on a follower, and a *fsm.Refusal for a request that
+// conflicts with the membership.
 func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, clusterID string) (string, error) {
 	i, err := n.leader()
 	if err != nil {
@@ -45,15 +47,16 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 		if _, err := n.checkNewNode(i, id, raftAddress, apiAddress, clusterID); err != nil {
 			return "", err
 		}
-		if clusterID, err = n.introduce(ctx, i, id, raftAddress, apiAddress); err != nil {
+		if clusterID, err = n.identifyNewNode(ctx, i, id, raftAddress, apiAddress); err != nil {
 			return "", err
 		}
 	}
-	if err := n.changeMembers(ctx); err != nil {
+	if err := n.lockMembership(ctx); err != nil {
 		return "", err
 	}
-	defer n.changedMembers()
-	// What is committed now stays; without it, a change that is rolled back could be taken for done.
+	defer n.unlockMembership()
+	// After the barrier the configuration is committed. Without it, a change that is later rolled
+	// back could be taken as complete.
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
 		return "", err
 	}
@@ -61,7 +64,7 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 		return "", err
 	}
 	if clusterID == emptyNode {
-		return n.ClusterID(), n.forget(ctx, i, id, apiAddress)
+		return n.ClusterID(), n.removeStaleMember(ctx, i, id, apiAddress)
 	}
 	known, err := n.checkNewNode(i, id, raftAddress, apiAddress, clusterID)
 	if err != nil {
@@ -71,14 +74,15 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 	if known != nil && known.Suffrage == raft.Voter && known.Address == address {
 		return n.ClusterID(), nil
 	}
-	if err := n.recognize(ctx, id, known, address); err != nil {
+	if err := n.verifyAddress(ctx, id, known, address); err != nil {
 		return "", err
 	}
-	return n.ClusterID(), n.takeIn(ctx, i, raft.Server{ID: raft.ServerID(id), Address: address}, known)
+	return n.ClusterID(), n.addVoter(ctx, i, raft.Server{ID: raft.ServerID(id), Address: address}, known)
 }
 
-// takeIn makes a node a voter; one that is a voter already gets another address.
-func (n *Node) takeIn(ctx context.Context, i *instance, server raft.Server, known *raft.Server) error {
+// addVoter adds a node as a non-voter and promotes it when it has caught up. For an existing voter
+// it only updates the address.
+func (n *Node) addVoter(ctx context.Context, i *instance, server raft.Server, known *raft.Server) error {
 	var index uint64
 	err := i.log.wait(ctx, func() raft.Future {
 		future := i.raft.AddNonvoter(server.ID, server.Address, 0, 0)
@@ -95,7 +99,7 @@ func (n *Node) takeIn(ctx context.Context, i *instance, server raft.Server, know
 		return nil
 	}
 	if err := n.waitCaughtUp(ctx, i, server, index); err != nil {
-		var silent *errSilent
+		var silent *errUnreachable
 		if !errors.As(err, &silent) || known != nil {
 			return err
 		}
@@ -111,20 +115,21 @@ func (n *Node) takeIn(ctx context.Context, i *instance, server raft.Server, know
 	return nil
 }
 
-// errSilent is a new node that has stopped to answer.
-type errSilent struct{ what string }
+// errUnreachable reports that a new node has stopped responding.
+type errUnreachable struct{ what string }
 
-func (e *errSilent) Error() string { return fmt.Sprintf("%s, for %v", e.what, addPatience) }
+func (e *errUnreachable) Error() string { return fmt.Sprintf("%s, for %v", e.what, addTimeout) }
 
-// waitCaughtUp asks the new node how far it is (Raft knows too, but does not tell), until it has the
-// entry by which it follows, one of the present term, and nearly all that came after. A large state may take its time; silence may not.
+// waitCaughtUp polls the new node until it has applied the entry that added it, which is of the
+// current term, and nearly all later ones. Raft tracks this too, but does not expose it. Sending a
+// large state may take any time, but the node may be unreachable only for addTimeout.
 func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server, entry uint64) error {
 	ticker := time.NewTicker(catchUpPoll)
 	defer ticker.Stop()
 	_, apiAddress := transport.SplitAddress(server.Address)
 	for heard := time.Now(); ; {
 		status, err := n.statusOf(ctx, apiAddress)
-		applied, _ := n.replica.machine().Applied()
+		applied, _ := n.replica.Machine().Applied()
 		switch {
 		case err != nil:
 		case status.NodeId != string(server.ID):
@@ -132,10 +137,10 @@ func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server
 		case status.AppliedIndex >= entry && status.AppliedIndex+catchUpWithin >= applied:
 			return nil
 		}
-		if err == nil && i.peers.reachable(server.ID) {
+		if err == nil && i.followers.Reachable(server.ID) {
 			heard = time.Now()
-		} else if ctx.Err() == nil && time.Since(heard) > addPatience {
-			return &errSilent{n.silence(server, err)}
+		} else if ctx.Err() == nil && time.Since(heard) > addTimeout {
+			return &errUnreachable{n.describeUnreachable(server, err)}
 		}
 		select {
 		case <-ctx.Done():
@@ -148,7 +153,7 @@ func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server
 	}
 }
 
-func (n *Node) silence(server raft.Server, err error) string {
+func (n *Node) describeUnreachable(server raft.Server, err error) string {
 	raftAddress, apiAddress := transport.SplitAddress(server.Address)
 	if err != nil {
 		return fmt.Sprintf("node %s has been unreachable at %s (%v)", server.ID, apiAddress, err)
@@ -156,9 +161,9 @@ func (n *Node) silence(server raft.Server, err error) string {
 	return fmt.Sprintf("node %s has been unreachable at its Raft address %s", server.ID, raftAddress)
 }
 
-// forget removes the entry of a node that has lost its disk; an entry under another address is another
-// node's.
-func (n *Node) forget(ctx context.Context, i *instance, id, apiAddress string) error {
+// removeStaleMember removes the member entry of a node that has lost its disk. An entry with a
+// different address belongs to another node, and is an error.
+func (n *Node) removeStaleMember(ctx context.Context, i *instance, id, apiAddress string) error {
 	servers, _ := i.members()
 	s, known := member(servers, id)
 	if !known {
@@ -167,7 +172,7 @@ func (n *Node) forget(ctx context.Context, i *instance, id, apiAddress string) e
 	if _, api := transport.SplitAddress(s.Address); api != apiAddress {
 		return refusal(fsm.CodeConflict, "node %s already exists at %s: choose another ID, or remove that node first if it is permanently gone", id, api)
 	}
-	here, err := n.askBriefly(ctx, apiAddress)
+	here, err := n.quickStatusOf(ctx, apiAddress)
 	if err != nil {
 		return refusal(fsm.CodeNotFound, "node %s is unreachable from node %s at its advertised address %s: %v", id, n.cfg.NodeID, apiAddress, err)
 	}
@@ -181,9 +186,10 @@ func (n *Node) forget(ctx context.Context, i *instance, id, apiAddress string) e
 	return nil
 }
 
-// checkNewNode refuses what would harm the cluster; known is the node's entry when it has one.
+// checkNewNode rejects an invalid or conflicting ID or address. known is the node's existing member
+// entry, if any.
 func (n *Node) checkNewNode(i *instance, id, raftAddress, apiAddress, clusterID string) (known *raft.Server, err error) {
-	if !nodeIDForm.MatchString(id) {
+	if !nodeIDPattern.MatchString(id) {
 		return nil, refusal(fsm.CodeInvalid, "invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", id)
 	}
 	for _, a := range []string{raftAddress, apiAddress} {
@@ -192,7 +198,7 @@ func (n *Node) checkNewNode(i *instance, id, raftAddress, apiAddress, clusterID 
 		}
 	}
 	if clusterID != "" && clusterID != n.ClusterID() {
-		return nil, n.foreign(id, clusterID)
+		return nil, n.foreignClusterError(id, clusterID)
 	}
 	servers, _ := i.members()
 	for _, s := range servers {
@@ -207,25 +213,26 @@ func (n *Node) checkNewNode(i *instance, id, raftAddress, apiAddress, clusterID 
 	return known, nil
 }
 
-func (n *Node) foreign(id, clusterID string) error {
+func (n *Node) foreignClusterError(id, clusterID string) error {
 	return refusal(fsm.CodeConflict, "node %s belongs to cluster %s, but this is cluster %s: restart it with an empty data directory and --join %s",
 		id, clusterID, n.ClusterID(), n.cfg.APIAdvertise)
 }
 
-// introduce asks a node that a person wants to add who it is, and returns its cluster. One that has no data yet, and was started to join,
-// comes by itself: it is waited for.
-func (n *Node) introduce(ctx context.Context, i *instance, id, raftAddress, apiAddress string) (clusterID string, err error) {
+// identifyNewNode asks a node that an operator wants to add for its identity, and returns its
+// cluster ID. A node that has no data and was started with --join joins by itself, so
+// identifyNewNode waits for that.
+func (n *Node) identifyNewNode(ctx context.Context, i *instance, id, raftAddress, apiAddress string) (clusterID string, err error) {
 	servers, _ := i.members()
 	known, used := member(servers, id)
 	if used && known.Suffrage == raft.Voter && known.Address == ServerAddress(raftAddress, apiAddress) {
-		return n.ClusterID(), nil // it is a member already, even if it does not run
+		return n.ClusterID(), nil // already a member, even if it is down
 	}
 	ticker := time.NewTicker(catchUpPoll)
 	defer ticker.Stop()
 	for began := time.Now(); ; {
 		status, err := n.statusOf(ctx, apiAddress)
 		if err == nil && status.NodeId == id && status.ClusterId == "" {
-			if err := n.setRemoved(ctx, id, false); err != nil { // or it could not ask to join
+			if err := n.setRemoved(ctx, id, false); err != nil { // otherwise it could not ask to join
 				return "", err
 			}
 		}
@@ -234,15 +241,15 @@ func (n *Node) introduce(ctx context.Context, i *instance, id, raftAddress, apiA
 			n.dialed.Disconnect(apiAddress)
 			return "", refusal(fsm.CodeConflict, "the node at %s is %s, not %s", apiAddress, status.NodeId, id)
 		case err == nil && status.ClusterId != "" && status.ClusterId != n.ClusterID():
-			return "", n.foreign(id, status.ClusterId)
+			return "", n.foreignClusterError(id, status.ClusterId)
 		case err == nil && status.Advertised != "" && status.Advertised != string(ServerAddress(raftAddress, apiAddress)):
 			return "", refusal(fsm.CodeInvalid, "node %s advertises %s, not %s/%s: add it as %s=%s", id, status.Advertised, raftAddress, apiAddress, id, status.Advertised)
 		case err == nil && status.ClusterId != "":
 			return status.ClusterId, nil
 		case err != nil && used && known.Address != ServerAddress(raftAddress, apiAddress):
 			return "", refusal(fsm.CodeConflict, "node %s already exists at %s: choose another ID, or remove that node first", id, known.Address)
-		case ctx.Err() == nil && (time.Since(began) > addPatience || err != nil && time.Since(began) > startTime):
-			return "", n.absent(id, apiAddress, status)
+		case ctx.Err() == nil && (time.Since(began) > addTimeout || err != nil && time.Since(began) > startupGrace):
+			return "", n.notJoiningError(id, apiAddress, status)
 		}
 		select {
 		case <-ctx.Done():
@@ -252,8 +259,8 @@ func (n *Node) introduce(ctx context.Context, i *instance, id, raftAddress, apiA
 	}
 }
 
-// absent refuses a node that does not answer, or that has not come by itself.
-func (n *Node) absent(id, apiAddress string, status *apiv1.ClusterStatusResponse) error {
+// notJoiningError is the error for a node that is unreachable, or has not asked to join.
+func (n *Node) notJoiningError(id, apiAddress string, status *apiv1.ClusterStatusResponse) error {
 	how := fmt.Sprintf("`fanfold server --id %s --data DIR --join %s`", id, n.cfg.APIAdvertise)
 	if status == nil {
 		return refusal(fsm.CodeNotFound, "no node is reachable at %s, so nothing was changed: start it with %s, and it joins automatically", apiAddress, how)
@@ -261,12 +268,13 @@ func (n *Node) absent(id, apiAddress string, status *apiv1.ClusterStatusResponse
 	return refusal(fsm.CodeConflict, "node %s has no data and is not trying to join this cluster, so nothing was changed: start it with %s", id, how)
 }
 
-// recognize makes sure that a node is where it says, and no other one, before Raft begins to talk to it there. One that was started with this
-// machine's loopback address, on another machine, would have the leader talk to itself. And a second node under the id of a member is a copy of
-// its data directory, and has its votes: both together could make two leaders.
-func (n *Node) recognize(ctx context.Context, id string, known *raft.Server, address raft.ServerAddress) error {
+// verifyAddress checks that the node, and no other, responds at its advertised address before Raft
+// sends to it. A remote node that advertises a loopback address would make the leader talk to
+// itself. A second process with a member's ID runs on a copy of its data directory and has its
+// votes, so the two together could elect two leaders.
+func (n *Node) verifyAddress(ctx context.Context, id string, known *raft.Server, address raft.ServerAddress) error {
 	_, apiAddress := transport.SplitAddress(address)
-	here, err := n.askBriefly(ctx, apiAddress)
+	here, err := n.quickStatusOf(ctx, apiAddress)
 	if err != nil {
 		return refusal(fsm.CodeNotFound, "node %s is unreachable from node %s at its advertised address %s: %v", id, n.cfg.NodeID, apiAddress, err)
 	}
@@ -280,7 +288,7 @@ func (n *Node) recognize(ctx context.Context, id string, known *raft.Server, add
 		return nil
 	}
 	_, old := transport.SplitAddress(known.Address)
-	there, err := n.askBriefly(ctx, old)
+	there, err := n.quickStatusOf(ctx, old)
 	if err != nil || there.NodeId != id || there.ClusterId != n.ClusterID() || there.Process == here.Process {
 		return nil // it has moved
 	}

@@ -12,8 +12,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/wal"
 )
 
-// The exported names of the parts that live in internal packages. Config needs them.
-
 // ErrInUse is returned for a data directory that another process has open.
 var ErrInUse = durable.ErrInUse
 

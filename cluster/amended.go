@@ -16,36 +16,40 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// An entry that panics or never ends does so on every node, and again after each start. A person amends it then, in the data directory of each stopped
-// node. The log stays as it is: what is read from it, to be applied or to be sent to a node that lacks it, is the amended entry. So a follower that was
-// behind, and a node that joins later, get it amended, or a state in which it was applied so.
+// An entry that panics or never finishes does so on every node, and again after each restart. An
+// operator then overrides it in the data directory of each stopped node. The log itself is
+// unchanged, but every read of the entry, to apply it or to replicate it, returns the override. A
+// lagging follower or a node that joins later therefore gets either the overridden entry or a
+// snapshot in which that was applied.
 
-// amendment is an entry of the log as a person has changed it.
-type amendment struct {
+// Override replaces the data of one log entry.
+type datadir_Override struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
 	Data  []byte `json:"data"`
 }
 
-type amendments struct {
-	Format  int         `json:"format"`
-	Entries []amendment `json:"entries"`
-	Sum     uint32      `json:"sum"` // over the entries
+// Overrides is the content of amended.json.
+type datadir_Overrides struct {
+	Format  int                `json:"format"`
+	Entries []datadir_Override `json:"entries"`
+	Sum     uint32             `json:"sum"` // checksum of Entries
 }
 
 const (
-	amendedFile   = "amended.json"
-	amendedFormat = 1
+	datadir_OverridesFile = "amended.json"
+	overridesFormat       = 1
 )
 
-func (a *amendments) sum() uint32 {
+func (a *datadir_Overrides) sum() uint32 {
 	content, _ := json.Marshal(a.Entries)
 	return crc32.Checksum(content, castagnoli)
 }
 
-func readAmendments(fs vfs.FS, dir string) (*amendments, error) {
-	a := new(amendments)
-	content, err := durable.ReadFile(fs, fs.PathJoin(dir, amendedFile))
+// ReadOverrides reads the overrides of a data directory. A missing file means none.
+func datadir_ReadOverrides(fs vfs.FS, dir string) (*datadir_Overrides, error) {
+	a := new(datadir_Overrides)
+	content, err := durable.ReadFile(fs, fs.PathJoin(dir, datadir_OverridesFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return a, nil
 	}
@@ -56,16 +60,16 @@ func readAmendments(fs vfs.FS, dir string) (*amendments, error) {
 	}
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("cluster: %s in %s: %w", amendedFile, dir, err)
-	case a.Format > amendedFormat:
-		return nil, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("%s in %s has format %d; this binary supports up to %d", amendedFile, dir, a.Format, amendedFormat)}
+		return nil, fmt.Errorf("cluster: %s in %s: %w", datadir_OverridesFile, dir, err)
+	case a.Format > overridesFormat:
+		return nil, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("%s in %s has format %d; this binary supports up to %d", datadir_OverridesFile, dir, a.Format, overridesFormat)}
 	case a.Sum != a.sum():
-		return nil, fmt.Errorf("cluster: %s in %s: %w", amendedFile, dir, durable.Corruptf("checksum mismatch"))
+		return nil, fmt.Errorf("cluster: %s in %s: %w", datadir_OverridesFile, dir, durable.Corruptf("checksum mismatch"))
 	}
 	return a, nil
 }
 
-func (a *amendments) find(index, term uint64) *amendment {
+func (a *datadir_Overrides) find(index, term uint64) *datadir_Override {
 	for i := range a.Entries {
 		if e := &a.Entries[i]; e.Index == index && e.Term == term {
 			return e
@@ -74,13 +78,13 @@ func (a *amendments) find(index, term uint64) *amendment {
 	return nil
 }
 
-// amendedLog is a log with amendments.
-type amendedLog struct {
+// OverriddenLog is a log store whose reads return overridden entries in place of the stored ones.
+type datadir_OverriddenLog struct {
 	raft.LogStore
-	*amendments
+	*datadir_Overrides
 }
 
-func (l amendedLog) GetLog(index uint64, log *raft.Log) error {
+func (l datadir_OverriddenLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.LogStore.GetLog(index, log)
 	if err == nil && len(l.Entries) > 0 {
 		if e := l.find(index, log.Term); e != nil {
@@ -96,20 +100,21 @@ var (
 	ErrEntryApplied = errors.New("cluster: the node has already applied entry")
 )
 
-// SkipEntry makes a stopped node go on without an entry of its log: without its commands or, when a timer is named as the node's last words name
-// it, without what that timer does. It has to be done on every node that has the entry, before one of them is started. To repeat it is safe.
+// SkipEntry makes a stopped node skip an entry of its log. It drops the entry's commands or, if
+// timer is set to the name in the node's exit message, the effects of that timer. It must be run on
+// every node that has the entry before any of them is restarted. It is idempotent.
 func SkipEntry(dataDir string, index uint64, timer string) (err error) {
 	cfg := Config{DataDir: dataDir, FS: vfs.Default}
 	raftDir := cfg.raftDir()
 	if _, err := os.Stat(filepath.Join(raftDir, logstore.StableFile)); err != nil {
 		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
-	lock, err := lockDataDir(vfs.Default, dataDir)
+	lock, err := datadir_Lock(vfs.Default, dataDir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if err := unapplied(cfg.stateDir(), index); err != nil {
+	if err := checkNotApplied(cfg.stateDir(), index); err != nil {
 		return err
 	}
 	store, err := logstore.OpenReadOnly(raftDir)
@@ -117,16 +122,16 @@ func SkipEntry(dataDir string, index uint64, timer string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	return amendEntry(vfs.Default, dataDir, &logstore.ChecksumLog{LogStore: store}, index, timer)
+	return overrideEntry(vfs.Default, dataDir, &logstore.ChecksumLog{LogStore: store}, index, timer)
 }
 
-func amendEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer string) error {
-	all, err := readAmendments(fs, dir)
+func overrideEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer string) error {
+	all, err := datadir_ReadOverrides(fs, dir)
 	if err != nil {
 		return err
 	}
 	var entry raft.Log
-	if err := (amendedLog{store, all}).GetLog(index, &entry); errors.Is(err, raft.ErrLogNotFound) {
+	if err := (datadir_OverriddenLog{store, all}).GetLog(index, &entry); errors.Is(err, raft.ErrLogNotFound) {
 		return fmt.Errorf("%w %d: an older entry is already in its state, and a newer one will be replicated from another node", ErrNoEntry, index)
 	} else if err != nil {
 		return err
@@ -145,24 +150,25 @@ func amendEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer 
 	if e := all.find(index, entry.Term); e != nil {
 		e.Data = entry.Data
 	} else {
-		all.Entries = append(all.Entries, amendment{index, entry.Term, entry.Data})
+		all.Entries = append(all.Entries, datadir_Override{index, entry.Term, entry.Data})
 	}
-	all.Format, all.Sum = amendedFormat, all.sum()
+	all.Format, all.Sum = overridesFormat, all.sum()
 	content, err := json.Marshal(all)
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(fs, dir, amendedFile, content)
+	return durable.WriteFile(fs, dir, datadir_OverridesFile, content)
 }
 
-// unapplied makes sure that the state does not have the entry: this node would differ from those that go on without it.
-func unapplied(stateDirectory string, index uint64) error {
-	dir := &stateDir{fs: vfs.Default, path: stateDirectory}
-	now, err := dir.current()
-	if err != nil || now.number == 0 {
+// checkNotApplied fails if the state already contains the entry, because this node would then
+// differ from those that skip it.
+func checkNotApplied(stateDirectory string, index uint64) error {
+	dir := &datadir_StateDir{FS: vfs.Default, Path: stateDirectory}
+	now, err := dir.Current()
+	if err != nil || now.Number == 0 {
 		return err
 	}
-	applied, err := fsm.StoredIndex(vfs.Default, dir.join(now.name()))
+	applied, err := fsm.StoredIndex(vfs.Default, dir.Join(now.Name()))
 	if err == nil && applied >= index {
 		err = fmt.Errorf("%w %d, and its state is at %d: either all nodes skip an entry, or none", ErrEntryApplied, index, applied)
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// wayOut is the command that a node names when it ends at an entry.
-var wayOut = regexp.MustCompile(`fanfold debug skip --data (\S+) (\d+)(?: --timer (\w+))?`)
+// skipCommand is the command that a node names when it ends at an entry.
+var skipCommand = regexp.MustCompile(`fanfold debug skip --data (\S+) (\d+)(?: --timer (\w+))?`)
 
 // An entry that no node can apply ends each of them, again and again, until a person has said on each of those that have it that it is to be left out.
 // A node that was away then needs no such word.
@@ -78,7 +78,7 @@ func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 					for _, id := range rest {
 						var end *ExitError
 						if err := w.stop(id); errors.As(err, &end) {
-							if way = wayOut.FindStringSubmatch(end.Reason); way == nil {
+							if way = skipCommand.FindStringSubmatch(end.Reason); way == nil {
 								t.Fatalf("%s does not say how to go on: %s", id, end.Reason)
 							}
 						}
@@ -95,7 +95,7 @@ func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 
 				at, _ := strconv.ParseUint(way[2], 10, 64)
 				for _, id := range rest {
-					if err := amendEntry(w.nodes[id].disk, way[1], w.nodes[id].log, at, way[3]); err != nil {
+					if err := overrideEntry(w.nodes[id].disk, way[1], w.nodes[id].log, at, way[3]); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -125,12 +125,12 @@ func TestApply_AnEntryIsProgress(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go watch.Run(ctx)
-		dir, err := openStateDir(vfs.NewMem(), "data/state")
+		dir, err := datadir_OpenStateDir(vfs.NewMem(), "data/state")
 		if err != nil {
 			t.Fatal(err)
 		}
 		takes := 50 * time.Second
-		r, err := openReplica(dir, fsm.Options{Logger: testLogger(), OnCommand: func(*fsmpb.Command) { time.Sleep(takes) }}, testLogger(), watch, fail)
+		r, err := replica_Open(dir, fsm.Options{Logger: testLogger(), OnCommand: func(*fsmpb.Command) { time.Sleep(takes) }}, testLogger(), watch, fail)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -148,7 +148,7 @@ func TestApply_AnEntryIsProgress(t *testing.T) {
 		}
 		takes = 80 * time.Second
 		r.ApplyBatch(logs[63:])
-		if e := end.Load(); e == nil || e.Code != ExitInvariant || !slices.Equal(wayOut.FindStringSubmatch(e.Reason), []string{"fanfold debug skip --data data 64", "data", "64", ""}) {
+		if e := end.Load(); e == nil || e.Code != ExitInvariant || !slices.Equal(skipCommand.FindStringSubmatch(e.Reason), []string{"fanfold debug skip --data data 64", "data", "64", ""}) {
 			t.Errorf("an entry that does not end: %v", e)
 		}
 		if err := r.Close(); err != nil {
@@ -219,10 +219,10 @@ func TestSkipEntry_OnDisk(t *testing.T) {
 	}
 	err := live(func(_ *Node, e *engine.Engine) { _, _ = submit(e, "poison") })
 	var end *ExitError
-	if !errors.As(err, &end) || wayOut.FindStringSubmatch(end.Reason) == nil {
+	if !errors.As(err, &end) || skipCommand.FindStringSubmatch(end.Reason) == nil {
 		t.Fatalf("the node ends with %v", err)
 	}
-	way := wayOut.FindStringSubmatch(end.Reason)
+	way := skipCommand.FindStringSubmatch(end.Reason)
 	index, _ := strconv.ParseUint(way[2], 10, 64)
 	if err := SkipEntry(way[1], index+1000, ""); !errors.Is(err, ErrNoEntry) {
 		t.Errorf("an entry that is not there: %v", err)

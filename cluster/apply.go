@@ -14,13 +14,13 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-func (r *replica) applyCommands(logs []*raft.Log, responses []any) error {
+func (r *replica_Replica) applyCommands(logs []*raft.Log, responses []any) error {
 	entries := make([]fsm.LogEntry, len(logs))
 	for i, l := range logs {
 		entries[i] = fsm.LogEntry{Index: l.Index, Term: l.Term, Data: l.Data}
 	}
-	r.now.Store(&logs)
-	defer r.now.Store(nil)
+	r.applying.Store(&logs)
+	defer r.applying.Store(nil)
 	var results []*fsm.Result
 	err := r.write("apply to the state", func(m *fsm.Machine) (err error) {
 		results, err = m.Apply(entries)
@@ -32,15 +32,16 @@ func (r *replica) applyCommands(logs []*raft.Log, responses []any) error {
 	for i, result := range results {
 		responses[i] = result
 	}
-	if r.applied != nil {
-		r.applied()
+	if r.AfterApply != nil {
+		r.AfterApply()
 	}
 	return nil
 }
 
-// write changes the state; an error or a panic ends the process, and nothing is written after it. So does an entry that is not applied in time: each
-// one that is applied is progress, however many there are to be.
-func (r *replica) write(what string, do func(*fsm.Machine) error) error {
+// write runs do to change the state. An error or a panic stops the process and prevents all later
+// writes, and so does an entry that exceeds the watchdog's timeout. Each applied entry counts as
+// progress, so a batch of any size may finish.
+func (r *replica_Replica) write(what string, do func(*fsm.Machine) error) error {
 	r.mu.RLock()
 	m, broken := r.current, r.broken
 	r.mu.RUnlock()
@@ -52,7 +53,7 @@ func (r *replica) write(what string, do func(*fsm.Machine) error) error {
 		return at.Index + at.Progress + m.TableWrites()
 	}
 	defer r.watch.BeginLong(what, progress, func() (int, string) {
-		end := r.stuck(m, ExitStateStore, fmt.Sprintf("took more than %v", r.watch.LongTimeout()))
+		end := r.exitAtEntry(m, ExitStateStore, fmt.Sprintf("took more than %v", r.watch.LongTimeout()))
 		return end.Code, end.Reason
 	})()
 	err := func() (err error) {
@@ -60,7 +61,7 @@ func (r *replica) write(what string, do func(*fsm.Machine) error) error {
 			if v := recover(); v != nil {
 				stack := string(debug.Stack())
 				diskguard.BestEffort(func() { r.logger.Error("panic while applying a log entry", "panic", v, "stack", stack) })
-				err = r.stuck(m, ExitInvariant, fmt.Sprintf("panicked (%v)", v))
+				err = r.exitAtEntry(m, ExitInvariant, fmt.Sprintf("panicked (%v)", v))
 			}
 		}()
 		return do(m)
@@ -76,11 +77,12 @@ func (r *replica) write(what string, do func(*fsm.Machine) error) error {
 	return err
 }
 
-// stuck is how the process ends at an entry, with the way out for a person.
-func (r *replica) stuck(m *fsm.Machine, code int, what string) *ExitError {
+// exitAtEntry builds the exit error for the entry being applied, and tells the operator how to skip
+// it.
+func (r *replica_Replica) exitAtEntry(m *fsm.Machine, code int, what string) *ExitError {
 	at := m.Doing()
 	var logs []*raft.Log
-	if now := r.now.Load(); now != nil {
+	if now := r.applying.Load(); now != nil {
 		logs = *now
 	}
 	i := slices.IndexFunc(logs, func(l *raft.Log) bool { return l.Index == at.Index })
@@ -96,5 +98,5 @@ func (r *replica) stuck(m *fsm.Machine, code int, what string) *ExitError {
 	return &ExitError{ExitInvariant, fmt.Sprintf("log entry %s (%s) %s. If it stops every node after every "+
 		"restart, skip it: stop all nodes, and on each one, with its own data directory, run fanfold debug "+
 		"skip --data %s %s (docs/operations.md)",
-		entry, kinds, what, filepath.Dir(r.dir.path), way)}
+		entry, kinds, what, filepath.Dir(r.dir.Path), way)}
 }

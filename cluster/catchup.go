@@ -7,42 +7,46 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// catchUps are followers that need the log after a state that they are being sent, or were sent. While a large state is sent and built, more
-// comes than a node keeps of its log for those who lag. If the next cut took that away, the follower would be sent the state again, and so on
-// for as long as the load lasts, and the cluster would be without it.
-type catchUps struct {
-	logged func() uint64 // bytes of log that were ever stored
-	most   func() uint64 // how many of them may come before a follower is given up: then it is sent the state again
+// CatchUps tracks the followers that need the log after a snapshot that they are receiving or have
+// received. While a large snapshot is sent and installed, more entries may arrive than the log
+// normally retains. If compaction removed them, the follower would need another snapshot, and would
+// never catch up for as long as the load lasts.
+type replica_CatchUps struct {
+	logged func() uint64 // total bytes appended to the log
+	limit  func() uint64 // bytes that may be appended before a follower is dropped and needs a new snapshot
 
 	mu   sync.Mutex // guards what follows
 	open map[any]catchUp
 }
 
 type catchUp struct {
-	index uint64 // the log is needed after this
-	began uint64 // what logged returned then
+	index uint64 // the log after this index is needed
+	began uint64 // value of logged when the catch-up began
 }
 
-func newCatchUps(logged, most func() uint64) *catchUps {
-	return &catchUps{logged: logged, most: most, open: map[any]catchUp{}}
+// NewCatchUps returns an empty set. A catch-up expires when logged has grown by more than limit.
+func replica_NewCatchUps(logged, most func() uint64) *replica_CatchUps {
+	return &replica_CatchUps{logged: logged, limit: most, open: map[any]catchUp{}}
 }
 
-// begin notes that somebody needs the log after index: the number of a state on its way, or the raft.ServerID of a follower that has one.
-func (c *catchUps) begin(who any, index uint64) {
+// Begin records that the log after index is needed. who is the number of an outgoing snapshot, or
+// the raft.ServerID of a follower that has installed one.
+func (c *replica_CatchUps) Begin(who any, index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[who] = catchUp{index: index, began: c.logged()}
 }
 
-// done ends what begin began.
-func (c *catchUps) done(who any) {
+// Done ends the catch-up that Begin recorded.
+func (c *replica_CatchUps) Done(who any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.open, who)
 }
 
-// reached notes how far a follower has the log. It has caught up when that is all that was committed as this was sent.
-func (c *catchUps) reached(id raft.ServerID, index, committed uint64) {
+// Reached records that a follower has the log up to index. Its catch-up ends when index reaches
+// committed, the commit index at the time of sending.
+func (c *replica_CatchUps) Reached(id raft.ServerID, index, committed uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	u, ok := c.open[id]
@@ -55,21 +59,21 @@ func (c *catchUps) reached(id raft.ServerID, index, committed uint64) {
 	}
 }
 
-// end forgets all: this node does not lead any more.
-func (c *catchUps) end() {
+// Clear forgets all catch-ups. It is called when this node is not the leader.
+func (c *replica_CatchUps) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.open)
 }
 
-// lowest returns the index from which on somebody needs the log.
-func (c *catchUps) lowest() (index uint64, ok bool) {
+// Lowest returns the lowest index after which some follower needs the log.
+func (c *replica_CatchUps) Lowest() (index uint64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.open) == 0 {
 		return 0, false
 	}
-	now, most := c.logged(), c.most()
+	now, most := c.logged(), c.limit()
 	maps.DeleteFunc(c.open, func(_ any, u catchUp) bool { return now-u.began > most })
 	for _, u := range c.open {
 		if !ok || u.index < index {
@@ -79,13 +83,14 @@ func (c *catchUps) lowest() (index uint64, ok bool) {
 	return index, ok
 }
 
-// heldLog is how many bytes of log are kept for a follower that catches up, so that one that stands still does not fill the disk: as many as the
-// state has, for to send that again is cheaper then, and heldLogs times as many as usual when it is small.
-func (n *Node) heldLog() uint64 {
-	if n.tight.Load() { // the leader needs what is left
+// catchUpLogLimit is how many bytes of log are retained for a follower that is catching up, so that
+// a stalled one cannot fill the disk. It is the size of the state, beyond which a new snapshot is
+// cheaper, but at least catchUpLogFactor times the usual limit.
+func (n *Node) catchUpLogLimit() uint64 {
+	if n.diskLow.Load() { // the leader needs the remaining space
 		return n.cfg.LogBytes
 	}
-	return max(heldLogs*n.cfg.LogBytes, n.replica.machine().DiskBytes())
+	return max(catchUpLogFactor*n.cfg.LogBytes, n.replica.Machine().DiskBytes())
 }
 
-const heldLogs = 16
+const catchUpLogFactor = 16

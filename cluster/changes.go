@@ -11,13 +11,15 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// changesAfter is api.Config.Changes. The log is not kept for who follows it: a backup that stands still must not fill the disks.
+// changesAfter implements api.Config.Changes. The log is not retained for its callers, because a
+// stalled backup must not fill the disks.
 func (n *Node) changesAfter(after uint64) (changes []byte, err error) {
 	applied, term := n.Machine().Applied()
 	if after >= applied {
 		return nil, nil
 	}
-	// Just after a snapshot the log may have entries that were never committed. One that has the state's last entry has all before it right.
+	// Just after a snapshot is installed, the log may contain entries that were never committed. If
+	// it has the state's last entry, all earlier entries are correct too.
 	if holds, err := n.logs.Holds(applied, term); !holds {
 		return nil, cmp.Or(err, api.ErrLogCut)
 	}

@@ -71,7 +71,7 @@ func chaos(t *testing.T, seed uint64) {
 	})
 	c.sameHash(c.leader(ids...), ids...)
 	for _, id := range ids {
-		c.whole(id)
+		c.checkLog(id)
 		for _, job := range c.acknowledged {
 			if !c.hasJob(id, job) {
 				t.Errorf("%s has lost job %s", id, job)
@@ -151,7 +151,7 @@ func (c *chaosWorld) step() {
 func (c *chaosWorld) allMembers() bool {
 	for _, id := range c.ids {
 		n := c.nodes[id]
-		if n.Node == nil || n.ClusterID() == "" || n.whoAmI().Joining || c.voters(id) != len(c.ids) {
+		if n.Node == nil || n.ClusterID() == "" || n.currentIdentity().Joining || c.voters(id) != len(c.ids) {
 			return false
 		}
 	}

@@ -12,21 +12,21 @@ import (
 )
 
 const (
-	// clockTolerance is how far a member's clock may be off before people are told.
+	// clockTolerance is the clock skew above which a warning is logged.
 	clockTolerance = time.Second
-	// clockTrip is the longest round trip that still says what time it is elsewhere.
-	clockTrip = 500 * time.Millisecond
+	// maxClockRoundTrip is the longest round trip that still gives a usable clock reading.
+	maxClockRoundTrip = 500 * time.Millisecond
 )
 
-// told is what another member said of the time.
-type told struct {
-	clock         engine.Reading // of its own wall clock; zero: it does not say, or the answer took too long
-	nowMS, wallMS int64          // the cluster's times, as it knows them; 0: it knows none
+// peerTime is the time that another member reported.
+type peerTime struct {
+	clock         engine.Reading // its own wall clock; zero if not reported or the response was too slow
+	nowMS, wallMS int64          // its view of the cluster's elapsed and wall time; 0 if it has none
 	leads         bool
 }
 
-func toldBy(s *apiv1.ClusterStatusResponse, roundTrip time.Duration) (t told) {
-	if s.GetNowMs() == 0 || roundTrip > clockTrip {
+func peerTimeOf(s *apiv1.ClusterStatusResponse, roundTrip time.Duration) (t peerTime) {
+	if s.GetNowMs() == 0 || roundTrip > maxClockRoundTrip {
 		return t
 	}
 	since := roundTrip.Milliseconds() / 2
@@ -38,30 +38,32 @@ func toldBy(s *apiv1.ClusterStatusResponse, roundTrip time.Duration) (t told) {
 	return t
 }
 
-// hear takes what another member said.
-func (n *Node) hear(one neighbour) {
-	n.neighbours.put(one)
+// recordPeer stores another member's status and passes its time to the cluster clock.
+func (n *Node) recordPeer(one peerStatus) {
+	n.peers.put(one)
 	if one.time.nowMS != 0 {
 		n.clock.Hear(one.time.nowMS, one.time.wallMS, one.time.leads)
 	}
 }
 
-// otherClocks are the readings of the other members' clocks. A program of before version 2 does not say its own, and has no say.
+// otherClocks returns the readings of the other members' clocks, and the number of members that
+// count. Binaries older than cluster version 2 do not report a clock, and do not count.
 func (n *Node) otherClocks() (readings []engine.Reading, members int) {
 	members = len(n.otherMembers())
-	for _, one := range n.neighbours.all() {
+	for _, one := range n.peers.all() {
 		switch {
 		case one.time.clock != engine.Reading{}:
 			readings = append(readings, one.time.clock)
-		case one.newest < 2:
+		case one.maxVersion < 2:
 			members--
 		}
 	}
 	return readings, members
 }
 
-// learnTime asks the others what time it is, if this node does not know it: it has just started, and is to lead already.
-func (n *Node) learnTime(ctx context.Context) {
+// syncClock asks the other members for the cluster time if this node does not know it yet, which
+// happens when it is elected right after starting.
+func (n *Node) syncClock(ctx context.Context) {
 	if _, _, known := n.clock.Times(); known {
 		return
 	}
@@ -71,15 +73,15 @@ func (n *Node) learnTime(ctx context.Context) {
 	defer cancel()
 	for _, address := range n.otherMembers() {
 		asking.Go(func() {
-			if one, err := n.ask(ctx, address); err == nil {
-				n.hear(one)
+			if one, err := n.fetchPeerStatus(ctx, address); err == nil {
+				n.recordPeer(one)
 			}
 		})
 	}
 	n.clock.Ready(ctx)
 }
 
-// now is the cluster's wall time, and this node's own as long as it does not know that.
+// now returns the cluster's wall time, or the local time while that is unknown.
 func (n *Node) now() time.Time {
 	if _, wallMS, known := n.clock.Times(); known {
 		return time.UnixMilli(wallMS)
@@ -87,7 +89,8 @@ func (n *Node) now() time.Time {
 	return n.cfg.Now()
 }
 
-// clocksAhead is by how much the members' clocks are ahead of the cluster's wall time, as far as this node knows.
+// clocksAhead returns how far each member's clock is ahead of the cluster's wall time, as far as
+// this node knows.
 func (n *Node) clocksAhead() map[string]time.Duration {
 	_, wallMS, known := n.clock.Times()
 	if !known {
@@ -95,7 +98,7 @@ func (n *Node) clocksAhead() map[string]time.Duration {
 	}
 	ahead := map[string]time.Duration{n.cfg.NodeID: time.Duration(n.cfg.Now().UnixMilli()-wallMS) * time.Millisecond}
 	up := boottime.Now()
-	for _, one := range n.neighbours.all() {
+	for _, one := range n.peers.all() {
 		if r := one.time.clock; r != (engine.Reading{}) {
 			ahead[one.id] = time.Duration(r.WallMS-wallMS)*time.Millisecond + up - r.At
 		}
@@ -103,11 +106,12 @@ func (n *Node) clocksAhead() map[string]time.Duration {
 	return ahead
 }
 
-// wrongClocks are the members that people were told of.
-type wrongClocks map[string]bool
+// skewedClocks is the set of members whose clock skew has been logged.
+type skewedClocks map[string]bool
 
-// tell logs whose clock is off, and who is right again: each node its own, and the leader all.
-func (w wrongClocks) tell(logger *slog.Logger, self string, leads bool, ahead map[string]time.Duration) {
+// logChanges logs the clocks that have become skewed or are in sync again. A follower reports only
+// its own clock, and the leader all of them.
+func (w skewedClocks) logChanges(logger *slog.Logger, self string, leads bool, ahead map[string]time.Duration) {
 	for id, by := range ahead {
 		off := max(by, -by)
 		switch {

@@ -6,11 +6,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// keepAll is the TrailingLogs from which the log is never compacted.
-const keepAll = 1 << 30
+// unlimitedTrailingLogs is the value of TrailingLogs at or above which the log is never compacted.
+const unlimitedTrailingLogs = 1 << 30
 
-// cutLog flushes the state and cuts the log whenever it has grown by its limit, until ctx is done.
-func (i *instance) cutLog(ctx context.Context) {
+// compactLog flushes the state and compacts the log whenever the log has grown by its size limit,
+// until ctx is done.
+func (i *instance) compactLog(ctx context.Context) {
 	bytes := i.node.logs.Size
 	for {
 		select {
@@ -18,10 +19,10 @@ func (i *instance) cutLog(ctx context.Context) {
 			return
 		case <-bytes.Full():
 		}
-		i.tune(func(c *raft.ReloadableConfig) { c.TrailingLogs = min(c.TrailingLogs, bytes.Trailing()) })
+		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = min(c.TrailingLogs, bytes.Trailing()) })
 		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
 			i.node.logger.Warn("cannot compact the log by size; will retry when it has grown further", "error", err)
 		}
-		i.tune(func(c *raft.ReloadableConfig) { c.TrailingLogs = i.conf.TrailingLogs })
+		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = i.conf.TrailingLogs })
 	}
 }

@@ -40,7 +40,7 @@ func TestNode_LogIsCutByBytes(t *testing.T) {
 			s := n.Status()
 			return (s.LastLogIndex-s.FirstLogIndex)*200_000 < 2<<20
 		})
-		w.whole("n1")
+		w.checkLog("n1")
 		if err := w.stop("n1"); err != nil {
 			t.Fatal(err)
 		}

@@ -25,26 +25,28 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Default addresses of a node; loopback, because a node without certificates lets everybody in.
+// Default addresses of a node. They are on loopback, because a node without certificates accepts
+// any caller.
 const (
 	DefaultAPIAddress  = "127.0.0.1:7400"
 	DefaultRaftAddress = "127.0.0.1:7401"
 )
 
-// Peer is a member of a fixed set of nodes that found a cluster together.
+// Peer is one of a fixed set of nodes that bootstrap a cluster together.
 type Peer struct {
 	ID          string
 	RaftAddress string // host:port that the others dial
 	APIAddress  string // host:port that clients and followers dial
 }
 
-// Config describes a node. The zero value of a field is its default; every edge to the outside
-// (disk, network, process, log) is a parameter, so that tests replace the edges and run the rest.
+// Config describes a node. The zero value of a field selects its default, which follows the
+// semicolon in its comment. Every dependency on the outside (disk, network, process, log) is a
+// field, so that tests can replace those and run the rest.
 type Config struct {
-	// NodeID is the node's name in the cluster, for ever: a node that has lost its disk comes back
-	// under a new one, because its old votes are lost too. At most 64 of [A-Za-z0-9._-]; required.
+	// NodeID is the node's permanent name in the cluster: at most 64 of [A-Za-z0-9._-]; required. A
+	// node that has lost its disk has lost its votes too, so it rejoins as a new member.
 	NodeID string
-	// DataDir holds all that the node keeps; required. One process at a time.
+	// DataDir holds all of the node's data; required. Only one process may use it at a time.
 	DataDir string
 
 	RaftAddress   string // host:port to listen on; DefaultRaftAddress
@@ -52,82 +54,88 @@ type Config struct {
 	RaftAdvertise string // host:port that other nodes dial; the listener's address
 	APIAdvertise  string // host:port that clients and other nodes dial; the listener's address
 
-	// Peers found a new cluster together: every one of them is started with the same list, itself
-	// included. Empty, with Join empty too: the node founds a cluster of its own.
-	// Ignored when the data directory already belongs to a cluster.
+	// Peers bootstrap a new cluster together. Each is started with the same list, which includes
+	// itself. If Peers and Join are both empty, the node bootstraps a single-node cluster. Peers
+	// are not bootstrapped again when the data directory already belongs to a cluster.
 	Peers []Peer
 	// WaitForPeers bootstraps a cluster only when all Peers respond and have no data. By default a
 	// majority is enough, so nodes that lost their disks can start an empty cluster while the node
 	// that has the data is down.
 	WaitForPeers bool
-	// Join are API addresses of a cluster's nodes; the node asks them to take it in.
+	// Join lists API addresses of an existing cluster's nodes, through which this node asks to
+	// join.
 	Join []string
 
-	// Certificates is a folder with ca.crt, tls.crt and tls.key, by which the node speaks TLS on both ports, and to other nodes. The
-	// certificate names the node, by the URI fanfold://node/ID. The files are read again when they change. Default: no TLS.
+	// Certificates is a directory with ca.crt, tls.crt and tls.key, which enables TLS on both ports
+	// and to other nodes. The certificate names the node with the URI fanfold://node/ID. The files
+	// are reloaded when they change. Default: no TLS.
 	Certificates string
-	// AnyClient lets clients in that show no certificate; other nodes always need one.
+	// AnyClient accepts clients without a certificate. Other nodes always need one.
 	AnyClient bool
-	// Token of an admin, by which a node joins a cluster that asks for tokens; members do without.
+	// Token authorizes this node to join a cluster that requires tokens. Members do not need it.
 	Token string
-	// People are let in to the dashboard by what a proxy says of them; nil: nobody is.
+	// People configures the sign-in of users to the dashboard (single sign-on); nil disables it.
 	People *people.People
-	// NoAudit keeps no list of what people change, while this node leads.
+	// NoAudit disables the audit log while this node leads.
 	NoAudit bool
-	// NoGivingWay lets a loud namespace fill the log beside calm ones, while this node leads (docs/namespaces.md).
+	// NoGivingWay disables the throttling of noisy namespaces while this node leads
+	// (docs/namespaces.md).
 	NoGivingWay bool
 	// StrictThrottling protects the latency of quiet namespaces at any cost to a noisy one.
 	StrictThrottling bool
 	// ProxyGrace is how long a worker that is proxied, relayed or polling may take to reconnect
 	// before it counts as lost; 10 s. A directly connected worker has one second.
 	ProxyGrace time.Duration
-	// IgnoreTokens lets everybody in who reaches the API, for a cluster whose admins have lost their tokens.
+	// IgnoreTokens accepts every API caller. It is for recovering a cluster whose admin tokens are
+	// lost.
 	IgnoreTokens bool
-	// OpenFiles is how many files the process may have open; 0: plenty. Connections without a call get half of them, and 16,384 at most.
+	// OpenFiles is the process's limit of open files; 0 means no limit. Idle connections may use
+	// half of it, and at most 16,384.
 	OpenFiles uint64
 
-	// HeartbeatTimeout is how long a follower waits for the leader before it stands for election.
-	// Default 500 ms: the next leader is there within a second.
+	// HeartbeatTimeout is how long a follower waits for the leader before it starts an election;
+	// 500 ms, with which a new leader is elected within a second.
 	HeartbeatTimeout time.Duration
 	ElectionTimeout  time.Duration // how long a candidate waits for votes; HeartbeatTimeout
-	// LeaseTimeout is how long a leader goes on without hearing from a majority; HeartbeatTimeout,
-	// and not more. No read relies on it (rounds.go).
+	// LeaseTimeout is how long a leader keeps leading without hearing from a majority;
+	// HeartbeatTimeout, which is also its maximum. Reads do not rely on it (see
+	// raftadapter.Rounds).
 	LeaseTimeout time.Duration
 	// TimeoutMultiplier scales the three timeouts for slow networks or starved machines; 1.
 	TimeoutMultiplier int
 
-	// SnapshotThreshold is how many log entries may lie above the last flush of the state; 8192.
+	// SnapshotThreshold is how many log entries may accumulate before the state is flushed; 8192.
 	SnapshotThreshold uint64
-	SnapshotInterval  time.Duration // how often that is looked at, at least; 60 s
-	// TrailingLogs is how many entries stay in the log after a flush, so that a follower that was
-	// away can catch up from the log; 20480, at least 1.
+	SnapshotInterval  time.Duration // minimum interval between checks of the threshold; 60 s
+	// TrailingLogs is how many entries stay in the log after a flush, so that a lagging follower
+	// can catch up without a snapshot; 20480, at least 1.
 	TrailingLogs uint64
-	// LogBytes bounds the log by bytes: when so many new ones have gathered, the state is flushed and
-	// half of them stay; 128 MiB, or a sixteenth of a smaller disk; at least 1 MiB. It does nothing
-	// when TrailingLogs is 1<<30 or more.
+	// LogBytes limits the size of the log. When that many bytes have been appended, the state is
+	// flushed and half of them are retained; 128 MiB, or a sixteenth of a smaller disk; at least 1
+	// MiB. It has no effect when TrailingLogs is 1<<30 or more.
 	LogBytes uint64
-	// LogCacheEntries bounds the entries kept in memory for followers; 64 (at most 300 KB each).
+	// LogCacheEntries limits the entries cached in memory for followers; 64 (at most 300 KB each).
 	LogCacheEntries int
-	// StallTimeout ends the process when one write to the disk takes that long; 10 s.
+	// StallTimeout stops the process when a single disk write takes that long; 10 s.
 	StallTimeout time.Duration
 	// StateCheckInterval is the pause between two comparisons of the replicas' state hashes while
 	// this node leads; 1 minute, at least 1 second. Negative disables them, as does Calm by default.
 	StateCheckInterval time.Duration
 
-	// WebhookAllow are networks that webhooks may be delivered to although they are not public. Default none:
-	// this machine, private networks and the cloud's metadata service are out of reach.
+	// WebhookAllow lists non-public networks to which webhooks may be delivered. By default,
+	// loopback, private networks and the cloud metadata service are blocked.
 	WebhookAllow []netip.Prefix
-	// WebhookResolve finds the addresses of a webhook endpoint's host; the system's resolver.
+	// WebhookResolve resolves the host of a webhook endpoint; the system's resolver.
 	WebhookResolve func(ctx context.Context, host string) ([]netip.Addr, error)
-	// WebhookDial connects to a webhook endpoint, at an address that was found and allowed; TCP.
+	// WebhookDial connects to a webhook endpoint at a resolved and allowed address; TCP.
 	WebhookDial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// FS is where the state lives; the operating system's.
+	// FS is the file system that holds the state; the operating system's.
 	FS vfs.FS
-	// OpenLogs opens the log and the votes below a directory; WALLogs.
+	// OpenLogs opens the log store and the stable store in a directory; WALLogs.
 	OpenLogs func(dir string) (LogStores, error)
-	// RaftTransport makes the transport of one Raft instance; its LocalAddr is ServerAddress(raft, api)
-	// of the advertised addresses. Default: TCP on RaftAddress.
+	// RaftTransport creates the transport of one Raft instance. Its LocalAddr must be the
+	// ServerAddress of the advertised addresses. Default: TCP on RaftAddress.
 	RaftTransport func() (raft.Transport, error)
 	// APIListener serves the API; default: TCP on APIAddress.
 	APIListener net.Listener
@@ -137,21 +145,23 @@ type Config struct {
 	DialAPI func(ctx context.Context, address string) (net.Conn, error)
 	// Now is the wall clock that stamps log entries; time.Now.
 	Now func() time.Time
-	// Logger; slog.Default.
+	// Logger receives the node's log; slog.Default.
 	Logger *slog.Logger
-	// Exit ends the process when it must not go on; os.Exit. It may be called from any goroutine.
+	// Exit ends the process after a fatal error; os.Exit. It may be called from any goroutine.
 	Exit func(code int)
 	// Acknowledged is called with the IDs of submitted jobs just before the node acknowledges them,
 	// so that a fault-injection run can check that none is lost. It may be called concurrently.
 	Acknowledged func(ids []string)
-	// CacheBytes is the state's block cache; 0 = fsm's default.
+	// CacheBytes is the size of the state's block cache; 0 selects the default of package fsm.
 	CacheBytes int64
 	// MemoryBytes is the memory limit of the process, to which caches and queues are sized; 0: none.
 	MemoryBytes int64
 	// CheckInvariants recomputes the state's invariants after every apply; for tests.
 	CheckInvariants bool
-	// Calm returns a channel that is closed before a connection can fail or a node end, and nil when that may happen at any time. Until then
-	// this node does not ask whether others are there. For tests under virtual time. Default: nil, always.
+	// Calm suspends liveness polling in tests that run under virtual time. It returns a channel
+	// that is closed before any connection can fail or any node can stop, or nil if that may happen
+	// at any time. The node does not poll other members until the channel is closed. Default:
+	// always nil.
 	Calm func() <-chan struct{}
 	// OnCommand is fsm.Options.OnCommand; for tests.
 	OnCommand func(*fsmpb.Command)
@@ -161,13 +171,13 @@ type Config struct {
 	// Version is shown in the cluster's status.
 	Version string
 
-	knows uint32                // the newest version of the cluster: fsm.Version, but in tests
-	zones func() zones.Database // zones.Newest, but in tests
+	maxVersion uint32                // newest cluster version supported; fsm.Version, except in tests
+	zones      func() zones.Database // zones.Newest, except in tests
 
 	stateCheckBytes uint64 // the constant of that name, except in tests
 }
 
-var nodeIDForm = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
 // withDefaults fills in defaults and reports every problem at once.
 func (c Config) withDefaults() (Config, error) {
@@ -205,8 +215,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.zones == nil {
 		c.zones = zones.Newest
 	}
-	if c.knows == 0 {
-		c.knows = fsm.Version
+	if c.maxVersion == 0 {
+		c.maxVersion = fsm.Version
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -219,7 +229,7 @@ func (c Config) withDefaults() (Config, error) {
 
 func (c *Config) problems() (all []error) {
 	problem := func(format string, args ...any) { all = append(all, fmt.Errorf("cluster: "+format, args...)) }
-	if !nodeIDForm.MatchString(c.NodeID) {
+	if !nodeIDPattern.MatchString(c.NodeID) {
 		problem("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", c.NodeID)
 	}
 	if c.DataDir == "" {
@@ -272,7 +282,7 @@ func (c *Config) problems() (all []error) {
 func (c *Config) peerProblems() (all []error) {
 	seen, self := map[string]bool{}, false
 	for _, p := range c.Peers {
-		if !nodeIDForm.MatchString(p.ID) || seen[p.ID] {
+		if !nodeIDPattern.MatchString(p.ID) || seen[p.ID] {
 			all = append(all, fmt.Errorf("cluster: peer %q: each peer needs a valid, unique ID", p.ID))
 		}
 		seen[p.ID], self = true, self || p.ID == c.NodeID
@@ -305,6 +315,7 @@ func (c *Config) peer() (Peer, bool) {
 	return Peer{}, false
 }
 
-// The data directory: LOCK and node.json (identity.go), raft/ (internal/logstore), state/ (statedir.go).
+// The data directory contains LOCK, node.json and state/ (internal/datadir), and raft/
+// (internal/logstore).
 func (c *Config) raftDir() string  { return filepath.Join(c.DataDir, "raft") }
 func (c *Config) stateDir() string { return c.FS.PathJoin(c.DataDir, "state") }

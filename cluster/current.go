@@ -6,48 +6,52 @@ import (
 )
 
 const (
-	// currentLook is how often a node that has started looks whether it has caught up.
-	currentLook = 100 * time.Millisecond
-	// currentWithin is how long after the leader a node may have what the leader had: while work comes in, whoever follows is a little behind.
-	currentWithin = 2 * time.Second
-	// leaderSilent is after what time without an answer of the leader's API a node goes by what Raft tells it. Its clients may reach that API, or
-	// the other way round, and it would never be ready.
-	leaderSilent = 30 * time.Second
+	// catchUpCheckInterval is how often a restarted node checks whether it has caught up.
+	catchUpCheckInterval = 100 * time.Millisecond
+	// maxCatchUpLag is how soon a node must reach an index that the leader reported to count as
+	// caught up. Under load a follower is always slightly behind.
+	maxCatchUpLag = 2 * time.Second
+	// leaderAPITimeout is how long the leader's API may be unreachable before a node uses Raft's
+	// commit index as its target. Clients may reach an API that this node cannot, and the node
+	// would otherwise never become ready.
+	leaderAPITimeout = 30 * time.Second
 )
 
-// chase is how a node that has started catches up: it asks how far the leader is, gets there, and asks again if that took long.
-type chase struct {
-	goal uint64 // what the leader had applied ...
-	at   time.Time
+// catchUpTarget is the index that a restarted node is trying to reach. The node asks the leader for
+// its applied index, reaches it, and asks again if that took too long.
+type catchUpTarget struct {
+	index uint64 // the leader's applied index at time at
+	at    time.Time
 }
 
-// over reports whether the goal was reached in time, and needs whether there has to be a new one.
-func (c *chase) over(applied uint64, now time.Time) (over, needs bool) {
-	reached := applied >= c.goal
-	return reached && c.goal > 0 && now.Sub(c.at) <= currentWithin, reached
+// check reports whether the target was reached in time, and whether a new target is needed.
+func (c *catchUpTarget) check(applied uint64, now time.Time) (over, needs bool) {
+	reached := applied >= c.index
+	return reached && c.index > 0 && now.Sub(c.at) <= maxCatchUpLag, reached
 }
 
-// becomeCurrent ends when this node leads, or has had all that the leader had a moment before. Whoever restarts the nodes in turn waits for that: with the
-// next one gone too, of three only one would have the newest entries, and nothing could be acknowledged.
-func (n *Node) becomeCurrent(ctx context.Context) error {
-	tick := time.NewTicker(currentLook)
+// catchUpAfterStart returns when this node leads, or has applied everything that the leader had a
+// moment earlier. A rolling restart waits for that: if the next of three nodes went down sooner,
+// only one would have the newest entries, and no write could be acknowledged.
+func (n *Node) catchUpAfterStart(ctx context.Context) error {
+	tick := time.NewTicker(catchUpCheckInterval)
 	defer tick.Stop()
 	heard := time.Now()
-	for c := (chase{}); ; {
-		applied, _ := n.replica.machine().Applied()
-		over, needs := c.over(applied, time.Now())
+	for c := (catchUpTarget{}); ; {
+		applied, _ := n.replica.Machine().Applied()
+		over, needs := c.check(applied, time.Now())
 		if _, leads := n.Leading(); leads || over {
-			n.current.Store(true)
+			n.caughtUp.Store(true)
 			return nil
 		}
 		if leader, known := n.LeaderAPI(); known && needs {
-			one, err := n.ask(ctx, leader)
+			one, err := n.fetchPeerStatus(ctx, leader)
 			switch i := n.instance.Load(); {
-			case err == nil && one.id != n.cfg.NodeID: // else it was elected, and leads when it has applied what it has
+			case err == nil && one.id != n.cfg.NodeID: // a newly elected node leads once it has applied its log
 				heard = time.Now()
-				c = chase{one.applied, heard}
-			case err != nil && i != nil && time.Since(heard) > leaderSilent:
-				c = chase{i.raft.CommitIndex(), time.Now()}
+				c = catchUpTarget{one.applied, heard}
+			case err != nil && i != nil && time.Since(heard) > leaderAPITimeout:
+				c = catchUpTarget{i.raft.CommitIndex(), time.Now()}
 			}
 		}
 		select {

@@ -23,8 +23,8 @@ func TestChase_AGoalCountsWhenItIsReachedSoon(t *testing.T) {
 		{"it has what the leader had, who has gone on: one that follows always is a little behind", 10, 10, time.Second, true, true},
 		{"it took minutes, in which the leader has gone on", 10, 10, time.Minute, false, true},
 	} {
-		chase := chase{c.goal, began}
-		if over, needs := chase.over(c.applied, began.Add(c.after)); over != c.over || needs != c.needs {
+		chase := catchUpTarget{c.goal, began}
+		if over, needs := chase.check(c.applied, began.Add(c.after)); over != c.over || needs != c.needs {
 			t.Errorf("%s: over %v, needs a goal %v", c.what, over, needs)
 		}
 	}

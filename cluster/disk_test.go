@@ -150,7 +150,7 @@ func TestInstall_CrashLeavesOneWholeState(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk := vfs.NewCrashableMem()
-	if _, err := openStateDir(disk, "state"); err != nil {
+	if _, err := datadir_OpenStateDir(disk, "state"); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(openMachine(t, disk, filepath.Join("state", "000001"), 10).Close(), durable.SyncDir(disk, "state")); err != nil {
@@ -158,7 +158,7 @@ func TestInstall_CrashLeavesOneWholeState(t *testing.T) {
 	}
 	recording := &crashingFS{FS: disk, disk: disk}
 	r := openTestReplica(t, recording)
-	if err := r.install(strings.NewReader(snapshot.String()), want.Index, want.Term); err != nil {
+	if err := r.Install(strings.NewReader(snapshot.String()), want.Index, want.Term); err != nil {
 		t.Fatal(err)
 	}
 	recording.snap()
@@ -168,7 +168,7 @@ func TestInstall_CrashLeavesOneWholeState(t *testing.T) {
 	seen := map[uint64]int{}
 	for i, crashed := range recording.crashes {
 		r := openTestReplica(t, crashed)
-		index, _ := r.machine().Applied()
+		index, _ := r.Machine().Applied()
 		seen[index]++
 		if index != 10 && index != want.Index {
 			t.Fatalf("crash %d of %d: the state is at %d, not at 10 or %d", i, len(recording.crashes), index, want.Index)
@@ -195,14 +195,14 @@ func TestInstall_KeepsOneReplacedState(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := r.install(&snapshot, w.Index, w.Term); err != nil {
+			if err := r.Install(&snapshot, w.Index, w.Term); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, step := range []struct {
 			wait   time.Duration
 			states []string
-		}{{0, []string{"000005", "000006"}}, {retireAfter, []string{"000006"}}} {
+		}{{0, []string{"000005", "000006"}}, {replica_RetireAfter, []string{"000006"}}} {
 			time.Sleep(step.wait)
 			synctest.Wait()
 			names, err := disk.List("state")
@@ -221,13 +221,13 @@ func TestInstall_KeepsOneReplacedState(t *testing.T) {
 	})
 }
 
-func openTestReplica(t *testing.T, fs vfs.FS) *replica {
+func openTestReplica(t *testing.T, fs vfs.FS) *replica_Replica {
 	t.Helper()
-	dir, err := openStateDir(fs, "state")
+	dir, err := datadir_OpenStateDir(fs, "state")
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := openReplica(dir, fsm.Options{Logger: testLogger()}, testLogger(), diskguard.NewWatchdog(time.Hour, testLogger(), nil), nil)
+	r, err := replica_Open(dir, fsm.Options{Logger: testLogger()}, testLogger(), diskguard.NewWatchdog(time.Hour, testLogger(), nil), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 const yieldRetry = time.Second
 
 // divergedAt returns the log index at which this node differed from a majority, or 0.
-func (n *Node) divergedAt() uint64 { return n.whoAmI().Diverged }
+func (n *Node) divergedAt() uint64 { return n.currentIdentity().Diverged }
 
 // divergence describes this node's divergence and the remedy, or returns "".
 func (n *Node) divergence() string {
@@ -52,14 +52,14 @@ func (n *Node) clearDivergence(index uint64) {
 }
 
 func (n *Node) setDiverged(index uint64) {
-	if err := n.changeIdentity(func(id *identity) { id.Diverged = index }); err != nil {
+	if err := n.changeIdentity(func(id *datadir_Identity) { id.Diverged = index }); err != nil {
 		n.fail(ExitStateStore, fmt.Sprintf("cannot record the result of the state check: %v", err))
 	}
 }
 
 // knownDiverged reports whether another member recently said that it has diverged.
 func (n *Node) knownDiverged(s raft.Server) bool {
-	one, answers := n.neighbours.get(string(s.ID))
+	one, answers := n.peers.get(string(s.ID))
 	return answers && one.diverged
 }
 
@@ -94,7 +94,7 @@ func (i *instance) yieldIfDiverged(ctx context.Context) {
 		if err := n.TransferLeadership(ctx, ""); err != nil && ctx.Err() == nil && i.raft.State() == raft.Leader {
 			n.logger.Warn("this node has diverged and could not transfer leadership; retrying", "error", err)
 		}
-		if !rest(ctx.Done(), yieldRetry) {
+		if !sleep(ctx.Done(), yieldRetry) {
 			return
 		}
 	}

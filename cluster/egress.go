@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// egressMax bounds the deliveries that are under way at once, of all endpoints.
-	egressMax = 256
-	// egressIdle is how long it may sleep when nothing is due: a bound for what no signal tells, such as a
-	// wall clock that was set.
-	egressIdle = time.Minute
-	// deliveryErrorMax bounds the text of a failed attempt, in bytes.
-	deliveryErrorMax = 512
+	// maxInFlight limits the concurrent deliveries across all endpoints.
+	maxInFlight = 256
+	// maxIdle is the longest sleep when nothing is due. It covers events that send no signal, such
+	// as a step of the wall clock.
+	maxIdle = time.Minute
+	// maxErrorBytes limits the error text that is stored for a failed attempt.
+	maxErrorBytes = 512
 )
 
-// egress sends the deliveries that are due, for one term of leadership: it is made for the term, and what it
-// remembers is only what is under way. Whatever it had not reported when it ended is sent again by the next.
-type egress struct {
+// dispatcher sends the deliveries that are due during one term of leadership. It remembers only the
+// attempts in flight. The next leader repeats any attempt whose result was not reported.
+type dispatcher struct {
 	engine  *engine.Engine
 	machine *fsm.Machine
 	sender  *webhook.Sender
@@ -34,24 +34,23 @@ type egress struct {
 	logger  *slog.Logger
 
 	sends sync.WaitGroup
-	done  chan fsm.DeliveryRef // capacity egressMax: an end never waits
+	done  chan fsm.DeliveryRef // capacity maxInFlight, so that a finished attempt never blocks
 
-	// What follows belongs to run.
+	// The following fields belong to the goroutine of run.
 
-	busy  map[uint64]map[uint64]bool // by endpoint: deliveries under way
-	count int                        // of all busy
-	// from is, by endpoint, a time before which nothing is pending. Reading from there spares the walk over
-	// the tombstones of all that was sent.
+	busy  map[uint64]map[uint64]bool // deliveries in flight, by endpoint
+	count int                        // total of busy
+	// from holds, for each endpoint, a time before which nothing is pending. Scanning from there
+	// skips the tombstones of the deliveries already sent.
 	from map[uint64]int64
 }
 
-// startEgress begins sending beside the engine of a term; stop ends it and waits.
-func (i *instance) startEgress(ctx context.Context, e *engine.Engine) (stop func()) {
+func (i *instance) startDeliveries(ctx context.Context, e *engine.Engine) (stop func()) {
 	cfg := &i.node.cfg
 	guard := &webhook.Guard{Allow: cfg.WebhookAllow, Resolve: cfg.WebhookResolve, Dial: cfg.WebhookDial}
-	out := &egress{
-		engine: e, machine: i.node.replica.machine(), sender: webhook.NewSender(guard, i.node.now), clock: i.node.clock, logger: i.node.logger,
-		done: make(chan fsm.DeliveryRef, egressMax), busy: map[uint64]map[uint64]bool{}, from: map[uint64]int64{},
+	out := &dispatcher{
+		engine: e, machine: i.node.replica.Machine(), sender: webhook.NewSender(guard, i.node.now), clock: i.node.clock, logger: i.node.logger,
+		done: make(chan fsm.DeliveryRef, maxInFlight), busy: map[uint64]map[uint64]bool{}, from: map[uint64]int64{},
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -65,8 +64,8 @@ func (i *instance) startEgress(ctx context.Context, e *engine.Engine) (stop func
 	}
 }
 
-// run sends until ctx is done, and returns when nothing of it runs any more.
-func (e *egress) run(ctx context.Context) {
+// run sends deliveries until ctx is done, and then waits for the attempts in flight.
+func (e *dispatcher) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	defer e.sender.Close()
@@ -82,7 +81,7 @@ func (e *egress) run(ctx context.Context) {
 		case <-timer.C:
 		}
 		wait, err := e.launch(ctx)
-		if err != nil { // the store is closing, or damaged: others stop the node for that
+		if err != nil { // the store is closing or corrupt, which stops the node elsewhere
 			e.logger.Warn("cannot read webhook deliveries", "error", err)
 			wait = time.Second
 		}
@@ -90,8 +89,9 @@ func (e *egress) run(ctx context.Context) {
 	}
 }
 
-// launch starts every attempt that is due and has room, and says how long to wait for the next one.
-func (e *egress) launch(ctx context.Context) (wait time.Duration, err error) {
+// launch starts every attempt that is due and within the limits, and returns the time until the
+// next one is due.
+func (e *dispatcher) launch(ctx context.Context) (wait time.Duration, err error) {
 	v := e.machine.View()
 	defer v.Close()
 	all, err := v.Endpoints("")
@@ -100,8 +100,8 @@ func (e *egress) launch(ctx context.Context) (wait time.Duration, err error) {
 	}
 	now, _, _ := e.clock.Times()
 	now = max(now, v.NowMS())
-	ahead := v.WallMS() - v.NowMS() // of the times that people read
-	next := now + egressIdle.Milliseconds()
+	ahead := v.WallMS() - v.NowMS() // offset of wall time from elapsed time
+	next := now + maxIdle.Milliseconds()
 	for _, p := range all {
 		switch {
 		case p.Pending == 0 || p.Paused || p.Disabled != "":
@@ -110,7 +110,7 @@ func (e *egress) launch(ctx context.Context) (wait time.Duration, err error) {
 			next = min(next, p.NotBeforeMS-ahead)
 			continue
 		}
-		due, err := e.launchOf(ctx, v, p, now)
+		due, err := e.launchEndpoint(ctx, v, p, now)
 		if err != nil {
 			return 0, err
 		}
@@ -121,8 +121,9 @@ func (e *egress) launch(ctx context.Context) (wait time.Duration, err error) {
 
 const never = int64(1) << 62
 
-// launchOf is launch for one endpoint; due is when its next delivery that is not due yet is.
-func (e *egress) launchOf(ctx context.Context, v *fsm.View, p *fsm.EndpointView, now int64) (due int64, err error) {
+// launchEndpoint is launch for one endpoint. It returns the due time of the endpoint's first future
+// delivery, or never.
+func (e *dispatcher) launchEndpoint(ctx context.Context, v *fsm.View, p *fsm.EndpointView, now int64) (due int64, err error) {
 	busy := e.busy[p.ID]
 	if busy == nil {
 		busy = map[uint64]bool{}
@@ -138,8 +139,8 @@ func (e *egress) launchOf(ctx context.Context, v *fsm.View, p *fsm.EndpointView,
 		case d.DueMS > now:
 			due = d.DueMS
 			return false
-		case len(busy) >= int(p.Parallel) || e.count >= egressMax:
-			return false // the end of one that is under way brings us back
+		case len(busy) >= int(p.Parallel) || e.count >= maxInFlight:
+			return false // run scans again when an attempt finishes
 		case !busy[d.Ref.Seq]:
 			busy[d.Ref.Seq] = true
 			e.count++
@@ -151,22 +152,22 @@ func (e *egress) launchOf(ctx context.Context, v *fsm.View, p *fsm.EndpointView,
 	return due, err
 }
 
-// attempt sends a delivery once and reports how that ended.
-func (e *egress) attempt(ctx context.Context, p *fsm.EndpointView, d *fsm.DeliveryView, id string) {
+// attempt sends a delivery once and reports the result to the engine.
+func (e *dispatcher) attempt(ctx context.Context, p *fsm.EndpointView, d *fsm.DeliveryView, id string) {
 	defer func() { e.done <- d.Ref }()
 	out := e.sender.Send(ctx, p.URL, p.Secrets, id, d.Body, time.Duration(p.TimeoutMS)*time.Millisecond)
 	if ctx.Err() != nil {
-		return // the term is over, and with it the attempt
+		return // the term has ended
 	}
 	report := &fsmpb.ReportDelivery{
-		Delivery: d.Ref.Proto(), Attempt: d.Attempts + 1, Status: uint32(out.Status), Error: brief(out.Error), RetryAfterMs: out.RetryAfter.Milliseconds(),
+		Delivery: d.Ref.Proto(), Attempt: d.Attempts + 1, Status: uint32(out.Status), Error: truncate(out.Error), RetryAfterMs: out.RetryAfter.Milliseconds(),
 	}
 	e.logger.Debug("webhook sent", "endpoint", p.Name, "delivery", id, "event", d.Event, "attempt", report.Attempt, "status", out.Status, "error", report.Error)
 	for {
 		err := e.engine.ReportDelivery(ctx, report)
 		var over *engine.OverloadedError
 		if !errors.As(err, &over) {
-			return // noted, or known to be over, or the term ends
+			return // recorded, already finished, or the term is ending
 		}
 		select {
 		case <-ctx.Done():
@@ -176,7 +177,7 @@ func (e *egress) attempt(ctx context.Context, p *fsm.EndpointView, d *fsm.Delive
 	}
 }
 
-// brief cuts a text to what is stored, as valid UTF-8.
-func brief(text string) string {
-	return strings.ToValidUTF8(text[:min(len(text), deliveryErrorMax)], "")
+// truncate shortens an error text to maxErrorBytes of valid UTF-8.
+func truncate(text string) string {
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorBytes)], "")
 }

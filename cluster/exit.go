@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Exit codes of a node that had to stop. They are part of the interface: a supervisor may act on
-// them, and the chaos tests expect them by number.
+// Exit codes of a node that had to stop. They are a stable interface: a supervisor may act on them,
+// and the chaos tests expect them by number.
 const (
 	ExitInvariant  = 70 // a rule of the program was broken: a bug
 	ExitLogStore   = 71 // the log or the vote could not be written, or hung
@@ -22,8 +22,8 @@ const (
 	ExitRemoved    = 76 // the node was removed from its cluster
 )
 
-// ExitError is why a node stopped for good. Run returns it when Config.Exit returns, which it does
-// only in tests.
+// ExitError reports why a node stopped permanently, with the exit code in its field Code and a
+// message in Reason. Run returns it when Config.Exit returns, which happens only in tests.
 type ExitError struct {
 	Code   int
 	Reason string
@@ -48,17 +48,18 @@ func storeExitCode(err error) int {
 	return ExitLogStore
 }
 
-// refuseDamaged makes an ExitError of an error that says that what is on the disk is damaged.
-func refuseDamaged(dir string, err error) error {
+// exitIfCorrupt converts an error that reports corruption on disk to an ExitError, and returns
+// other errors unchanged.
+func exitIfCorrupt(dir string, err error) error {
 	if !errors.Is(err, durable.ErrCorrupt) {
 		return err
 	}
 	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%v; empty the data directory %s and restart the node to rejoin the cluster", err, dir)}
 }
 
-// damagedState says that a state that cannot be opened is damaged, unless it is the disk that failed, or the program
-// that is too old.
-func damagedState(err error) error {
+// classifyStateError marks a failure to open the state as corruption, unless the disk failed or the
+// binary is too old.
+func classifyStateError(err error) error {
 	var disk syscall.Errno
 	if errors.As(err, &disk) && disk != syscall.ENOENT || errors.Is(err, fsm.ErrFormat) {
 		return err

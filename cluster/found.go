@@ -8,12 +8,13 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
-// begun reports whether this node has taken part in a cluster.
+// hasRaftState reports whether this node has taken part in a cluster.
 //
-// Founding is two writes: the first term, and the list of members as the log's first entry. A node that ended between them, of
-// a full disk or a failure of power, has a term and nothing to elect by, and would wait for a leader for ever. It has told
-// nobody anything: whoever votes, leads or is sent an entry has a later term than the first. So it founds again.
-func (n *Node) begun(snapshots raft.SnapshotStore) (bool, error) {
+// Bootstrapping is two writes: the first term, and the configuration as the first log entry. A node
+// that stopped between them, because of a full disk or a power failure, has a term but no
+// configuration, and would wait for a leader forever. It has not communicated yet, because any node
+// that votes, leads or receives an entry has a term above the first. So it may bootstrap again.
+func (n *Node) hasRaftState(snapshots raft.SnapshotStore) (bool, error) {
 	exists, err := raft.HasExistingState(n.logs, n.stable, snapshots)
 	if err != nil || !exists {
 		return exists, err
@@ -22,7 +23,7 @@ func (n *Node) begun(snapshots raft.SnapshotStore) (bool, error) {
 	if err != nil || last > 0 {
 		return true, err
 	}
-	if index, _ := n.replica.machine().Applied(); index > 0 {
+	if index, _ := n.replica.Machine().Applied(); index > 0 {
 		return true, nil
 	}
 	term, err := n.stable.GetUint64([]byte(logstore.TermKey))
@@ -31,15 +32,16 @@ func (n *Node) begun(snapshots raft.SnapshotStore) (bool, error) {
 
 const firstTerm = 1
 
-// found writes what a cluster begins with. Each founder writes the same.
-func (n *Node) found(conf *raft.Config, snapshots raft.SnapshotStore, transport raft.Transport, members raft.Configuration) error {
-	if err := raft.BootstrapCluster(conf, n.logs, &untermed{n.stable}, snapshots, transport, members); err != nil {
+// bootstrapRaft writes the first term and the initial configuration. Every peer writes the same.
+func (n *Node) bootstrapRaft(conf *raft.Config, snapshots raft.SnapshotStore, transport raft.Transport, members raft.Configuration) error {
+	if err := raft.BootstrapCluster(conf, n.logs, &termlessStore{n.stable}, snapshots, transport, members); err != nil {
 		return fmt.Errorf("cluster: bootstrap: %w", err)
 	}
 	return nil
 }
 
-// untermed are the votes of a node that has not begun: Raft does not found where there is a term.
-type untermed struct{ raft.StableStore }
+// termlessStore hides the term left by an interrupted bootstrap, because Raft refuses to bootstrap
+// when a term exists.
+type termlessStore struct{ raft.StableStore }
 
-func (*untermed) GetUint64([]byte) (uint64, error) { return 0, nil }
+func (*termlessStore) GetUint64([]byte) (uint64, error) { return 0, nil }

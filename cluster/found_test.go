@@ -8,24 +8,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// filmed keeps what a failure of the power would leave of a node after each write to its log and votes.
-type filmed struct {
-	*mortalStore
+// crashRecorder keeps what a failure of the power would leave of a node after each write to its log and votes.
+type crashRecorder struct {
+	*killableStore
 	disk    vfs.FS
-	powerAt []*testNode
+	crashes []*testNode
 }
 
-func (s *filmed) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
-func (s *filmed) StoreLogs(l []*raft.Log) error {
-	return s.then(s.mortalStore.StoreLogs(l))
+func (s *crashRecorder) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+func (s *crashRecorder) StoreLogs(l []*raft.Log) error {
+	return s.record(s.killableStore.StoreLogs(l))
 }
-func (s *filmed) Set(key, value []byte) error { return s.then(s.mortalStore.Set(key, value)) }
-func (s *filmed) SetUint64(key []byte, value uint64) error {
-	return s.then(s.mortalStore.SetUint64(key, value))
+func (s *crashRecorder) Set(key, value []byte) error {
+	return s.record(s.killableStore.Set(key, value))
+}
+func (s *crashRecorder) SetUint64(key []byte, value uint64) error {
+	return s.record(s.killableStore.SetUint64(key, value))
 }
 
-func (s *filmed) then(err error) error {
-	left := &mortalStore{InmemStore: raft.NewInmemStore()}
+func (s *crashRecorder) record(err error) error {
+	left := &killableStore{InmemStore: raft.NewInmemStore()}
 	last, _ := s.LastIndex()
 	for i := uint64(1); i <= last; i++ {
 		var l raft.Log
@@ -38,18 +40,18 @@ func (s *filmed) then(err error) error {
 			_ = left.Set([]byte(summedPrefix+key), value)
 		}
 	}
-	s.powerAt = append(s.powerAt, &testNode{id: "n1", disk: s.disk.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), log: left, vote: left})
+	s.crashes = append(s.crashes, &testNode{id: "n1", disk: s.disk.(*vfs.MemFS).CrashClone(vfs.CrashCloneCfg{}), log: left, vote: left})
 	return err
 }
 
-// film starts a node, and stops it when it leads or, without others, has begun.
-func film(t *testing.T, peers ...string) (frames []*testNode) {
+// recordCrashes starts a node, and stops it when it leads or, without others, has begun.
+func recordCrashes(t *testing.T, peers ...string) (frames []*testNode) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, peers...)
-		var s *filmed
+		var s *crashRecorder
 		w.start("n1", func(c *Config) {
 			n := w.nodes["n1"]
-			s = &filmed{mortalStore: n.log.(*mortalStore), disk: n.disk}
+			s = &crashRecorder{killableStore: n.log.(*killableStore), disk: n.disk}
 			c.OpenLogs = func(string) (LogStores, error) {
 				return LogStores{Log: s, Stable: s, Close: func() error { return nil }}, nil
 			}
@@ -59,13 +61,13 @@ func film(t *testing.T, peers ...string) (frames []*testNode) {
 		}
 		w.submit(w.leader(append(peers, "n1")...))
 		_ = w.stop("n1")
-		frames = s.powerAt
+		frames = s.crashes
 	})
 	return frames
 }
 
 func TestFound_AFirstStartThatEndsAnywhereIsTakenUp(t *testing.T) {
-	frames := film(t)
+	frames := recordCrashes(t)
 	if len(frames) < 6 {
 		t.Fatalf("only %d writes", len(frames))
 	}
@@ -86,7 +88,7 @@ func TestFound_AFirstStartThatEndsAnywhereIsTakenUp(t *testing.T) {
 // TestFound_AFounderThatEndedHalfwayIsTakenIn: the others may have begun without it.
 func TestFound_AFounderThatEndedHalfwayIsTakenIn(t *testing.T) {
 	ids := []string{"n1", "n2", "n3"}
-	for _, left := range film(t, ids...)[:2] {
+	for _, left := range recordCrashes(t, ids...)[:2] {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, ids...)
 			w.start("n2")

@@ -99,7 +99,7 @@ func (w *world) start(id string, change ...func(*Config)) *testNode {
 func (w *world) open(id string, change ...func(*Config)) (*testNode, error) {
 	n := w.nodes[id]
 	if n == nil {
-		store := &mortalStore{InmemStore: raft.NewInmemStore()}
+		store := &killableStore{InmemStore: raft.NewInmemStore()}
 		n = &testNode{id: id, disk: vfs.NewCrashableMem(), log: store, vote: store}
 		w.nodes[id] = n
 	}

@@ -68,7 +68,7 @@ func (n *Node) intakeLimitOf(servers []raft.Server) *intakeLimit {
 		voters++
 		if id := string(s.ID); id == n.cfg.NodeID {
 			answering = append(answering, voter{id, n.disk.Load().fullAt()})
-		} else if one, answers := n.neighbours.get(id); answers {
+		} else if one, answers := n.peers.get(id); answers {
 			answering = append(answering, voter{id, one.disk.fullAt()})
 		}
 	}
@@ -88,7 +88,7 @@ func (n *Node) intakeLimitOf(servers []raft.Server) *intakeLimit {
 // diskStatus reports the last measurement, less what may have been written since.
 func (n *Node) diskStatus() api.DiskStatus {
 	s := api.DiskStatus{Rejected: n.rejected.Load()}
-	s.StateBytes, s.KeptBytes = n.replica.machine().Usage()
+	s.StateBytes, s.KeptBytes = n.replica.Machine().Usage()
 	if r := n.intake.Load(); r != nil {
 		s.Rejecting = r.Message
 	}

@@ -57,7 +57,7 @@ func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
 		}
 		leader := w.leader(ids...)
 		w.submit(leader)
-		time.Sleep(3 * neighboursEvery)
+		time.Sleep(3 * peerPollInterval)
 		e, _ := leader.Leading()
 		random, raw := rand.NewChaCha8([32]byte{}), make([]byte, 150_000)
 		var jobs []fsm.JobID
@@ -73,7 +73,7 @@ func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
 			}
 			return answers[0].Refusal == nil
 		}
-		for ; accepts(); time.Sleep(3 * neighboursEvery) {
+		for ; accepts(); time.Sleep(3 * peerPollInterval) {
 			for accepts() {
 				if len(jobs)*200_000 > tinyDiskBytes*7/8 {
 					t.Fatalf("accepted %d jobs of 200 kB", len(jobs))
@@ -109,18 +109,18 @@ func TestIntake_TheLimitIsWhereAMajorityLosesItsRoom(t *testing.T) {
 	headroom := func(bytes uint64) *diskSample { return &diskSample{free: 100 + bytes, reserve: 100, logged: 1000} }
 	for _, c := range []struct {
 		name string
-		said []neighbour
+		said []peerStatus
 		want uint64
 	}{
-		{"the middle of three", []neighbour{{id: "n2", disk: headroom(20)}, {id: "n3", disk: headroom(60)}}, 1030},
-		{"a voter is silent", []neighbour{{id: "n2", disk: headroom(20)}, {id: "n4", disk: headroom(60)}}, 1010},
-		{"older binaries", []neighbour{{id: "n2"}, {id: "n3"}}, math.MaxUint64},
+		{"the middle of three", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n3", disk: headroom(60)}}, 1030},
+		{"a voter is silent", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n4", disk: headroom(60)}}, 1010},
+		{"older binaries", []peerStatus{{id: "n2"}, {id: "n3"}}, math.MaxUint64},
 	} {
 		n := &Node{cfg: Config{NodeID: "n1"}}
 		n.disk.Store(headroom(800))
 		for _, one := range c.said {
 			one.at = time.Now()
-			n.neighbours.put(one)
+			n.peers.put(one)
 		}
 		if got := n.intakeLimitOf(servers).logged; got != c.want {
 			t.Errorf("%s: limit at %d, want %d", c.name, got, c.want)

@@ -24,7 +24,7 @@ func (n *Node) openHistory() {
 	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
 		return
 	}
-	m := n.replica.machine()
+	m := n.replica.Machine()
 	f, err := n.cfg.FS.Open(n.cfg.FS.PathJoin(n.cfg.DataDir, historyFile))
 	if err == nil {
 		defer f.Close()
@@ -58,7 +58,7 @@ func (n *Node) recordHistory(ctx context.Context) error {
 		}
 		s := n.Status()
 		unsaved = n.history.Record(history.Moment{WallMS: cmp.Or(s.WallMS, s.ClockMS), Cluster: s.ClusterID, Leader: s.LeaderID, Term: s.Term}) || unsaved
-		n.history.Follow(n.replica.machine(), 0) // a snapshot replaces the machine
+		n.history.Follow(n.replica.Machine(), 0) // a snapshot replaces the machine
 		if !unsaved || ctx.Err() == nil && time.Since(saved) < historySaveInterval {
 			continue
 		}

@@ -13,38 +13,40 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
-// identity is who the owner of a data directory is, in node.json. It keeps a directory from being
-// started under another name, with which it could vote twice, or in another cluster.
-type identity struct {
+// Identity is the content of node.json, which names the owner of a data directory. It prevents
+// starting the directory under another node ID, with which it could vote twice, or in another
+// cluster.
+type datadir_Identity struct {
 	Format  int    `json:"format"`
 	Node    string `json:"node"`
-	Cluster string `json:"cluster,omitempty"` // hex, 128 bits; empty until the node has learnt it
-	Joining bool   `json:"joining,omitempty"` // it has asked to be taken in
-	Removed bool   `json:"removed,omitempty"` // it was removed from the cluster, for good
-	// Diverged is the log index at which the state differed from the majority's (diverged.go). The
-	// checksum omits it, so that an older binary can still read the file.
+	Cluster string `json:"cluster,omitempty"` // 128 bits in hex; empty until the node learns it
+	Joining bool   `json:"joining,omitempty"` // the node is joining and is not a voter yet
+	Removed bool   `json:"removed,omitempty"` // the node was permanently removed
+	// Diverged is the log index at which the state differed from the majority's. The checksum omits
+	// it, so that an older binary can still read the file.
 	Diverged uint64 `json:"diverged,omitempty"`
-	Sum      uint32 `json:"sum,omitempty"` // a checksum of the others; 0 in files of before it was kept
+	Sum      uint32 `json:"sum,omitempty"` // checksum; 0 in files written by older versions
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func (id identity) sum() uint32 {
+// Checksum computes the value of Sum.
+func (id datadir_Identity) Checksum() uint32 {
 	content := fmt.Appendf(nil, "%d %q %q %t", id.Format, id.Node, id.Cluster, id.Joining)
-	if id.Removed { // other files have the sum that they always had
+	if id.Removed { // added only when set, so that older checksums stay valid
 		content = append(content, " removed"...)
 	}
 	return crc32.Checksum(content, castagnoli)
 }
 
 const (
-	identityFile   = "node.json"
-	identityFormat = 1
-	lockFile       = "LOCK"
+	datadir_IdentityFile   = "node.json"
+	datadir_IdentityFormat = 1
+	lockFile               = "LOCK"
 )
 
-// lockDataDir keeps a second process out.
-func lockDataDir(fs vfs.FS, dir string) (io.Closer, error) {
+// Lock creates the data directory if necessary, and locks it against other processes.
+func datadir_Lock(fs vfs.FS, dir string) (io.Closer, error) {
 	if err := durable.MakeDir(fs, dir); err != nil {
 		return nil, err
 	}
@@ -55,33 +57,34 @@ func lockDataDir(fs vfs.FS, dir string) (io.Closer, error) {
 	return lock, nil
 }
 
-// readIdentity reads node.json; found is false in a fresh directory.
-func readIdentity(fs vfs.FS, dir string) (id identity, found bool, err error) {
-	content, err := durable.ReadFile(fs, fs.PathJoin(dir, identityFile))
+// ReadIdentity reads node.json. found is false in a new directory.
+func datadir_ReadIdentity(fs vfs.FS, dir string) (id datadir_Identity, found bool, err error) {
+	content, err := durable.ReadFile(fs, fs.PathJoin(dir, datadir_IdentityFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return identity{}, false, nil
+		return datadir_Identity{}, false, nil
 	}
 	if err != nil {
-		return identity{}, false, err
+		return datadir_Identity{}, false, err
 	}
 	if err := json.Unmarshal(content, &id); err != nil {
-		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", identityFile, dir, durable.ErrCorrupt, err)
+		return datadir_Identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", datadir_IdentityFile, dir, durable.ErrCorrupt, err)
 	}
-	if id.Sum != 0 && id.Sum != id.sum() {
-		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w", identityFile, dir, durable.Corruptf("checksum mismatch"))
+	if id.Sum != 0 && id.Sum != id.Checksum() {
+		return datadir_Identity{}, false, fmt.Errorf("cluster: %s in %s: %w", datadir_IdentityFile, dir, durable.Corruptf("checksum mismatch"))
 	}
-	if id.Format > identityFormat {
-		return identity{}, false, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("the data directory %s has format %d, written by a newer version; this binary supports up to %d", dir, id.Format, identityFormat)}
+	if id.Format > datadir_IdentityFormat {
+		return datadir_Identity{}, false, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("the data directory %s has format %d, written by a newer version; this binary supports up to %d", dir, id.Format, datadir_IdentityFormat)}
 	}
 	return id, true, nil
 }
 
-func writeIdentity(fs vfs.FS, dir string, id identity) error {
-	id.Format = identityFormat
-	id.Sum = id.sum()
+// WriteIdentity replaces node.json atomically and durably.
+func datadir_WriteIdentity(fs vfs.FS, dir string, id datadir_Identity) error {
+	id.Format = datadir_IdentityFormat
+	id.Sum = id.Checksum()
 	content, err := json.Marshal(id)
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(fs, dir, identityFile, append(content, '\n'))
+	return durable.WriteFile(fs, dir, datadir_IdentityFile, append(content, '\n'))
 }

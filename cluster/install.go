@@ -11,29 +11,30 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// retireAfter is how long a replaced machine stays open for readers that hold it. Only the last one does, so that
-// a node which lags again and again does not collect open files and memory.
-const retireAfter = 5 * time.Second
+// RetireAfter is how long a replaced machine stays open for readers that still hold it. Only the
+// most recent one does, so that a node that lags repeatedly does not accumulate open files and
+// memory.
+const replica_RetireAfter = 5 * time.Second
 
-// install builds a state from a snapshot in a fresh directory and puts it in place of the current
-// one. On an error nothing has changed.
-func (r *replica) install(from io.Reader, index, term uint64) error {
-	before, err := r.dir.current()
+// Install builds a state from a snapshot in a new directory, and makes it the current state. After
+// an error, either nothing has changed or the process is stopping.
+func (r *replica_Replica) Install(from io.Reader, index, term uint64) error {
+	before, err := r.dir.Current()
 	if err != nil {
 		return err
 	}
-	after := current{number: before.number + 1, installed: index}
-	path := r.dir.join(after.name())
+	after := datadir_Current{Number: before.Number + 1, Installed: index}
+	path := r.dir.Join(after.Name())
 	next, err := r.build(path, from, index, term)
 	if err == nil {
-		if err = r.dir.prepare(after); err != nil {
+		if err = r.dir.PrepareCurrent(after); err != nil {
 			err = errors.Join(err, next.Close())
 		}
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("cluster: rejected the snapshot at index %d; the state is unchanged: %w", index, err), r.dir.fs.RemoveAll(path))
+		return errors.Join(fmt.Errorf("cluster: rejected the snapshot at index %d; the state is unchanged: %w", index, err), r.dir.FS.RemoveAll(path))
 	}
-	if err := r.dir.commit(); err != nil { // which of the two is the current one, nobody knows
+	if err := r.dir.CommitCurrent(); err != nil { // it is unknown which state is current
 		r.fail(ExitStateStore, fmt.Sprintf("activate the received state: %v", err))
 		return errors.Join(err, next.Close())
 	}
@@ -41,46 +42,48 @@ func (r *replica) install(from io.Reader, index, term uint64) error {
 	old := r.current
 	r.current = next
 	r.mu.Unlock()
-	r.retire(old, r.dir.join(before.name()))
+	r.retire(old, r.dir.Join(before.Name()))
 	r.logger.Info("the leader's state is installed", "index", index, "term", term)
 	return nil
 }
 
-func (r *replica) build(path string, from io.Reader, index, term uint64) (*fsm.Machine, error) {
-	if err := r.dir.fs.RemoveAll(path); err != nil {
+func (r *replica_Replica) build(path string, from io.Reader, index, term uint64) (*fsm.Machine, error) {
+	if err := r.dir.FS.RemoveAll(path); err != nil {
 		return nil, err
 	}
-	next, w, err := fsm.Restore(r.disk, path, diskguard.NewSpaceGuard(r.dir.fs, r.dir.path).Reader(from), r.options)
+	next, w, err := fsm.Restore(r.disk, path, diskguard.NewSpaceGuard(r.dir.FS, r.dir.Path).Reader(from), r.options)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.fits(next, w, index, term); err != nil {
+	if err := r.verify(next, w, index, term); err != nil {
 		return nil, errors.Join(err, next.Close())
 	}
 	return next, nil
 }
 
-func (r *replica) fits(next *fsm.Machine, w fsm.Witness, index, term uint64) error {
+func (r *replica_Replica) verify(next *fsm.Machine, w fsm.Witness, index, term uint64) error {
 	if w.Index != index || w.Term != term {
 		return fmt.Errorf("it was announced as index %d of term %d, but is index %d of term %d", index, term, w.Index, w.Term)
 	}
-	if ours, theirs := r.machine().ClusterID(), next.ClusterID(); ours != "" && ours != theirs {
+	if ours, theirs := r.Machine().ClusterID(), next.ClusterID(); ours != "" && ours != theirs {
 		return fmt.Errorf("it is from cluster %q, but this node belongs to %q", theirs, ours)
 	}
-	return durable.SyncDir(r.dir.fs, r.dir.path)
+	return durable.SyncDir(r.dir.FS, r.dir.Path)
 }
 
-func (r *replica) retire(old *fsm.Machine, path string) {
+// retire closes and removes a replaced machine after RetireAfter, or sooner if the next one is
+// replaced or the replica is closed.
+func (r *replica_Replica) retire(old *fsm.Machine, path string) {
 	close(r.replaced)
 	next := make(chan struct{})
 	r.replaced = next
 	r.retired.Go(func() {
 		select {
-		case <-time.After(retireAfter):
+		case <-time.After(replica_RetireAfter):
 		case <-next:
 		case <-r.closing:
 		}
-		if err := errors.Join(old.Close(), r.dir.fs.RemoveAll(path)); err != nil {
+		if err := errors.Join(old.Close(), r.dir.FS.RemoveAll(path)); err != nil {
 			r.logger.Warn("cannot remove the replaced state; will retry at the next start", "error", err)
 		}
 	})

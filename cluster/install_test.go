@@ -32,21 +32,21 @@ func TestInstall_EndsReadsOfTheReplacedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := openMachine(t, vfs.NewMem(), "source", 30)
 		r := openTestReplica(t, vfs.NewMem())
-		if err := r.machine().SetConfiguration(1, 1, make([]byte, 200<<10)); err != nil { // more than is written at once
+		if err := r.Machine().SetConfiguration(1, 1, make([]byte, 200<<10)); err != nil { // more than is written at once
 			t.Fatal(err)
 		}
 		reading, read := make(chan struct{}), make(chan error, 1)
 		go func() {
 			var once sync.Once
-			_, err := r.machine().WriteSnapshot(writerFunc(func() {
-				once.Do(func() { close(reading); time.Sleep(2 * retireAfter) })
+			_, err := r.Machine().WriteSnapshot(writerFunc(func() {
+				once.Do(func() { close(reading); time.Sleep(2 * replica_RetireAfter) })
 			}))
 			read <- err
 		}()
 		<-reading
 		var snapshot bytes.Buffer
 		w, err := source.WriteSnapshot(&snapshot)
-		if err := errors.Join(err, r.install(&snapshot, w.Index, w.Term)); err != nil {
+		if err := errors.Join(err, r.Install(&snapshot, w.Index, w.Term)); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-read; !errors.Is(err, pebble.ErrClosed) {

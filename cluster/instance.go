@@ -16,39 +16,40 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
-// instance is one hashicorp/raft instance, from start to shutdown. A node has one at a time, and as a
-// rule one for its life; it starts over when a snapshot replaced a state that the log contradicts.
+// instance is one hashicorp/raft instance, from start to shutdown. A node has one at a time, and
+// usually one for its lifetime. It starts a new one when an installed snapshot conflicts with the
+// log.
 type instance struct {
 	node      *Node
 	raft      *raft.Raft
-	conf      *raft.Config // that it began with
-	tuning    sync.Mutex   // held while its configuration is changed
+	conf      *raft.Config // as of the start
+	configMu  sync.Mutex   // serializes reloadConfig
 	log       *raftLog
 	store     *logstore.LeaderLog
-	started   atomic.Bool // raft is set: Raft calls store, the FSM and transport before
-	snapshots *snapshotStore
-	lagging   *catchUps
-	rounds    *rounds
-	met       whereabouts
+	started   atomic.Bool // set once raft is set; Raft calls the store, FSM and transport earlier
+	snapshots *replica_SnapshotStore
+	catchUps  *replica_CatchUps
+	rounds    *raftadapter_Rounds
+	addresses raftadapter_AddressOverrides
 	transport raft.Transport
 	gate      transport.HeartbeatGate
-	peers     *reachability
+	followers *raftadapter_Reachability
 
-	conflict chan struct{} // a value: start over
+	conflict chan struct{} // signaled when Raft must restart
 	down     chan struct{} // closed when the shutdown has begun
 }
 
-// errStartOver ends an instance whose log contradicts the installed state.
-var errStartOver = errors.New("cluster: the log conflicts with the installed state; restarting Raft")
+// errRestartRaft ends an instance whose log conflicts with the installed state.
+var errRestartRaft = errors.New("cluster: the log conflicts with the installed state; restarting Raft")
 
 const shutdownTimeout = 15 * time.Second
 
-// startInstance brings the log in line with the state and starts Raft.
+// startInstance reconciles the log with the state and starts Raft.
 func (n *Node) startInstance() (*instance, error) {
-	lagging := newCatchUps(func() uint64 { return n.logs.Size.Appended() }, n.heldLog)
+	lagging := replica_NewCatchUps(func() uint64 { return n.logs.Size.Appended() }, n.catchUpLogLimit)
 	down := make(chan struct{})
-	i := &instance{node: n, conf: n.raftConfig(), snapshots: newSnapshotStore(n.replica, lagging, down), lagging: lagging, rounds: newRounds(), conflict: make(chan struct{}, 1), down: down}
-	n.logs.Floor, i.met.redial = i.floor, n.redialRaft
+	i := &instance{node: n, conf: n.raftConfig(), snapshots: replica_NewSnapshotStore(n.replica, lagging, down), catchUps: lagging, rounds: raftadapter_NewRounds(), conflict: make(chan struct{}, 1), down: down}
+	n.logs.Floor, i.addresses.Redial = i.logFloor, n.redialRaft
 	i.store = logstore.NewLeaderLog(n.logs, i.leadsOthers, i.down)
 	if err := n.reconcile(); err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ func (n *Node) startInstance() (*instance, error) {
 	}
 	i.gate.Follows = i.follows
 	network = i.gate.Guard(network)
-	if i.transport, err = i.oneCallPerPeer(network); err == nil {
+	if i.transport, err = i.wrapTransport(network); err == nil {
 		err = i.start()
 	}
 	if err != nil {
@@ -70,28 +71,28 @@ func (n *Node) startInstance() (*instance, error) {
 
 func (i *instance) start() error {
 	n, conf := i.node, i.conf
-	exists, err := n.begun(i.snapshots)
+	exists, err := n.hasRaftState(i.snapshots)
 	if err != nil {
 		return err
 	}
-	if who := n.whoAmI(); !exists && who.Cluster != "" && !who.Joining {
+	if who := n.currentIdentity(); !exists && who.Cluster != "" && !who.Joining {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
 			"node %s was a member of cluster %s, but its log and votes in %s are missing; empty the data directory, "+
 				"remove the node from the cluster and add it under a new ID", who.Node, who.Cluster, n.cfg.DataDir)}
 	}
-	if founders := n.founders(i.transport.LocalAddr()); !exists && founders != nil {
-		if err := n.found(conf, i.snapshots, i.transport, *founders); err != nil {
+	if founders := n.bootstrapConfiguration(i.transport.LocalAddr()); !exists && founders != nil {
+		if err := n.bootstrapRaft(conf, i.snapshots, i.transport, *founders); err != nil {
 			return err
 		}
 	}
-	if n.logs.Size == nil && n.cfg.TrailingLogs < keepAll {
+	if n.logs.Size == nil && n.cfg.TrailingLogs < unlimitedTrailingLogs {
 		n.logs.Size = logstore.NewSizeTracker(n.cfg.LogBytes)
 	}
-	stable := i.gate.Stable(i.store.Stable(timedTerms{n.stable, i.votedIn}))
+	stable := i.gate.Stable(i.store.Stable(timedTerms{n.stable, i.adaptElectionTimeout}))
 	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, stable, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
-	i.peers = observePeers(i.raft)
+	i.followers = raftadapter_ObservePeers(i.raft)
 	i.started.Store(true)
 	i.log = newRaftLog(i.raft, conf, i.rounds, n.fail)
 	return nil
@@ -101,7 +102,7 @@ func (n *Node) raftConfig() *raft.Config {
 	c, scale := n.cfg, time.Duration(n.cfg.TimeoutMultiplier)
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(c.NodeID)
-	conf.Logger = newRaftLogger(n.logger)
+	conf.Logger = raftadapter_NewLogger(n.logger)
 	conf.HeartbeatTimeout = c.HeartbeatTimeout * scale
 	conf.ElectionTimeout = c.ElectionTimeout * scale
 	conf.LeaderLeaseTimeout = c.LeaseTimeout * scale
@@ -116,10 +117,10 @@ func (n *Node) raftConfig() *raft.Config {
 	return conf
 }
 
-// tune changes what can be changed of Raft's configuration while it runs.
-func (i *instance) tune(change func(*raft.ReloadableConfig)) {
-	i.tuning.Lock()
-	defer i.tuning.Unlock()
+// reloadConfig changes the reloadable part of Raft's configuration.
+func (i *instance) reloadConfig(change func(*raft.ReloadableConfig)) {
+	i.configMu.Lock()
+	defer i.configMu.Unlock()
 	c := i.raft.ReloadableConfig()
 	change(&c)
 	if err := i.raft.ReloadConfig(c); err != nil {
@@ -127,36 +128,36 @@ func (i *instance) tune(change func(*raft.ReloadableConfig)) {
 	}
 }
 
-// run serves until ctx is done or the instance must start over, and shuts Raft down.
+// run serves until ctx is done or Raft must restart, and then shuts Raft down.
 func (i *instance) run(ctx context.Context) error {
 	terms, stop := context.WithCancel(ctx)
 	defer stop()
 	led := make(chan struct{})
 	go func() { i.lead(terms); close(led) }()
-	go i.succeed(terms)
-	go i.missLeader(terms)
+	go i.watchLeaderExit(terms)
+	go i.watchHeartbeats(terms)
 	if i.node.logs.Size != nil {
-		go i.cutLog(terms)
+		go i.compactLog(terms)
 	}
 	var err error
 	select {
 	case <-ctx.Done():
 	case <-i.conflict:
-		err = errStartOver
+		err = errRestartRaft
 	}
 	stop()
 	<-led
 	if err == nil {
-		i.handOver()
-		i.node.sendOn() // takes a second, in which the cluster still has all its nodes
-		i.handOver()    // it may have been elected meanwhile
+		i.transferOnShutdown()
+		i.node.drainAPI()      // takes a second, during which this node is still a working member
+		i.transferOnShutdown() // this node may have been elected meanwhile
 	}
 	return errors.Join(err, i.shutdown())
 }
 
-// handOver makes another node the leader before this one goes: the cluster then does not wait for a
-// heartbeat to be missed.
-func (i *instance) handOver() {
+// transferOnShutdown transfers leadership before this node stops, so that the cluster does not have
+// to wait for a heartbeat timeout.
+func (i *instance) transferOnShutdown() {
 	if !i.leadsOthers() {
 		return
 	}
@@ -167,7 +168,8 @@ func (i *instance) handOver() {
 	}
 }
 
-// leadsOthers may be called while Raft starts.
+// leadsOthers reports whether this node leads a cluster with other voters. It may be called while
+// Raft starts.
 func (i *instance) leadsOthers() bool {
 	return i.started.Load() && i.raft.State() == raft.Leader && i.otherVoters() > 0
 }
@@ -186,12 +188,12 @@ func (i *instance) otherVoters() (count int) {
 	return count
 }
 
-// shutdown ends Raft and its transport. Raft waits for its goroutines, and one of them may hang on
-// a disk: after shutdownTimeout the node gives up, without closing the files under it.
+// shutdown stops Raft and its transport. Raft waits for its goroutines, one of which may hang on
+// the disk, so after shutdownTimeout the node gives up without closing the files under it.
 func (i *instance) shutdown() error {
 	future := i.raft.Shutdown()
 	close(i.down)
-	err := transport.Close(i.transport) // calls on their way end now, not at their timeouts
+	err := transport.Close(i.transport) // ends calls in flight without waiting for their timeouts
 	done := make(chan error, 1)
 	go func() { done <- errors.Join(future.Error(), i.store.WaitAll()) }() // the log's files are closed next
 	select {
@@ -205,25 +207,26 @@ func (i *instance) shutdown() error {
 
 var errShutdownHangs = errors.New("cluster: Raft did not shut down")
 
-// floor is the first log index that must be kept.
-func (i *instance) floor() uint64 {
-	floor := i.node.replica.machine().Flushed().Index
+// logFloor returns the first log index that must be kept.
+func (i *instance) logFloor() uint64 {
+	floor := i.node.replica.Machine().Flushed().Index
 	if !i.started.Load() || i.raft.State() != raft.Leader {
-		i.lagging.end()
+		i.catchUps.Clear()
 	}
-	if needed, ok := i.lagging.lowest(); ok {
+	if needed, ok := i.catchUps.Lowest(); ok {
 		floor = min(floor, needed)
 	}
 	return floor
 }
 
-// raftFSM is what Raft calls: the replica, and the installing of snapshots, which concerns the log
-// as well.
+// raftFSM is the raft.FSM of an instance. It delegates to the replica, except for Restore, which
+// also concerns the log.
 type raftFSM instance
 
 func (f *raftFSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }
 
-// ApplyBatch applies entries that are on this node's disk. When that has failed, it answers with the error, and the node ends.
+// ApplyBatch applies entries once they are on this node's disk. If that write failed, it responds
+// with the error, and the node stops.
 func (f *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	if err := f.store.Wait(logs[len(logs)-1].Index); err != nil {
 		return slices.Repeat([]any{err}, len(logs))

@@ -8,24 +8,27 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// A node that cannot write its log ends. Were the disks of most nodes to fill up, nobody could take results any more, or remove jobs to make room.
-// So new jobs stop coming in while there is some for that. Those who submit are told to come again, and not that it is refused: a job
-// that they repeat may be on its way.
+// A node that cannot write its log stops. If the disks of a majority filled up, the cluster could
+// neither record results nor purge jobs to free space. So it rejects new jobs while there is still
+// room for both. The rejection is retryable rather than final, because a repeated submission may
+// already be in the log.
 
-// intakeRetryMS is when a client asks again: room is made by people.
+// intakeRetryMS is the retry delay suggested to clients. It is long because freeing space takes an
+// operator.
 const intakeRetryMS = 2000
 
-// lookAtIntake sees, once a second, whether this node's disk has room for new jobs, and whether most nodes have.
-func (n *Node) lookAtIntake() {
+// checkIntake measures this node's disk, and decides whether a majority has room for new jobs. It
+// runs once a second.
+func (n *Node) checkIntake() {
 	if n.watch.Stalled() != "" {
-		return // who asks the disk would hang too
+		return // querying a stalled disk would hang too
 	}
 	n.measureDisk()
 	var refusal *fsm.Refusal
 	if i := n.instance.Load(); i != nil {
 		servers, _ := i.members()
-		refusal = n.intakeOf(servers)
-		n.limit.Store(n.intakeLimitOf(servers))
+		refusal = n.intakeRefusal(servers)
+		n.intakeLimit.Store(n.intakeLimitOf(servers))
 	}
 	if before := n.intake.Swap(refusal); (before == nil) != (refusal == nil) {
 		if refusal != nil {
@@ -43,11 +46,12 @@ func (n *Node) measureDisk() {
 		sample = &diskSample{free: disk.AvailBytes, reserve: reserveOf(disk), logged: logged}
 	}
 	n.disk.Store(sample)
-	n.tight.Store(sample != nil && sample.free < sample.reserve)
+	n.diskLow.Store(sample != nil && sample.free < sample.reserve)
 }
 
-// intakeOf says why no new jobs may come in; nil: they may. Voters that do not answer have no room: the cluster lives by the others.
-func (n *Node) intakeOf(servers []raft.Server) *fsm.Refusal {
+// intakeRefusal returns the reason to reject new jobs, or nil. Unreachable voters do not count as
+// having room, because the quorum depends on the others.
+func (n *Node) intakeRefusal(servers []raft.Server) *fsm.Refusal {
 	var full []string
 	voters, roomy := 0, 0
 	for _, s := range servers {
@@ -55,11 +59,11 @@ func (n *Node) intakeOf(servers []raft.Server) *fsm.Refusal {
 			continue
 		}
 		voters++
-		tight, answers := n.tight.Load(), true
+		tight, answers := n.diskLow.Load(), true
 		if id := string(s.ID); id != n.cfg.NodeID {
-			var one neighbour
-			one, answers = n.neighbours.get(id)
-			tight = one.tight
+			var one peerStatus
+			one, answers = n.peers.get(id)
+			tight = one.diskLow
 		}
 		switch {
 		case answers && tight:
@@ -80,10 +84,10 @@ func lowOnSpace(full []string) *fsm.Refusal {
 	return &r
 }
 
-// refusesJobs is nil while new jobs may come in.
-func (n *Node) refusesJobs() *fsm.Refusal {
+// rejectNewJobs returns the reason to reject a submission and counts it, or returns nil.
+func (n *Node) rejectNewJobs() *fsm.Refusal {
 	r := n.intake.Load()
-	if l := n.limit.Load(); r == nil && l != nil && n.logged() > l.logged {
+	if l := n.intakeLimit.Load(); r == nil && l != nil && n.logged() > l.logged {
 		r = l.refusal
 	}
 	if r != nil {

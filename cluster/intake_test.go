@@ -46,7 +46,7 @@ func TestIntake_EndsBeforeTheDisksOfMostNodesAreFull(t *testing.T) {
 			for id, disk := range full {
 				disk.Store(strings.Contains(strings.Join(step.full, " "), id))
 			}
-			time.Sleep(3 * neighboursEvery)
+			time.Sleep(3 * peerPollInterval)
 			if r := submit(first); r != nil {
 				t.Errorf("with full disks of %v a repeated submission is answered with %v", step.full, r)
 			}
@@ -71,22 +71,22 @@ func TestIntake_AVoterThatDoesNotAnswerIsNoneOfThoseWithRoom(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		self    bool
-		said    []neighbour
+		said    []peerStatus
 		refused bool
 	}{
 		{"nobody has answered yet", false, nil, false},
-		{"one has room, one is silent", true, []neighbour{{id: "n2"}, {id: "n4"}}, true},
-		{"one is full, one is silent", false, []neighbour{{id: "n3", tight: true}}, true},
-		{"one is full", true, []neighbour{{id: "n2"}, {id: "n3"}}, false},
-		{"one without a vote is full", false, []neighbour{{id: "n2"}, {id: "n4", tight: true}}, false},
+		{"one has room, one is silent", true, []peerStatus{{id: "n2"}, {id: "n4"}}, true},
+		{"one is full, one is silent", false, []peerStatus{{id: "n3", diskLow: true}}, true},
+		{"one is full", true, []peerStatus{{id: "n2"}, {id: "n3"}}, false},
+		{"one without a vote is full", false, []peerStatus{{id: "n2"}, {id: "n4", diskLow: true}}, false},
 	} {
 		n := &Node{cfg: Config{NodeID: "n1"}}
-		n.tight.Store(c.self)
+		n.diskLow.Store(c.self)
 		for _, one := range c.said {
 			one.at = time.Now()
-			n.neighbours.put(one)
+			n.peers.put(one)
 		}
-		if r := n.intakeOf(servers); (r != nil) != c.refused {
+		if r := n.intakeRefusal(servers); (r != nil) != c.refused {
 			t.Errorf("%s: %v", c.name, r)
 		}
 	}

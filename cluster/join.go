@@ -14,28 +14,29 @@ import (
 
 const joinRetry = 300 * time.Millisecond
 
-// ErrMisfit is why a node ends that does not fit the cluster it was to be a part of: to start it again in the same way does not help.
+// ErrMisfit reports that a node's configuration conflicts with the cluster that it should be part
+// of. Restarting it with the same configuration does not help.
 var ErrMisfit = errors.New("cluster: this node's configuration conflicts with the other nodes")
 
-// errJoin is an answer that asking again will not change.
+// errJoin is a permanent failure to join.
 type errJoin struct{ reason string }
 
 func (e *errJoin) Error() string        { return "cluster: this node cannot join: " + e.reason }
 func (e *errJoin) Is(target error) bool { return target == ErrMisfit }
 
-// join asks the cluster to take this node in, until it is a voter, and then looks after its place there.
+// join asks to join the cluster until this node is a voter, and then maintains its membership.
 func (n *Node) join(ctx context.Context) error {
 	select {
-	case <-n.met:
+	case <-n.bootstrapDone:
 	case <-ctx.Done():
 		return nil
 	}
-	if n.whoAmI().Joining {
-		if err := n.askAround(ctx, n.askToJoin); err != nil || ctx.Err() != nil {
+	if n.currentIdentity().Joining {
+		if err := n.retryJoin(ctx, n.askToJoin); err != nil || ctx.Err() != nil {
 			return err
 		}
 	}
-	return n.keepPlace(ctx)
+	return n.maintainMembership(ctx)
 }
 
 func (n *Node) askToJoin(ctx context.Context, address string) (joined bool, err error) {
@@ -43,25 +44,25 @@ func (n *Node) askToJoin(ctx context.Context, address string) (joined bool, err 
 	if i == nil {
 		return false, nil // Raft is starting
 	}
-	if err := n.announce(ctx, i, address); err != nil {
+	if err := n.registerAddress(ctx, i, address); err != nil {
 		return false, err
 	}
 	n.logger.Info("joined the cluster", "through", address)
-	return true, n.changeIdentity(func(id *identity) { id.Joining = false })
+	return true, n.changeIdentity(func(id *datadir_Identity) { id.Joining = false })
 }
 
-// announce tells the cluster, through one of its nodes, where this one is; it returns when this node is a voter there.
-func (n *Node) announce(ctx context.Context, i *instance, through string) error {
+// registerAddress sends this node's addresses to the cluster through one of its nodes, and returns
+// when this node is a voter at those addresses.
+func (n *Node) registerAddress(ctx context.Context, i *instance, through string) error {
 	raftAddress, apiAddress := transport.SplitAddress(i.transport.LocalAddr())
 	_, err := n.callAddNode(ctx, through, raftAddress, apiAddress, n.ClusterID())
 	return err
 }
 
-// askAround asks the nodes to join through, one after another, until ask says that it is done, or
-// returns an error that asking again will not change.
-func (n *Node) askAround(ctx context.Context, ask func(ctx context.Context, address string) (done bool, err error)) error {
+// retryJoin calls ask for each seed address in turn, until ask reports done or a permanent error.
+func (n *Node) retryJoin(ctx context.Context, ask func(ctx context.Context, address string) (done bool, err error)) error {
 	for {
-		for _, address := range n.others() {
+		for _, address := range n.seedAddresses() {
 			done, err := ask(ctx, address)
 			switch {
 			case done, errors.Is(err, ErrMisfit), ctx.Err() != nil:
@@ -78,7 +79,7 @@ func (n *Node) askAround(ctx context.Context, ask func(ctx context.Context, addr
 	}
 }
 
-// callAddNode calls AddNode through a node, which passes it on to the leader. A refusal is final.
+// callAddNode calls AddNode on a node, which forwards it to the leader. A rejection is permanent.
 func (n *Node) callAddNode(ctx context.Context, through, raftAddress, apiAddress, clusterID string) (string, error) {
 	answer, err := n.client(through).AddNode(ctx, connect.NewRequest(&apiv1.AddNodeRequest{
 		Id: n.cfg.NodeID, RaftAddress: raftAddress, ApiAddress: apiAddress, ClusterId: clusterID}))
@@ -92,15 +93,15 @@ func (n *Node) callAddNode(ctx context.Context, through, raftAddress, apiAddress
 	return answer.Msg.ClusterId, nil
 }
 
-// whoAmI returns what node.json says.
-func (n *Node) whoAmI() identity {
+// currentIdentity returns the content of node.json.
+func (n *Node) currentIdentity() datadir_Identity {
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
 	return n.identity
 }
 
-// changeIdentity changes node.json, durably.
-func (n *Node) changeIdentity(change func(*identity)) error {
+// changeIdentity durably updates node.json.
+func (n *Node) changeIdentity(change func(*datadir_Identity)) error {
 	n.identityMu.Lock()
 	defer n.identityMu.Unlock()
 	changed := n.identity
@@ -108,23 +109,23 @@ func (n *Node) changeIdentity(change func(*identity)) error {
 	if changed == n.identity {
 		return nil
 	}
-	if err := writeIdentity(n.cfg.FS, n.cfg.DataDir, changed); err != nil {
+	if err := datadir_WriteIdentity(n.cfg.FS, n.cfg.DataDir, changed); err != nil {
 		return err
 	}
 	n.identity = changed
 	return nil
 }
 
-// ClusterID returns the cluster's identity in hex, "" as long as it is not known here.
-func (n *Node) ClusterID() string { return n.whoAmI().Cluster }
+// ClusterID returns the cluster's ID in hex, or "" while this node does not know it.
+func (n *Node) ClusterID() string { return n.currentIdentity().Cluster }
 
-// learnClusterID takes over the identity that is in the state. The two can differ only when files
-// of two clusters were mixed.
+// learnClusterID copies the cluster ID from the state to node.json. The two can differ only if
+// files of two clusters were mixed, which stops the node.
 func (n *Node) learnClusterID() {
-	if n.named.Load() {
+	if n.clusterIDSaved.Load() {
 		return
 	}
-	named := n.replica.machine().ClusterID()
+	named := n.replica.Machine().ClusterID()
 	if named == "" {
 		return
 	}
@@ -132,9 +133,9 @@ func (n *Node) learnClusterID() {
 		n.fail(ExitCorruption, fmt.Sprintf("the state in %s is from cluster %s, but the node belongs to cluster %s", n.cfg.DataDir, named, known))
 		return
 	}
-	if err := n.changeIdentity(func(id *identity) { id.Cluster = named }); err != nil {
-		n.fail(ExitStateStore, fmt.Sprintf("write %s: %v", identityFile, err))
+	if err := n.changeIdentity(func(id *datadir_Identity) { id.Cluster = named }); err != nil {
+		n.fail(ExitStateStore, fmt.Sprintf("write %s: %v", datadir_IdentityFile, err))
 		return
 	}
-	n.named.Store(true)
+	n.clusterIDSaved.Store(true)
 }

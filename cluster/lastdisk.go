@@ -14,8 +14,9 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// SnapshotOfDisk writes the state of a stopped node as a snapshot, with all that is in its log: also the last entries, of which nobody can say any
-// more whether they were committed. The node's own files stay as they are; a copy of the state is made in scratch, and removed.
+// SnapshotOfDisk writes a snapshot of a stopped node's state with its whole log applied, including
+// the last entries, which may never have been committed. It leaves the node's data unchanged, and
+// works on a temporary copy of the state in scratch.
 func SnapshotOfDisk(ctx context.Context, dataDir, scratch string, logger *slog.Logger, to io.Writer) (w fsm.Witness, err error) {
 	copied := filepath.Join(scratch, "state")
 	machine, err := copyState(dataDir, copied, logger)
@@ -25,7 +26,7 @@ func SnapshotOfDisk(ctx context.Context, dataDir, scratch string, logger *slog.L
 	defer func() { err = errors.Join(err, machine.Close(), os.RemoveAll(copied)) }()
 	err = WalkLog(ctx, dataDir, func(e LogRecord) error {
 		if applied, term := machine.Applied(); e.Index <= applied || e.Term < term {
-			return nil // it is in the state, or was left over when that was received from a leader
+			return nil // already applied, or left over from before an installed snapshot
 		}
 		_, err := e.Apply(machine)
 		return err
@@ -37,26 +38,26 @@ func SnapshotOfDisk(ctx context.Context, dataDir, scratch string, logger *slog.L
 }
 
 func copyState(dataDir, copied string, logger *slog.Logger) (m *fsm.Machine, err error) {
-	lock, err := lockDataDir(vfs.Default, dataDir)
+	lock, err := datadir_Lock(vfs.Default, dataDir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	if _, known, err := readIdentity(vfs.Default, dataDir); err != nil {
+	if _, known, err := datadir_ReadIdentity(vfs.Default, dataDir); err != nil {
 		return nil, err
 	} else if !known {
-		return nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dataDir, identityFile)
+		return nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dataDir, datadir_IdentityFile)
 	}
-	dir, err := openStateDir(vfs.Default, filepath.Join(dataDir, "state"))
+	dir, err := datadir_OpenStateDir(vfs.Default, filepath.Join(dataDir, "state"))
 	if err != nil {
 		return nil, err
 	}
-	now, err := dir.current()
+	now, err := dir.Current()
 	if err != nil {
 		return nil, err
 	}
 	options := fsm.Options{Logger: logger}
-	of, err := fsm.Open(vfs.Default, dir.join(now.name()), options)
+	of, err := fsm.Open(vfs.Default, dir.Join(now.Name()), options)
 	if err != nil {
 		return nil, err
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// lead follows this node's leadership until ctx is done: every term of leadership runs under a
-// context of its own, and the next one begins when it has ended.
+// lead follows this node's leadership until ctx is done. Each term runs under its own context, and
+// the next begins only after it has ended.
 //
-// Raft's channel holds the newest change only, so waiting here never holds up Raft, and a second
-// "leader" without a "follower" between them is a new term. (Raft's NotifyCh is no alternative: a
-// slow reader of it stops Raft, hashicorp/consul #6852.)
+// Raft's LeaderCh holds only the newest change, so waiting here never blocks Raft, and two
+// consecutive "leader" values mean a new term. NotifyCh is no alternative, because a slow reader of
+// it stops Raft (hashicorp/consul #6852).
 func (i *instance) lead(ctx context.Context) {
 	stop := func() {}
 	for {
@@ -38,7 +38,6 @@ func (i *instance) lead(ctx context.Context) {
 	}
 }
 
-// beginTerm starts a term; stop ends it and waits for its end.
 func (i *instance) beginTerm(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
@@ -52,8 +51,8 @@ func (i *instance) beginTerm(ctx context.Context) (stop func()) {
 	}
 }
 
-// runTerm runs engines while this node leads: usually one. A proposal with an unknown outcome ends an
-// engine; the next one begins after a barrier, and then the outcome is known.
+// runTerm runs engines while this node leads, usually just one. A proposal with an unknown outcome
+// stops an engine. The next engine starts after a barrier, when the outcome is known.
 func (i *instance) runTerm(ctx context.Context) {
 	logger := i.node.logger
 	defer i.guardTerm(ctx)()
@@ -75,40 +74,40 @@ func (i *instance) runTerm(ctx context.Context) {
 	}
 }
 
-// runEngine makes the state current, and then this node the one that answers.
+// runEngine brings the state up to date, and then runs an engine that serves requests.
 func (i *instance) runEngine(ctx context.Context) error {
 	n := i.node
 	// Entries of earlier terms may be committed and not yet applied here. After the barrier they are.
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
 		return notLeading(ctx, err)
 	}
-	n.learnTime(ctx)
-	if err := i.nameCluster(ctx); err != nil {
+	n.syncClock(ctx)
+	if err := i.initClusterID(ctx); err != nil {
 		return err
 	}
-	e, err := engine.New(engine.Config{Log: i.log, Machine: n.replica.machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm, Intake: n.refusesJobs, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling})
+	e, err := engine.New(engine.Config{Log: i.log, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm, Intake: n.rejectNewJobs, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling})
 	if err != nil {
 		return err
 	}
-	stopEgress := i.startEgress(ctx, e)
+	stopEgress := i.startDeliveries(ctx, e)
 	defer stopEgress()
-	defer i.startZones(ctx, e)()
+	defer i.startZoneUpdater(ctx, e)()
 	n.leading.Store(e)
 	defer n.leading.Store(nil)
 	n.logger.Info("became leader", "term", i.raft.CurrentTerm())
 	return e.Run(ctx)
 }
 
-// nameCluster gives a new cluster its identity, 128 random bits in the replicated state: the very
-// first command of its log.
-func (i *instance) nameCluster(ctx context.Context) error {
+// initClusterID gives a new cluster its ID, 128 random bits in the replicated state. It is the
+// first command of the log.
+func (i *instance) initClusterID(ctx context.Context) error {
 	n := i.node
-	if n.replica.machine().ClusterID() != "" {
+	if n.replica.Machine().ClusterID() != "" {
 		return nil
 	}
 	var id [transport.ClusterIDLen / 2]byte
 	rand.Read(id[:])
-	entry, err := fsm.EncodeEntry(0, fsm.FoundCluster(id, i.foundersKnow(ctx))) // its time begins with the engine
+	entry, err := fsm.EncodeEntry(0, fsm.FoundCluster(id, i.bootstrapVersion(ctx))) // cluster time starts with the engine
 	if err != nil {
 		return err
 	}

@@ -16,27 +16,30 @@ import (
 )
 
 const (
-	// zonesEvery is how often a leader looks for a newer time zone database: its machine may get one at any time.
-	zonesEvery = time.Minute
-	// zonesBytes is how much of it a command has, about.
-	zonesBytes = 128 << 10
-	// zonesPage is how many schedules are read before it looks whether the term goes on.
-	zonesPage = 1000
+	// zoneCheckInterval is how often the leader looks for a newer time zone database, which its
+	// host may get at any time.
+	zoneCheckInterval = time.Minute
+	// zoneCommandBytes is the approximate size of the zone rules in one command.
+	zoneCommandBytes = 128 << 10
+	// zoneScanPage is how many schedules are read between checks that the term has not ended.
+	zoneScanPage = 1000
 )
 
-// zoneKeeper has the log follow the newest rules of time zones that a leader has.
-type zoneKeeper struct {
-	engine  *engine.Engine
-	machine *fsm.Machine
-	newest  func() zones.Database
-	logger  *slog.Logger
-	rest    func(context.Context)
-	read    *atomic.Bool // the schedules were, once in a node's life: those of before version 2 may go by rules that the log does not have
+// zoneUpdater replicates the leader's time zone rules when they are newer than those in the state.
+type zoneUpdater struct {
+	engine        *engine.Engine
+	machine       *fsm.Machine
+	newest        func() zones.Database
+	logger        *slog.Logger
+	waitWhileCalm func(context.Context)
+	// set after one scan per process for schedules from before version 2, whose rules the state may
+	// lack
+	scanned *atomic.Bool
 }
 
-// startZones begins it for a term; stop ends it and waits.
-func (i *instance) startZones(ctx context.Context, e *engine.Engine) (stop func()) {
-	k := &zoneKeeper{engine: e, machine: i.node.replica.machine(), newest: i.node.cfg.zones, logger: i.node.logger, rest: i.node.rest, read: &i.node.zonesRead}
+// startZoneUpdater starts the updater for one term. stop ends it and waits.
+func (i *instance) startZoneUpdater(ctx context.Context, e *engine.Engine) (stop func()) {
+	k := &zoneUpdater{engine: e, machine: i.node.replica.Machine(), newest: i.node.cfg.zones, logger: i.node.logger, waitWhileCalm: i.node.waitWhileCalm, scanned: &i.node.zonesScanned}
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -49,31 +52,31 @@ func (i *instance) startZones(ctx context.Context, e *engine.Engine) (stop func(
 	}
 }
 
-func (k *zoneKeeper) run(ctx context.Context) {
+func (k *zoneUpdater) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := k.look(ctx); err != nil && ctx.Err() == nil {
+		if err := k.update(ctx); err != nil && ctx.Err() == nil {
 			k.logger.Warn("cannot update time zone rules; schedules keep the current ones", "error", err)
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(zonesEvery):
+		case <-time.After(zoneCheckInterval):
 		}
-		k.rest(ctx)
+		k.waitWhileCalm(ctx)
 	}
 }
 
-// look proposes the rules of those zones of which this node has newer ones than the log.
-func (k *zoneKeeper) look(ctx context.Context) error {
+// update proposes the rules of the zones for which this node has a newer release than the state.
+func (k *zoneUpdater) update(ctx context.Context) error {
 	if k.machine.Version() < fsm.VersionZones {
 		return nil
 	}
-	behind, err := k.behind(ctx)
+	behind, err := k.outdated(ctx)
 	if err != nil {
 		return err
 	}
 	size, some := 0, []*fsmpb.ZoneRules(nil)
 	for i, z := range behind {
-		if some, size = append(some, z), size+len(z.Data); size < zonesBytes && i < len(behind)-1 {
+		if some, size = append(some, z), size+len(z.Data); size < zoneCommandBytes && i < len(behind)-1 {
 			continue
 		}
 		if _, err := k.engine.SetZones(ctx, some); err != nil {
@@ -84,17 +87,18 @@ func (k *zoneKeeper) look(ctx context.Context) error {
 	if len(behind) > 0 {
 		k.logger.Info("updated the time zone rules of schedules", "release", behind[0].Release, "zones", len(behind))
 	}
-	k.read.Store(true)
+	k.scanned.Store(true)
 	return nil
 }
 
-// behind finds the zones that schedules have and the log has older rules of, or none.
-func (k *zoneKeeper) behind(ctx context.Context) (all []*fsmpb.ZoneRules, err error) {
+// outdated returns the rules to propose: those of the zones that schedules use and for which the
+// state has older rules or none.
+func (k *zoneUpdater) outdated(ctx context.Context) (all []*fsmpb.ZoneRules, err error) {
 	v := k.machine.View()
 	defer v.Close()
 	stale := map[string]bool{}
-	for next := []byte(nil); !k.read.Load(); {
-		if next, err = v.StaleZones(next, zonesPage, stale); err != nil || ctx.Err() != nil {
+	for next := []byte(nil); !k.scanned.Load(); {
+		if next, err = v.StaleZones(next, zoneScanPage, stale); err != nil || ctx.Err() != nil {
 			return nil, cmp.Or(err, ctx.Err())
 		}
 		if next == nil {
@@ -116,7 +120,7 @@ func (k *zoneKeeper) behind(ctx context.Context) (all []*fsmpb.ZoneRules, err er
 			continue
 		}
 		rules, release, err := newest.Load(name)
-		if err != nil || release < have[name] { // the log knows better
+		if err != nil || release < have[name] { // the state's rules are newer
 			release, rules, err = v.ZoneRules(name)
 		}
 		if err == nil && (stale[name] || release > have[name]) {

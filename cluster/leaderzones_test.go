@@ -48,7 +48,7 @@ func TestZones_SchedulesFollowTheNewestRulesOfALeader(t *testing.T) {
 			return w.leader(ids...)
 		}
 		release := func(n *testNode) string {
-			v := n.replica.machine().View()
+			v := n.replica.Machine().View()
 			defer v.Close()
 			s, err := v.Schedule("default", "s")
 			if err != nil {

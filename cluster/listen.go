@@ -20,8 +20,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// openListeners opens both ports, so that one that is taken is noticed before anything starts. A
-// founding peer listens where its entry in the list says, unless told otherwise.
+// openListeners opens both ports, so that a port in use is reported before anything starts. A
+// bootstrap peer advertises the addresses of its entry in Peers by default.
 func (n *Node) openListeners() (err error) {
 	c := &n.cfg
 	if p, ok := c.peer(); ok {
@@ -53,7 +53,8 @@ func (n *Node) openListeners() (err error) {
 	return nil
 }
 
-// warnIfOpen says in one line what a network can do to a node without TLS.
+// warnIfOpen logs a warning if the node listens beyond loopback without requiring client
+// certificates.
 func (n *Node) warnIfOpen() {
 	var open []string
 	for _, address := range []net.Addr{n.api.Addr(), n.raftListener.Addr()} {
@@ -71,7 +72,7 @@ func (n *Node) warnIfOpen() {
 	}
 }
 
-// advertised is the address that others dial. A listener on all interfaces has none of its own.
+// advertised returns the address that others dial. A listener on all interfaces has no default.
 func advertised(address string, listening net.Addr) (string, error) {
 	if address != "" {
 		return address, nil
@@ -82,7 +83,7 @@ func advertised(address string, listening net.Addr) (string, error) {
 	return listening.String(), nil
 }
 
-// openTransport makes the transport of the next Raft instance.
+// openTransport creates the transport of the next Raft instance.
 func (n *Node) openTransport() (raft.Transport, error) {
 	if n.cfg.RaftTransport != nil {
 		return n.cfg.RaftTransport()
@@ -96,14 +97,14 @@ func (n *Node) openTransport() (raft.Transport, error) {
 		}
 	}
 	layer := transport.NewStreamLayer(listener, n.cfg.DialRaft, n.self, n.ClusterID)
-	layer.OnPeerClosed = n.parted
+	layer.OnPeerClosed = n.notePeerClosed
 	if n.secure != nil {
 		layer.TLS, layer.IDAt, layer.IsMember = n.secure, n.idAt, n.isMember
 	}
-	return transport.NewRaft(layer, newRaftLogger(n.logger)), nil
+	return transport.NewRaft(layer, raftadapter_NewLogger(n.logger)), nil
 }
 
-// newServer serves the API; by TLS it knows who calls.
+// newServer creates the API server. With TLS, it identifies callers by their certificates.
 func (n *Node) newServer(handler http.Handler) *http.Server {
 	if n.secure != nil && !n.cfg.AnyClient {
 		handler = api.Guard(handler)
@@ -148,14 +149,14 @@ func newHTTPServer(handler http.Handler) *http.Server {
 		Handler: handler, Protocols: protocols, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: 1000,
-			// A client whose machine vanished does not keep its streams for ever.
+			// Pings end the streams of a client whose host has vanished.
 			SendPingTimeout: 15 * time.Second, PingTimeout: 15 * time.Second, WriteByteTimeout: wire.WriteTimeout,
 		},
 	}
 }
 
-// newHTTPClient calls other nodes by HTTP/2, over DialAPI. A call to a node that is frozen ends. With TLS, too, the addresses are
-// http://: the connection is encrypted below HTTP, which does not have to know.
+// newHTTPClient creates the HTTP/2 client for calls to other nodes, over DialAPI. Pings end calls
+// to a frozen node. URLs use http:// even with TLS, because the connection is encrypted below HTTP.
 func newHTTPClient(cfg Config, secure *transport.TLS) *http.Client {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
@@ -175,8 +176,8 @@ func newHTTPClient(cfg Config, secure *transport.TLS) *http.Client {
 	}}
 }
 
-// serveAPI serves until ctx is done; then calls under way get a moment to end. A listener that fails
-// ends the node.
+// serveAPI serves until ctx is done, and then gives calls in flight a grace period. A failed
+// listener stops the node.
 func (n *Node) serveAPI(ctx context.Context) error {
 	n.server.BaseContext = func(net.Listener) context.Context { return api.WhileServing(ctx) }
 	failed := make(chan error, 1)
@@ -195,13 +196,13 @@ func (n *Node) serveAPI(ctx context.Context) error {
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
 	if n.server.Shutdown(grace) != nil {
-		_ = n.server.Close() // what still runs is a stream whose client does not read
+		_ = n.server.Close() // only streams whose clients do not read remain
 	}
 	<-failed
 	return nil
 }
 
-// serveSecure serves those who speak TLS, and sends the others away with a word.
+// serveSecure serves TLS clients, and answers plaintext clients with an error message.
 func (n *Node) serveSecure() error {
 	mux := transport.NewMux(n.api, n.secure)
 	plain := newPlainServer()

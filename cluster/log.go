@@ -15,23 +15,24 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// raftLog is engine.Log over one Raft instance.
+// raftLog implements engine.Log over one Raft instance.
 //
-// What an error means decides whether a client may be told "no" (it did not happen) or must be told
-// "unknown" (it may happen yet). Only what Raft refused before it touched the log is a no.
+// The classification of an error decides whether a client is told that its request failed or that
+// the outcome is unknown. A request has definitely failed only if Raft rejected it before touching
+// the log.
 type raftLog struct {
-	raft   *raft.Raft
-	self   raft.ServerID
-	rounds *rounds
-	fail   func(code int, reason string)
-	lease  time.Duration // how old a contact the leader lives on
-	stuck  time.Duration // how long a leadership transfer may block proposals
+	raft        *raft.Raft
+	self        raft.ServerID
+	rounds      *raftadapter_Rounds
+	fail        func(code int, reason string)
+	lease       time.Duration // how long the leader leads without contact with a majority
+	maxTransfer time.Duration // how long a leadership transfer may block proposals
 
 	mu           sync.Mutex
-	open         map[*proposal]bool
+	pending      map[*proposal]bool
 	closed       bool
-	ended        chan struct{} // closed with it
-	blockedSince time.Time     // proposals are refused because a transfer is under way
+	ended        chan struct{} // closed when closed is set
+	blockedSince time.Time     // since when a leadership transfer has been rejecting proposals
 }
 
 var _ engine.Log = (*raftLog)(nil)
@@ -40,18 +41,18 @@ type proposal struct {
 	done func(*fsm.Result, error)
 }
 
-func newRaftLog(r *raft.Raft, conf *raft.Config, answers *rounds, fail func(int, string)) *raftLog {
-	return &raftLog{raft: r, self: conf.LocalID, rounds: answers, fail: fail, lease: conf.LeaderLeaseTimeout, stuck: 4*conf.ElectionTimeout + 5*time.Second, open: map[*proposal]bool{}, ended: make(chan struct{})}
+func newRaftLog(r *raft.Raft, conf *raft.Config, answers *raftadapter_Rounds, fail func(int, string)) *raftLog {
+	return &raftLog{raft: r, self: conf.LocalID, rounds: answers, fail: fail, lease: conf.LeaderLeaseTimeout, maxTransfer: 4*conf.ElectionTimeout + 5*time.Second, pending: map[*proposal]bool{}, ended: make(chan struct{})}
 }
 
-// Propose appends an entry. Raft's channel for proposals has room for many more than an engine has
-// in flight, so it does not block.
+// Propose appends an entry. It does not block, because Raft's proposal channel holds many more
+// entries than an engine has in flight.
 func (l *raftLog) Propose(data []byte, done func(*fsm.Result, error)) {
 	p := &proposal{done: done}
 	l.mu.Lock()
 	closed := l.closed
 	if !closed {
-		l.open[p] = true
+		l.pending[p] = true
 	}
 	l.mu.Unlock()
 	if closed {
@@ -60,18 +61,19 @@ func (l *raftLog) Propose(data []byte, done func(*fsm.Result, error)) {
 	}
 	future := l.raft.Apply(data, 0)
 	endWith(future, l.ended)
-	go func() { // an entry carries hundreds of commands: one goroutine each is nothing
+	go func() { // one goroutine per entry is cheap, because an entry carries many commands
 		err := future.Error()
 		result, _ := future.Response().(*fsm.Result)
 		if err == nil && result == nil {
 			err = fmt.Errorf("cluster: the entry was not applied here: %v", future.Response())
 		}
-		l.settle(p, result, l.classify(err))
+		l.complete(p, result, l.classify(err))
 	}()
 }
 
-// endWith makes a future end when a channel is closed. Raft forgets what is in its channels when it shuts down, and whoever waits for
-// that would wait for ever. Its futures have a field for it, which it sets in some of them; without the field they wait.
+// endWith makes a future fail when ended is closed. Raft abandons the futures in its channels at
+// shutdown, so their waiters would block forever. Futures have a ShutdownCh field for this, but
+// Raft sets it only in some of them. A future without the field is left unchanged.
 func endWith(future raft.Future, ended chan struct{}) {
 	if v := reflect.ValueOf(future); v.Kind() == reflect.Pointer && v.Elem().Kind() == reflect.Struct {
 		if f := v.Elem().FieldByName("ShutdownCh"); f.IsValid() && f.CanSet() && f.Type() == reflect.TypeOf(ended) && f.IsNil() {
@@ -80,18 +82,19 @@ func endWith(future raft.Future, ended chan struct{}) {
 	}
 }
 
-// settle answers a proposal once. A future that Raft has forgotten at its shutdown is answered by close instead.
-func (l *raftLog) settle(p *proposal, result *fsm.Result, err error) {
+// complete calls a proposal's callback at most once. For a future that Raft abandoned at shutdown,
+// close calls it instead.
+func (l *raftLog) complete(p *proposal, result *fsm.Result, err error) {
 	l.mu.Lock()
-	open := l.open[p]
-	delete(l.open, p)
+	open := l.pending[p]
+	delete(l.pending, p)
 	l.mu.Unlock()
 	if open {
 		p.done(result, err)
 	}
 }
 
-// classify turns Raft's errors into the two that an engine knows.
+// classify maps Raft's errors to engine.ErrNotLeader and engine.ErrOutcomeUnknown.
 func (l *raftLog) classify(err error) error {
 	l.noteTransfer(err)
 	switch {
@@ -100,12 +103,14 @@ func (l *raftLog) classify(err error) error {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return engine.ErrNotLeader
 	}
-	// ErrLeadershipLost, ErrRaftShutdown (also given to entries that are committed), a failed append:
+	// This covers ErrLeadershipLost, a failed append, and ErrRaftShutdown, which committed entries
+	// can get too.
 	return fmt.Errorf("%w: %v", engine.ErrOutcomeUnknown, err)
 }
 
-// noteTransfer ends the process when a transfer of leadership never ends: hashicorp/raft can leave
-// its mark set when it steps down at the wrong moment, and then refuses every entry as leader (#696).
+// noteTransfer stops the process if a leadership transfer never ends. hashicorp/raft can leave its
+// in-progress flag set when it steps down at the wrong moment, and then rejects every entry as
+// leader (hashicorp/raft #696).
 func (l *raftLog) noteTransfer(err error) {
 	l.mu.Lock()
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
@@ -113,36 +118,37 @@ func (l *raftLog) noteTransfer(err error) {
 	} else if l.blockedSince.IsZero() {
 		l.blockedSince = time.Now()
 	}
-	long := !l.blockedSince.IsZero() && time.Since(l.blockedSince) > l.stuck
+	long := !l.blockedSince.IsZero() && time.Since(l.blockedSince) > l.maxTransfer
 	l.mu.Unlock()
 	if long && l.raft.State() == raft.Leader {
 		l.fail(ExitInvariant, "Raft has been rejecting entries since a leadership transfer that never completed")
 	}
 }
 
-// close answers every proposal that is still open, after Raft has shut down.
+// close fails every pending proposal. It is called after Raft has shut down.
 func (l *raftLog) close() {
 	l.mu.Lock()
-	open := l.open
+	open := l.pending
 	if !l.closed {
 		close(l.ended)
 	}
-	l.open, l.closed = map[*proposal]bool{}, true
+	l.pending, l.closed = map[*proposal]bool{}, true
 	l.mu.Unlock()
 	for p := range open {
 		p.done(nil, engine.ErrOutcomeUnknown)
 	}
 }
 
-// VerifyLeader asks a majority whether this node leads, in a round that begins after the call (rounds.go).
+// VerifyLeader confirms leadership with a majority, in a heartbeat round that begins after the call
+// (see raftadapter.Rounds).
 func (l *raftLog) VerifyLeader(ctx context.Context) error {
-	since := answer{term: l.raft.CurrentTerm(), round: l.rounds.begin()}
-	if err := l.wait(ctx, l.raft.VerifyLeader); err != nil { // it makes Raft send heartbeats, and may take older answers
+	since := raftadapter_Ack{Term: l.raft.CurrentTerm(), Round: l.rounds.Begin()}
+	if err := l.wait(ctx, l.raft.VerifyLeader); err != nil { // triggers heartbeats, but may accept older responses
 		return notLeading(ctx, err)
 	}
 	for {
-		confirmed, moved := l.rounds.confirm(l.self, l.raft.GetConfiguration().Configuration().Servers, since)
-		if l.raft.CurrentTerm() != since.term || l.raft.State() != raft.Leader {
+		confirmed, moved := l.rounds.Confirm(l.self, l.raft.GetConfiguration().Configuration().Servers, since)
+		if l.raft.CurrentTerm() != since.Term || l.raft.State() != raft.Leader {
 			return engine.ErrNotLeader
 		}
 		if confirmed {
@@ -150,14 +156,15 @@ func (l *raftLog) VerifyLeader(ctx context.Context) error {
 		}
 		select {
 		case <-moved:
-		case <-time.After(l.lease): // a leader that hears nothing any more steps down
+		case <-time.After(l.lease): // a leader without contact has stepped down by then
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// wait waits for a future, or for ctx. An error that is not of this node's leadership says what Raft says.
+// wait starts a future and waits for it, or for ctx. It maps a loss of leadership to
+// engine.ErrNotLeader, and returns other Raft errors unchanged.
 func (l *raftLog) wait(ctx context.Context, begin func() raft.Future) error {
 	done := make(chan error, 1)
 	go func() {
@@ -177,7 +184,8 @@ func (l *raftLog) wait(ctx context.Context, begin func() raft.Future) error {
 	}
 }
 
-// change waits as wait does for what would say something else when it is repeated: leadership that was lost on the way leaves it unknown.
+// change is like wait, for operations that are not idempotent: if leadership is lost after the
+// operation started, it returns engine.ErrOutcomeUnknown.
 func (l *raftLog) change(ctx context.Context, begin func() raft.Future) error {
 	var lost error
 	err := l.wait(ctx, func() raft.Future {
@@ -187,18 +195,20 @@ func (l *raftLog) change(ctx context.Context, begin func() raft.Future) error {
 		}
 		return future
 	})
-	if errors.Is(err, engine.ErrNotLeader) && lost != nil { // in this order: begin may still run after the end of ctx
+	// test err first: after ctx ends, begin may still be writing lost
+	if errors.Is(err, engine.ErrNotLeader) && lost != nil {
 		return fmt.Errorf("%w: %v", engine.ErrOutcomeUnknown, lost)
 	}
 	return err
 }
 
-// leadershipErrors are what Raft says when this node does not lead, or not any more.
+// leadershipErrors are the errors by which Raft reports that this node is not the leader.
 var leadershipErrors = []error{
 	raft.ErrNotLeader, raft.ErrLeadershipLost, raft.ErrLeadershipTransferInProgress, raft.ErrAbortedByRestore, raft.ErrRaftShutdown, raft.ErrEnqueueTimeout,
 }
 
-// notLeading takes any error of Raft for the end of the leadership: where a leader has to prove itself, one that cannot does not lead.
+// notLeading treats any Raft error as a loss of leadership. It is for operations by which a leader
+// proves that it leads.
 func notLeading(ctx context.Context, err error) error {
 	if ctx.Err() != nil || errors.Is(err, engine.ErrNotLeader) {
 		return err

@@ -13,32 +13,34 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// meet decides how a node with an empty data directory begins: it founds a cluster, or joins one.
+// bootstrapOrJoin decides whether a node with an empty data directory bootstraps a cluster or joins
+// one.
 //
-// A node that lost its disk looks like a new one. It must not take part under its old entry in the
-// configuration, not even for a moment: it may have voted in this term, or told a leader that it has
-// an entry, and has forgotten both. So before Raft starts, a fresh node asks around. Where it finds a
-// cluster, it has the leader remove what is left of a former node of its name, and then joins as a new
-// node does: without a vote, until it has what the others have. By then it holds entries of the present
-// term, and can no longer be talked into electing somebody who lacks what it once acknowledged.
+// A node that lost its disk looks like a new one. It must not take part under its old member entry
+// even for a moment: it may have voted in this term or acknowledged an entry, and has forgotten
+// both. So before Raft starts, an empty node polls the others. If it finds a cluster, it has the
+// leader remove the former member with its ID, and then joins like a new node, as a non-voter until
+// it has caught up. By then it holds entries of the current term, so it cannot help to elect a node
+// that lacks what it once acknowledged.
 //
-// Founding peers found only when a majority of them is there, or all with Config.WaitForPeers, and none of them knows a cluster.
-func (n *Node) meet(ctx context.Context) error {
-	defer close(n.met)
-	exists, err := n.begun(newSnapshotStore(n.replica, nil, nil))
+// Peers bootstrap only when a majority of them respond, or all with Config.WaitForPeers, and none
+// of them belongs to a cluster.
+func (n *Node) bootstrapOrJoin(ctx context.Context) error {
+	defer close(n.bootstrapDone)
+	exists, err := n.hasRaftState(replica_NewSnapshotStore(n.replica, nil, nil))
 	if err != nil {
 		return err
 	}
 	if exists || n.ClusterID() != "" {
-		return n.checkAlone(ctx)
+		return n.checkNoDuplicate(ctx)
 	}
-	if len(n.others()) == 0 {
+	if len(n.seedAddresses()) == 0 {
 		return nil
 	}
 	defer n.absentPeers.Store(nil)
 	told := ""
 	for round := 0; ctx.Err() == nil; round++ {
-		poll, err := n.askForCluster(ctx)
+		poll, err := n.pollSeeds(ctx)
 		if poll.joined || errors.Is(err, ErrMisfit) {
 			return err
 		}
@@ -54,7 +56,7 @@ func (n *Node) meet(ctx context.Context) error {
 			told = err.Error()
 			n.logger.Warn("this node has no data and cannot start yet", "error", err)
 		} else if round%50 == 10 {
-			n.logger.Info("this node has no data; waiting for the other nodes before starting Raft", "absent", poll.absent, "asked", n.others(), "error", err)
+			n.logger.Info("this node has no data; waiting for the other nodes before starting Raft", "absent", poll.absent, "asked", n.seedAddresses(), "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -80,10 +82,10 @@ func (n *Node) mayBootstrap(p peerPoll) bool {
 	return len(n.cfg.Join) == 0 && !p.cluster && p.empty+1 >= needed
 }
 
-// askForCluster asks every other node once, and joins a cluster that it finds. err says why that
-// failed, or with whom no cluster can be bootstrapped.
-func (n *Node) askForCluster(ctx context.Context) (poll peerPoll, err error) {
-	for _, address := range n.others() {
+// pollSeeds asks every seed address once, and starts to join a cluster if it finds one. err says
+// why that failed, or which peer prevents a bootstrap.
+func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
+	for _, address := range n.seedAddresses() {
 		status, unreachable := n.statusOf(ctx, address)
 		id := n.peerAt(address)
 		switch code := connect.CodeOf(unreachable); {
@@ -97,12 +99,12 @@ func (n *Node) askForCluster(ctx context.Context) (poll peerPoll, err error) {
 			}
 		case status.ClusterId != "":
 			poll.cluster = true
-			if poll.joined, err = n.enter(ctx, address); poll.joined || errors.Is(err, ErrMisfit) {
+			if poll.joined, err = n.prepareJoin(ctx, address); poll.joined || errors.Is(err, ErrMisfit) {
 				return poll, err
 			}
 			err = fmt.Errorf("node %s has the data of cluster %s, but joining it failed: %w", status.NodeId, status.ClusterId, err)
 		default:
-			if differs := n.checkFounder(address, status); differs != nil {
+			if differs := n.checkBootstrapPeer(address, status); differs != nil {
 				n.dialed.Disconnect(address) // the name may resolve differently next time
 				err = differs
 			} else {
@@ -121,32 +123,33 @@ func (n *Node) peerAt(address string) string {
 	return ""
 }
 
-// checkFounder compares what two founding nodes were told. All of them write the list of members as the log's first entry, each by itself:
-// with two lists there would be two logs, and two majorities.
-func (n *Node) checkFounder(address string, theirs *apiv1.ClusterStatusResponse) error {
+// checkBootstrapPeer checks that another peer was started with the same peer list. Each peer writes
+// the list as its own first log entry, so two lists would give two logs and two majorities.
+func (n *Node) checkBootstrapPeer(address string, theirs *apiv1.ClusterStatusResponse) error {
 	if id := n.peerAt(address); id != "" && id != theirs.NodeId {
 		return fmt.Errorf("--peers lists %s at %s, but that node is %s: give all nodes the same, correct list", id, address, theirs.NodeId)
 	}
-	if ours := n.waitsFor(); ours != "" && theirs.Founders != "" && theirs.Founders != ours {
+	if ours := n.bootstrapPeerList(); ours != "" && theirs.Founders != "" && theirs.Founders != ours {
 		return fmt.Errorf("node %s was started with --peers %s, and this one with --peers %s: give all nodes the same list", theirs.NodeId, theirs.Founders, ours)
 	}
 	return nil
 }
 
-// enter prepares joining a cluster that was found: its leader makes sure, for good, that nothing of a
-// former node of this name is left. (The list of members that some node shows is no proof: a change in
-// it may yet be rolled back.)
-func (n *Node) enter(ctx context.Context, through string) (joined bool, err error) {
+// prepareJoin has the leader of an existing cluster commit the removal of any former member with
+// this node's ID. The member list in a node's status is no proof of that, because a change in it
+// may still be rolled back.
+func (n *Node) prepareJoin(ctx context.Context, through string) (joined bool, err error) {
 	raftAddress := cmp.Or(n.cfg.RaftAdvertise, n.cfg.APIAdvertise)
 	answer, err := n.callAddNode(ctx, through, raftAddress, n.cfg.APIAdvertise, emptyNode)
 	if err != nil {
 		return false, err
 	}
-	return true, n.changeIdentity(func(id *identity) { id.Cluster, id.Joining = answer, true })
+	return true, n.changeIdentity(func(id *datadir_Identity) { id.Cluster, id.Joining = answer, true })
 }
 
-// waitsFor is the list of peers by which this node will found a cluster, as the flag has it, in the order of their names; "" when it does not.
-func (n *Node) waitsFor() string {
+// bootstrapPeerList returns the peers with which this node will bootstrap, sorted and in the syntax
+// of --peers. It returns "" if the node belongs to a cluster or has no peers.
+func (n *Node) bootstrapPeerList() string {
 	if n.ClusterID() != "" {
 		return ""
 	}
@@ -158,8 +161,8 @@ func (n *Node) waitsFor() string {
 	return strings.Join(all, ",")
 }
 
-// others are the API addresses of the nodes to ask.
-func (n *Node) others() (addresses []string) {
+// seedAddresses returns the API addresses in Config.Join, or else those of the other Peers.
+func (n *Node) seedAddresses() (addresses []string) {
 	if len(n.cfg.Join) > 0 {
 		return n.cfg.Join
 	}

@@ -18,10 +18,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// founders is the configuration that a fresh node begins with, nil when it waits to be taken in.
-// Nodes that found a cluster together all write the same first entry, so it does not matter who
-// leads first.
-func (n *Node) founders(self raft.ServerAddress) *raft.Configuration {
+// bootstrapConfiguration returns the initial configuration of a new node, or nil if the node joins
+// an existing cluster. All peers write the same first entry, so it does not matter which leads
+// first.
+func (n *Node) bootstrapConfiguration(self raft.ServerAddress) *raft.Configuration {
 	if len(n.cfg.Join) > 0 || n.ClusterID() != "" {
 		return nil
 	}
@@ -44,10 +44,11 @@ func (n *Node) leader() (*instance, error) {
 	return i, nil
 }
 
-// members returns Raft's list, and the log's entry that has it: 0 while it is not committed, for then it may yet be rolled back.
+// members returns Raft's latest configuration and its log index. The index is 0 while the
+// configuration is uncommitted and may still be rolled back.
 func (i *instance) members() (servers []raft.Server, index uint64) {
 	servers = i.raft.GetConfiguration().Configuration().Servers
-	index, committed := i.node.replica.machine().Configuration()
+	index, committed := i.node.replica.Machine().Configuration()
 	if len(committed) == 0 || !slices.Equal(raft.DecodeConfiguration(committed).Servers, servers) {
 		return servers, 0
 	}
@@ -63,8 +64,9 @@ func member(servers []raft.Server, id string) (raft.Server, bool) {
 	return servers[at], true
 }
 
-// noNode refuses an id that is none of the cluster's: it may be a typing error.
-func noNode(servers []raft.Server, id string) error {
+// unknownNodeError is the error for an ID that is not a member. It lists the members, in case of a
+// typo.
+func unknownNodeError(servers []raft.Server, id string) error {
 	var ids []string
 	for _, s := range servers {
 		ids = append(ids, string(s.ID))
@@ -72,20 +74,21 @@ func noNode(servers []raft.Server, id string) error {
 	return refusal(fsm.CodeNotFound, "the cluster has no node %q: it has %s (see `fanfold cluster status`)", id, strings.Join(ids, ", "))
 }
 
-// ails says why a member could not take part in a decision now; "" when it can. An address alone proves nothing: another node may have it by now.
-func (n *Node) ails(ctx context.Context, i *instance, s raft.Server) string {
+// unavailableReason returns why a member cannot take part in a quorum now, or "" if it can. It
+// checks the ID in the response, because another node may have taken over the address.
+func (n *Node) unavailableReason(ctx context.Context, i *instance, s raft.Server) string {
 	if string(s.ID) == n.cfg.NodeID {
 		return ""
 	}
 	raftAddress, apiAddress := transport.SplitAddress(s.Address)
-	status, err := n.askBriefly(ctx, apiAddress)
+	status, err := n.quickStatusOf(ctx, apiAddress)
 	first, _ := n.logs.FirstIndex()
 	switch {
 	case err != nil:
 		return fmt.Sprintf("node %s is unreachable at %s", s.ID, apiAddress)
 	case status.NodeId != string(s.ID):
 		return fmt.Sprintf("node %s responds at the address of %s, %s", status.NodeId, s.ID, apiAddress)
-	case !i.peers.reachable(s.ID):
+	case !i.followers.Reachable(s.ID):
 		return fmt.Sprintf("node %s is unreachable at its Raft address %s", s.ID, raftAddress)
 	case status.LastLogIndex+1 < first:
 		return fmt.Sprintf("node %s is far behind and needs a snapshot", s.ID)
@@ -93,12 +96,13 @@ func (n *Node) ails(ctx context.Context, i *instance, s raft.Server) string {
 	return ""
 }
 
-// examine asks members, all at once: who can take part, and what ails the others.
-func (n *Node) examine(ctx context.Context, i *instance, servers []raft.Server) (able []raft.Server, ailments []string) {
+// checkAvailable probes members concurrently. It returns the available ones, and a reason for each
+// of the others.
+func (n *Node) checkAvailable(ctx context.Context, i *instance, servers []raft.Server) (able []raft.Server, ailments []string) {
 	found := make([]string, len(servers))
 	var asked sync.WaitGroup
 	for at, s := range servers {
-		asked.Go(func() { found[at] = n.ails(ctx, i, s) })
+		asked.Go(func() { found[at] = n.unavailableReason(ctx, i, s) })
 	}
 	asked.Wait()
 	for at, s := range servers {
@@ -111,23 +115,23 @@ func (n *Node) examine(ctx context.Context, i *instance, servers []raft.Server) 
 	return able, ailments
 }
 
-// changeMembers lets one change of members run at a time.
-func (n *Node) changeMembers(ctx context.Context) error {
+// lockMembership serializes membership changes.
+func (n *Node) lockMembership(ctx context.Context) error {
 	select {
-	case n.membersChange <- struct{}{}:
+	case n.membershipLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (n *Node) changedMembers() { <-n.membersChange }
+func (n *Node) unlockMembership() { <-n.membershipLock }
 
 func refusal(code fsm.Code, format string, args ...any) error {
 	return &fsm.Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// statusOf asks another node.
+// statusOf fetches another node's brief status.
 func (n *Node) statusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -138,11 +142,11 @@ func (n *Node) statusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterS
 	return response.Msg, nil
 }
 
-// askTime is how long a node may take to answer when somebody waits for it.
-const askTime = 2 * time.Second
+// quickStatusTimeout limits a status call that a request is waiting for.
+const quickStatusTimeout = 2 * time.Second
 
-func (n *Node) askBriefly(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+func (n *Node) quickStatusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, quickStatusTimeout)
 	defer cancel()
 	return n.statusOf(ctx, apiAddress)
 }

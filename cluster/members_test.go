@@ -35,7 +35,7 @@ func TestJoin_EmptyNodesBecomeVoters(t *testing.T) {
 		w.caughtUp(index, ids...)
 		w.sameHash(leader, ids...)
 		for _, id := range ids {
-			w.whole(id)
+			w.checkLog(id)
 			if !w.hasJob(id, job) {
 				t.Errorf("%s has not got the first job", id)
 			}
@@ -95,7 +95,7 @@ func TestMeet_AnEmptiedNodeJoinsAnew(t *testing.T) {
 				w.start(lost, flags...)
 				w.until("it was removed", func() bool { return removed.Load() == 1 })
 				w.until("it is a voter again", func() bool { return w.voters(leader.id) == 3 })
-				w.until("it knows", func() bool { return !w.nodes[lost].whoAmI().Joining })
+				w.until("it knows", func() bool { return !w.nodes[lost].currentIdentity().Joining })
 				w.sameHash(w.leader(ids...), ids...)
 				if exits := w.exits(lost); exits != nil {
 					t.Errorf("exit codes %v", exits)
@@ -149,7 +149,7 @@ func TestMeet_PeersFoundWithAMajorityOnly(t *testing.T) {
 		leader := w.leader("n1", "n2")
 		w.start("n3") // late: the cluster exists, and has it as a member
 		w.until("n3 is a member", func() bool {
-			return w.nodes["n3"].ClusterID() == leader.ClusterID() && !w.nodes["n3"].whoAmI().Joining
+			return w.nodes["n3"].ClusterID() == leader.ClusterID() && !w.nodes["n3"].currentIdentity().Joining
 		})
 		_, index := w.submit(w.leader(ids...))
 		w.caughtUp(index, ids...)
@@ -160,7 +160,7 @@ func TestMeet_PeersFoundWithAMajorityOnly(t *testing.T) {
 func TestJoin_AnotherClustersNodeIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.used("n2")
+		w.runOnce("n2")
 		w.start("n1")
 		w.leader("n1")
 		n := w.start("n2", joining("n1:2"))

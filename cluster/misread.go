@@ -2,15 +2,16 @@ package cluster
 
 import "context"
 
-// misreadMax is how many schedules are read at a time.
-const misreadMax = 1000
+// scheduleWarningPage is how many schedules are read at a time.
+const scheduleWarningPage = 1000
 
-// warnOfSchedules says once in a node's life which stored schedules do not tick as they were meant. It reads a page at
-// a time, beside everything else: there may be a million, and the state may be replaced or closed meanwhile, which ends it.
+// warnOfSchedules logs, once per process, the stored schedules that do not run as their authors
+// intended. It reads a page at a time in the background, because there may be a million. It stops
+// early if the state is replaced or closed.
 func (n *Node) warnOfSchedules(ctx context.Context) error {
 	var at []byte
 	for {
-		next, err := n.replica.machine().WarnOfSchedules(at, misreadMax)
+		next, err := n.replica.Machine().WarnOfSchedules(at, scheduleWarningPage)
 		if err != nil || next == nil || ctx.Err() != nil {
 			return nil
 		}

@@ -13,67 +13,69 @@ import (
 )
 
 const (
-	// neighboursEvery is how often a node asks the others; an answer counts for neighboursFor.
-	neighboursEvery = time.Second
-	neighboursFor   = 5 * time.Second
+	// peerPollInterval is how often a node polls the other members. A response is valid for
+	// peerStatusTTL.
+	peerPollInterval = time.Second
+	peerStatusTTL    = 5 * time.Second
 )
 
-// neighbour is what another member said of itself a moment ago.
-type neighbour struct {
-	id      string
-	applied uint64
-	before  int64       // how many entries more it had applied than this node
-	tight   bool        // its disk has no room for new jobs
-	disk    *diskSample // nil: unknown. logged is this node's count when it asked
-	newest  uint32      // the newest version of the cluster that its program knows; 1: it is older than versions
+// peerStatus is what another member recently reported about itself.
+type peerStatus struct {
+	id         string
+	applied    uint64
+	lead       int64       // its applied index minus this node's
+	diskLow    bool        // its disk has no room for new jobs
+	disk       *diskSample // nil: unknown. logged is this node's count when it asked
+	maxVersion uint32      // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool
-	// ahead is how far its wall clock is before this node's, up to half of the round trip wrong.
+	// ahead is how far its wall clock is ahead of this node's, with an error of up to half of
+	// roundTrip.
 	ahead, roundTrip time.Duration
-	at               time.Time // when it answered, with a monotonic reading
-	time             told
+	at               time.Time // when it responded; has a monotonic reading
+	time             peerTime
 }
 
-// neighbours is what this node hears from the other members. Raft tells a leader that a follower answers, and nobody how far it
-// is, what its clock says or which program it runs.
-type neighbours struct {
+// peerStatuses holds the latest status of each other member. Raft tells only the leader whether a
+// follower responds, and tells no node about another's applied index, clock or version.
+type peerStatuses struct {
 	mu    sync.Mutex
-	known map[string]neighbour
+	known map[string]peerStatus
 }
 
-// get returns what a member said in the last seconds.
-func (n *neighbours) get(id string) (neighbour, bool) {
+// get returns a member's status, and whether it is recent.
+func (n *peerStatuses) get(id string) (peerStatus, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	one, ok := n.known[id]
-	return one, ok && time.Since(one.at) < neighboursFor
+	return one, ok && time.Since(one.at) < peerStatusTTL
 }
 
-// all returns what every member said that answered in the last seconds.
-func (n *neighbours) all() (fresh []neighbour) {
+// all returns the recent statuses.
+func (n *peerStatuses) all() (fresh []peerStatus) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, one := range n.known {
-		if time.Since(one.at) < neighboursFor {
+		if time.Since(one.at) < peerStatusTTL {
 			fresh = append(fresh, one)
 		}
 	}
 	return fresh
 }
 
-// first is how many entries the node that is furthest had applied that this one had not.
-func (n *neighbours) first() (entries int64) {
+// maxLead returns how many entries the most advanced member was ahead of this node.
+func (n *peerStatuses) maxLead() (entries int64) {
 	for _, one := range n.all() {
-		entries = max(entries, one.before)
+		entries = max(entries, one.lead)
 	}
 	return entries
 }
 
-func (n *neighbours) put(one neighbour) {
+func (n *peerStatuses) put(one peerStatus) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.known == nil {
-		n.known = map[string]neighbour{}
+		n.known = map[string]peerStatus{}
 	}
 	for id, old := range n.known { // members that are gone
 		if time.Since(old.at) > time.Minute {
@@ -83,29 +85,30 @@ func (n *neighbours) put(one neighbour) {
 	n.known[one.id] = one
 }
 
-// askNeighbours asks every other member again and again, until ctx is done.
-func (n *Node) askNeighbours(ctx context.Context) error {
-	wrong := wrongClocks{}
-	ticker := time.NewTicker(neighboursEvery)
+// pollPeerStatuses polls the other members until ctx is done. Each tick also runs the checks that
+// depend on their statuses.
+func (n *Node) pollPeerStatuses(ctx context.Context) error {
+	wrong := skewedClocks{}
+	ticker := time.NewTicker(peerPollInterval)
 	defer ticker.Stop()
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	busy := map[string]chan struct{}{} // by address: closed when the last question is over
+	busy := map[string]chan struct{}{} // by address; closed when the last call has ended
 	for {
 		for _, address := range n.otherMembers() {
 			if over := busy[address]; over != nil {
 				select {
 				case <-over:
 				default:
-					continue // it is slow: one question at a time
+					continue // at most one call at a time
 				}
 			}
 			over := make(chan struct{})
 			busy[address] = over
 			asking.Go(func() {
 				defer close(over)
-				if one, err := n.ask(ctx, address); err == nil {
-					n.hear(one)
+				if one, err := n.fetchPeerStatus(ctx, address); err == nil {
+					n.recordPeer(one)
 				}
 			})
 		}
@@ -113,12 +116,12 @@ func (n *Node) askNeighbours(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
-			n.lookAtProgress()
-			n.lookAtIntake()
+			n.checkApplyProgress()
+			n.checkIntake()
 			_, leads := n.Leading()
-			wrong.tell(n.logger, n.cfg.NodeID, leads, n.clocksAhead())
+			wrong.logChanges(n.logger, n.cfg.NodeID, leads, n.clocksAhead())
 		}
-		n.rest(ctx)
+		n.waitWhileCalm(ctx)
 	}
 }
 
@@ -135,9 +138,9 @@ func (n *Node) otherMembers() (addresses []string) {
 	return addresses
 }
 
-// ask asks one node for what a neighbour is.
-func (n *Node) ask(ctx context.Context, apiAddress string) (neighbour, error) {
-	ctx, cancel := context.WithTimeout(ctx, neighboursFor)
+// fetchPeerStatus asks the node at an address for its status. It fails if the wrong node responds.
+func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, peerStatusTTL)
 	defer cancel()
 	asked, wall, logged := time.Now(), n.cfg.Now(), n.logged()
 	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
@@ -145,23 +148,23 @@ func (n *Node) ask(ctx context.Context, apiAddress string) (neighbour, error) {
 		n.http.CloseIdleConnections()
 	}
 	if err != nil {
-		return neighbour{}, err
+		return peerStatus{}, err
 	}
 	s := response.Msg
 	id, ours, theirs := n.memberAtAPI(apiAddress), n.ClusterID(), s.GetClusterId()
 	if id != "" && id != s.GetNodeId() || ours != "" && theirs != "" && ours != theirs {
 		n.dialed.Disconnect(apiAddress) // forwarded calls use the same connection
-		return neighbour{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
+		return peerStatus{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
 	}
-	one := neighbour{id: s.GetNodeId(), applied: s.GetAppliedIndex(), newest: max(1, s.GetNewestVersion()), tight: s.GetDiskFull(), at: time.Now()}
-	applied, _ := n.replica.machine().Applied()
-	one.before = int64(one.applied) - int64(applied)
+	one := peerStatus{id: s.GetNodeId(), applied: s.GetAppliedIndex(), maxVersion: max(1, s.GetNewestVersion()), diskLow: s.GetDiskFull(), at: time.Now()}
+	applied, _ := n.replica.Machine().Applied()
+	one.lead = int64(one.applied) - int64(applied)
 	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
 		one.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), logged: logged}
 	}
 	one.diverged = s.GetDivergedIndex() != 0
 	one.roundTrip = one.at.Sub(asked)
-	one.time = toldBy(s, one.roundTrip)
+	one.time = peerTimeOf(s, one.roundTrip)
 	if s.GetNowMs() != 0 {
 		one.ahead = time.UnixMilli(s.GetNowMs()).Sub(wall.Round(0).Add(one.roundTrip / 2))
 	}

@@ -27,88 +27,89 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// Node is one member of a cluster: a replica of the state, Raft, the API, and, while it leads, the
-// engine. Open, Run, Close; the other methods are safe from any goroutine in between.
+// Node is one member of a cluster: a replica of the state, Raft, the API and, while it leads, the
+// engine. Call Open, Run and Close in that order. The other methods are safe for concurrent use in
+// between.
 type Node struct {
-	cfg        Config
-	logger     *slog.Logger
-	replica    *replica
-	history    history.Recorder
-	logs       *logstore.GuardedLog
-	stable     *logstore.GuardedStable
-	watch      *diskguard.Watchdog
-	api        net.Listener
-	server     *http.Server
-	http       *http.Client
-	secure     *transport.TLS // nil: without TLS
-	dialed     transport.Dialed
-	hashes     hashes
-	checks     *stateChecks
-	neighbours neighbours
-	progress   progress
-	tight      atomic.Bool                 // its disk has no room for new jobs
-	intake     atomic.Pointer[fsm.Refusal] // why the cluster takes none, as this node sees it
-	limit      atomic.Pointer[intakeLimit] // see headroom.go
-	disk       atomic.Pointer[diskSample]  // nil: its size is unknown
-	rejected   atomic.Uint64               // requests, for lack of disk space
-	current    atomic.Bool                 // since its start this node has had all that the leader had
-	followed   atomic.Bool                 // see Status
-	backedUp   atomic.Uint64               // see Status
-	sendOn     func()                      // ends the API: clients go to other nodes
-	clock      *engine.Clock
-	full       chan struct{}  // capacity 1: the state has changes to write
-	closers    []func() error // in the order of opening
-	instance   atomic.Pointer[instance]
-	leading    atomic.Pointer[engine.Engine] // of this term, when this node is ready to answer
-	zonesRead  atomic.Bool                   // see zoneKeeper
+	cfg           Config
+	logger        *slog.Logger
+	replica       *replica_Replica
+	history       history.Recorder
+	logs          *logstore.GuardedLog
+	stable        *logstore.GuardedStable
+	watch         *diskguard.Watchdog
+	api           net.Listener
+	server        *http.Server
+	http          *http.Client
+	secure        *transport.TLS // nil: without TLS
+	dialed        transport.Dialed
+	hashes        recentHashes
+	checks        *stateChecks
+	peers         peerStatuses
+	progress      applyProgress
+	diskLow       atomic.Bool                 // this node's disk has no room for new jobs
+	intake        atomic.Pointer[fsm.Refusal] // why new jobs are rejected; nil if they are accepted
+	intakeLimit   atomic.Pointer[intakeLimit] // see disk_space.go
+	disk          atomic.Pointer[diskSample]  // nil if the disk's size is unknown
+	rejected      atomic.Uint64               // requests rejected for lack of disk space
+	caughtUp      atomic.Bool                 // this node has caught up with the leader since it started
+	backupActive  atomic.Bool                 // a continuous backup has read from this node
+	backedUp      atomic.Uint64               // last index that a continuous backup confirmed
+	drainAPI      func()                      // stops the API, so that clients move to other nodes
+	clock         *engine.Clock
+	writesPending chan struct{}  // capacity 1: the state's write buffer is full
+	closers       []func() error // in the order of opening
+	instance      atomic.Pointer[instance]
+	leading       atomic.Pointer[engine.Engine] // this term's engine, once it is ready to serve
+	zonesScanned  atomic.Bool                   // see zoneUpdater
 
-	process string // drawn at the start: two processes with one identity differ in it
+	process string // random; distinguishes two processes with the same node ID
 
 	raftListener net.Listener // opened by Open, for the first instance
 	self         raft.ServerAddress
 
-	identityMu    sync.Mutex
-	identity      identity
-	named         atomic.Bool   // the state's cluster id is in node.json
-	membersChange chan struct{} // held during a change of members
+	identityMu     sync.Mutex
+	identity       datadir_Identity
+	clusterIDSaved atomic.Bool   // the state's cluster ID is in node.json
+	membershipLock chan struct{} // semaphore; see lockMembership
 
 	absentPeers atomic.Pointer[[]string] // IDs that the bootstrap waits for; nil: none
 
-	partings chan struct{} // capacity 1: see parted
+	peerClosed chan struct{} // capacity 1: see notePeerClosed
 
-	met     chan struct{} // closed when it is decided whether the node founds or joins
-	running atomic.Bool
-	failed  atomic.Pointer[ExitError]
-	stop    context.CancelCauseFunc
-	stopped context.Context
-	ended   chan struct{} // closed when Run has returned
-	close   sync.Once
-	closing error
+	bootstrapDone chan struct{} // closed when bootstrapOrJoin has returned
+	running       atomic.Bool
+	failed        atomic.Pointer[ExitError]
+	stop          context.CancelCauseFunc
+	stopped       context.Context
+	ended         chan struct{} // closed when Run has returned
+	closeOnce     sync.Once
+	closeErr      error
 }
 
 var _ api.Host = (*Node)(nil)
 
-// Open checks the configuration and the data directory, and opens what the node needs. It starts
-// nothing; it returns every problem with the configuration at once.
+// Open validates the configuration and the data directory, and opens the node's files and ports. It
+// starts nothing. It reports all problems with the configuration at once.
 func Open(cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, logger: cfg.Logger.With("node", cfg.NodeID), membersChange: make(chan struct{}, 1), met: make(chan struct{}), full: make(chan struct{}, 1), partings: make(chan struct{}, 1), ended: make(chan struct{}), process: rand.Text()}
+	n := &Node{cfg: cfg, logger: cfg.Logger.With("node", cfg.NodeID), membershipLock: make(chan struct{}, 1), bootstrapDone: make(chan struct{}), writesPending: make(chan struct{}, 1), peerClosed: make(chan struct{}, 1), ended: make(chan struct{}), process: rand.Text()}
 	n.checks = newStateChecks()
 	n.trackDials()
 	n.stopped, n.stop = context.WithCancelCause(context.Background())
 	n.clock = engine.NewClock(engine.ClockConfig{Wall: cfg.Now, Others: n.otherClocks, Logger: n.logger})
 	n.watch = diskguard.NewWatchdog(cfg.StallTimeout, n.logger, n.fail)
 	if err := n.open(); err != nil {
-		return nil, errors.Join(refuseDamaged(cfg.DataDir, err), n.closeAll())
+		return nil, errors.Join(exitIfCorrupt(cfg.DataDir, err), n.closeAll())
 	}
 	return n, nil
 }
 
 func (n *Node) open() error {
-	lock, err := lockDataDir(n.cfg.FS, n.cfg.DataDir)
+	lock, err := datadir_Lock(n.cfg.FS, n.cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -133,10 +134,10 @@ func (n *Node) open() error {
 	if err := n.openState(); err != nil {
 		return err
 	}
-	if index, _ := n.replica.machine().Applied(); index > 0 && !known {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s contains a state, but %s is missing", n.cfg.DataDir, identityFile)}
+	if index, _ := n.replica.Machine().Applied(); index > 0 && !known {
+		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s contains a state, but %s is missing", n.cfg.DataDir, datadir_IdentityFile)}
 	}
-	if err := n.changeIdentity(func(id *identity) { id.Node = n.cfg.NodeID }); err != nil {
+	if err := n.changeIdentity(func(id *datadir_Identity) { id.Node = n.cfg.NodeID }); err != nil {
 		return err
 	}
 	n.openHistory()
@@ -151,13 +152,13 @@ func (n *Node) open() error {
 }
 
 func (n *Node) openIdentity() (known bool, err error) {
-	n.identity, known, err = readIdentity(n.cfg.FS, n.cfg.DataDir)
+	n.identity, known, err = datadir_ReadIdentity(n.cfg.FS, n.cfg.DataDir)
 	if known && n.identity.Node != n.cfg.NodeID {
 		return known, fmt.Errorf("cluster: the data directory %s belongs to node %q, not %q: start it as %q, or give this node its own directory",
 			n.cfg.DataDir, n.identity.Node, n.cfg.NodeID, n.identity.Node)
 	}
 	if known && n.identity.Removed {
-		return known, n.removed()
+		return known, n.removedError()
 	}
 	return known, err
 }
@@ -172,21 +173,21 @@ func (n *Node) openLogs() error {
 	if err != nil {
 		return err
 	}
-	amended, err := readAmendments(n.cfg.FS, n.cfg.DataDir)
+	amended, err := datadir_ReadOverrides(n.cfg.FS, n.cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	guard := logstore.Guard{Begin: func(operation string) func() { return n.watch.Begin(operation, ExitLogStore) }, Fail: n.failStore}
 	n.stable = &logstore.GuardedStable{Store: &logstore.ChecksumStable{StableStore: stores.Stable}, Guard: guard}
-	n.logs = &logstore.GuardedLog{LogStore: amendedLog{cache, amended}, Guard: guard, Applied: func() uint64 {
-		index, _ := n.replica.machine().Applied()
+	n.logs = &logstore.GuardedLog{LogStore: datadir_OverriddenLog{cache, amended}, Guard: guard, Applied: func() uint64 {
+		index, _ := n.replica.Machine().Applied()
 		return index
 	}}
 	return nil
 }
 
 func (n *Node) openState() error {
-	dir, err := openStateDir(n.cfg.FS, n.cfg.stateDir())
+	dir, err := datadir_OpenStateDir(n.cfg.FS, n.cfg.stateDir())
 	if err != nil {
 		return err
 	}
@@ -194,19 +195,20 @@ func (n *Node) openState() error {
 	options := fsm.Options{
 		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes, CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
 		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident,
-		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.unwritten,
+		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.noteWritesPending,
 		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(born) }, Background: func(read func()) { go read() },
 	}
-	if n.replica, err = openReplica(dir, options, n.logger, n.watch, n.fail); err != nil {
-		return damagedState(err)
+	if n.replica, err = replica_Open(dir, options, n.logger, n.watch, n.fail); err != nil {
+		return classifyStateError(err)
 	}
-	n.replica.applied = n.learnClusterID
+	n.replica.AfterApply = n.learnClusterID
 	n.closers = append(n.closers, n.replica.Close)
 	return nil
 }
 
-// Run serves until ctx is done or the node is closed, and returns nil then; or until it must stop,
-// and says why. It returns when everything it started has ended. It runs once.
+// Run serves until ctx is done or the node is closed, and then returns nil. If the node has to
+// stop, Run returns the reason. It returns only when everything it started has ended, and may be
+// called only once.
 func (n *Node) Run(ctx context.Context) error {
 	if n.running.Swap(true) {
 		return errors.New("cluster: Run was called twice")
@@ -216,27 +218,28 @@ func (n *Node) Run(ctx context.Context) error {
 	defer cancel()
 	defer context.AfterFunc(n.stopped, cancel)()
 
-	// Everything that runs in a node, beside what Raft starts itself:
+	// This is everything that runs in a node, apart from Raft's own goroutines.
 	background, endBackground := context.WithCancel(context.WithoutCancel(ctx))
 	defer endBackground()
 	var back errgroup.Group
-	back.Go(func() error { return n.watch.Run(background) }) // ends the process when the disk hangs
-	back.Go(func() error { return n.settle(background) })    // writes what entries have changed, beside the answers to them
+	back.Go(func() error { return n.watch.Run(background) }) // stops the process when the disk hangs
+	back.Go(func() error { return n.writeBuffered(background) })
 	serving, endServing := context.WithCancel(background)
 	served := make(chan struct{})
-	back.Go(func() error { defer close(served); return n.serveAPI(serving) }) // answers
-	n.sendOn = func() { endServing(); <-served }
-	back.Go(func() error { return n.secure.Watch(background, n.isListed, n.isRevoked) }) // ends connections whose certificates do not count any more
-	back.Go(func() error { return n.askNeighbours(background) })
+	back.Go(func() error { defer close(served); return n.serveAPI(serving) })
+	n.drainAPI = func() { endServing(); <-served }
+	// closes connections whose certificates became invalid
+	back.Go(func() error { return n.secure.Watch(background, n.isListed, n.isRevoked) })
+	back.Go(func() error { return n.pollPeerStatuses(background) })
 	back.Go(func() error { return n.reclaimSpace(background) })
 	back.Go(func() error { return n.recordHistory(background) })
-	back.Go(func() error { return n.becomeCurrent(background) })
+	back.Go(func() error { return n.catchUpAfterStart(background) })
 	back.Go(func() error { return n.warnOfSchedules(background) })
 	back.Go(func() error { return n.requestStateChecks(background) })
 	back.Go(func() error { return n.compareHashes(background) })
 	front, frontCtx := errgroup.WithContext(ctx)
 	front.Go(func() error { return n.replicate(frontCtx) }) // Raft, and with it the terms of leadership
-	front.Go(func() error { return n.join(frontCtx) })      // asks to be taken in, and looks after the node's place among the members
+	front.Go(func() error { return n.join(frontCtx) })
 
 	err := front.Wait()
 	endBackground()
@@ -250,9 +253,9 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// replicate runs Raft, and starts it over when the log had to be discarded.
+// replicate runs Raft, and restarts it whenever the log has to be discarded.
 func (n *Node) replicate(ctx context.Context) error {
-	if err := n.meet(ctx); err != nil || ctx.Err() != nil {
+	if err := n.bootstrapOrJoin(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	for {
@@ -263,42 +266,44 @@ func (n *Node) replicate(ctx context.Context) error {
 		n.instance.Store(i)
 		err = i.run(ctx)
 		n.instance.Store(nil)
-		if !errors.Is(err, errStartOver) || ctx.Err() != nil {
+		if !errors.Is(err, errRestartRaft) || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// unwritten is told by the state that it has changes to write.
-func (n *Node) unwritten() {
+// noteWritesPending is called by the state when its write buffer should be written.
+func (n *Node) noteWritesPending() {
 	select {
-	case n.full <- struct{}{}:
+	case n.writesPending <- struct{}{}:
 	default:
 	}
 }
 
-// settle writes them, until ctx is done. What is left then is written when the state is closed.
-func (n *Node) settle(ctx context.Context) error {
+// writeBuffered writes the state's write buffer in the background, until ctx is done. Closing the
+// state writes the rest.
+func (n *Node) writeBuffered(ctx context.Context) error {
 	for {
 		select {
-		case <-n.full:
-			n.replica.machine().Settle()
+		case <-n.writesPending:
+			n.replica.Machine().Settle()
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// fail ends the process: it logs why and calls Config.Exit, once. It may be called with anything
-// half done, and by a goroutine that holds locks; it only reads.
+// fail stops the process: it logs the reason and calls Config.Exit, once. It takes no lock, so it
+// may be called at any point and with any locks held.
 func (n *Node) fail(code int, reason string) {
 	failure := &ExitError{Code: code, Reason: reason}
 	if !n.failed.CompareAndSwap(nil, failure) {
 		return
 	}
-	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) }) // whoever reads them may wait for the disk that hangs
+	// The log's reader may itself be blocked on the stalled disk.
+	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) })
 	n.cfg.Exit(code)
-	n.stop(failure) // only where Exit returns: in tests
+	n.stop(failure) // reached only in tests, where Exit returns
 }
 
 // Close ends Run, waits for it, flushes the state and releases the data directory. It may be called
@@ -308,8 +313,8 @@ func (n *Node) Close() error {
 	if n.running.Load() {
 		<-n.ended
 	}
-	n.close.Do(func() { n.closing = n.closeAll() })
-	return n.closing
+	n.closeOnce.Do(func() { n.closeErr = n.closeAll() })
+	return n.closeErr
 }
 
 func (n *Node) closeAll() error {
@@ -320,11 +325,12 @@ func (n *Node) closeAll() error {
 	return errors.Join(errs...)
 }
 
-// Machine returns this node's copy of the state. A snapshot from the leader replaces it: do not keep
-// it longer than a call.
-func (n *Node) Machine() *fsm.Machine { return n.replica.machine() }
+// Machine returns this node's copy of the state. A snapshot from the leader replaces it, so do not
+// keep it beyond one request.
+func (n *Node) Machine() *fsm.Machine { return n.replica.Machine() }
 
-// ownToken is what this node shows to others. Before it is a member it knows only what it was given.
+// ownToken returns the token that this node presents to other nodes: the cluster's node secret, or
+// Config.Token until it has that.
 func (n *Node) ownToken() string {
 	if set := n.Machine().Tokens(); set != nil {
 		return set.NodeSecret()
@@ -332,13 +338,13 @@ func (n *Node) ownToken() string {
 	return n.cfg.Token
 }
 
-// Leading returns the engine when this node leads and its state is current.
+// Leading returns the engine if this node leads and its state is up to date.
 func (n *Node) Leading() (*engine.Engine, bool) {
 	e := n.leading.Load()
 	return e, e != nil
 }
 
-// LeaderAPI returns where the leader answers, as far as this node knows.
+// LeaderAPI returns the leader's API address, as far as this node knows.
 func (n *Node) LeaderAPI() (address string, known bool) {
 	i := n.instance.Load()
 	if i == nil {

@@ -13,21 +13,22 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// placePoll is how often a node that has no leader asks the others for its place among them.
-const placePoll = time.Second
+// membershipPollInterval is how often a node without a leader asks the others about its membership.
+const membershipPollInterval = time.Second
 
-// keepPlace looks after this node's entry in the list of members. Raft tells a node neither that it was removed nor that it is looked for
-// under another address than its own: nobody talks to it any more, and that is all. So a node without a leader asks the others.
-func (n *Node) keepPlace(ctx context.Context) error {
-	greeted := len(n.cfg.Join) == 0 // those that it was told to join are of its cluster
-	ticker := time.NewTicker(placePoll)
+// maintainMembership keeps this node's member entry correct, until ctx is done. Raft does not tell
+// a node that it was removed, or that it is configured with a different address: the node just
+// stops hearing from the others. So a node without a leader asks them.
+func (n *Node) maintainMembership(ctx context.Context) error {
+	greeted := len(n.cfg.Join) == 0 // a node with Config.Join checks once that it can reach its own cluster
+	ticker := time.NewTicker(membershipPollInterval)
 	defer ticker.Stop()
 	for {
-		if i := n.instance.Load(); i != nil && (!greeted || i.astray()) {
+		if i := n.instance.Load(); i != nil && (!greeted || i.needsMembershipCheck()) {
 			if _, leader := i.raft.LeaderWithID(); leader == "" {
-				n.lookAround(ctx, i)
+				n.discoverAddresses(ctx, i)
 			}
-			met, err := n.findPlace(ctx, i)
+			met, err := n.checkMembership(ctx, i)
 			greeted = greeted || met
 			var ended *ExitError
 			if errors.Is(err, ErrMisfit) || errors.As(err, &ended) {
@@ -42,12 +43,12 @@ func (n *Node) keepPlace(ctx context.Context) error {
 			return nil
 		case <-ticker.C:
 		}
-		n.rest(ctx)
+		n.waitWhileCalm(ctx)
 	}
 }
 
-// rest waits as long as no connection can fail.
-func (n *Node) rest(ctx context.Context) {
+// waitWhileCalm blocks while no connection can fail (see Config.Calm).
+func (n *Node) waitWhileCalm(ctx context.Context) {
 	if n.cfg.Calm == nil {
 		return
 	}
@@ -59,8 +60,9 @@ func (n *Node) rest(ctx context.Context) {
 	}
 }
 
-// astray reports whether this node has no leader, or is a member under another address than its own.
-func (i *instance) astray() bool {
+// needsMembershipCheck reports whether this node has no leader, or is not a member at its current
+// address.
+func (i *instance) needsMembershipCheck() bool {
 	if _, leader := i.raft.LeaderWithID(); leader == "" {
 		return true
 	}
@@ -69,16 +71,18 @@ func (i *instance) astray() bool {
 	return !known || self.Address != i.transport.LocalAddr()
 }
 
-// findPlace asks the others, one after another, what they have under this node's id, and mends it; met: one of its cluster has answered.
-func (n *Node) findPlace(ctx context.Context, i *instance) (met bool, err error) {
-	if i.raft.State() == raft.Leader && i.astray() {
+// checkMembership asks the other nodes in turn for this node's member entry. It corrects a stale
+// address, and returns an ExitError if the node was removed. reached reports whether a node of the
+// same cluster responded.
+func (n *Node) checkMembership(ctx context.Context, i *instance) (met bool, err error) {
+	if i.raft.State() == raft.Leader && i.needsMembershipCheck() {
 		raftAddress, apiAddress := transport.SplitAddress(i.transport.LocalAddr())
 		_, err := n.AddNode(ctx, n.cfg.NodeID, raftAddress, apiAddress, n.ClusterID())
 		return false, err
 	}
-	newest, _ := n.replica.machine().Configuration()
-	for _, address := range n.acquaintances(i) {
-		status, err := n.askBriefly(ctx, address)
+	newest, _ := n.replica.Machine().Configuration()
+	for _, address := range n.knownAPIAddresses(i) {
+		status, err := n.quickStatusOf(ctx, address)
 		switch {
 		case err != nil || status.ClusterId == "":
 			continue
@@ -89,30 +93,30 @@ func (n *Node) findPlace(ctx context.Context, i *instance) (met bool, err error)
 		}
 		met = true
 		if status.MembersIndex == 0 || status.MembersIndex < newest {
-			continue // what it knows may be rolled back, or is older than what this node knows
+			continue // its configuration is uncommitted, or older than this node's
 		}
 		at := slices.IndexFunc(status.Nodes, func(m *apiv1.Node) bool { return m.Id == n.cfg.NodeID })
 		if at < 0 {
-			if err := n.changeIdentity(func(id *identity) { id.Removed = true }); err != nil {
+			if err := n.changeIdentity(func(id *datadir_Identity) { id.Removed = true }); err != nil {
 				return met, err
 			}
-			return met, n.removed()
+			return met, n.removedError()
 		}
 		if ServerAddress(status.Nodes[at].RaftAddress, status.Nodes[at].ApiAddress) != i.transport.LocalAddr() {
-			return met, n.announce(ctx, i, address)
+			return met, n.registerAddress(ctx, i, address)
 		}
 		return met, nil
 	}
 	return met, nil
 }
 
-func (n *Node) removed() error {
+func (n *Node) removedError() error {
 	return &ExitError{Code: ExitRemoved, Reason: fmt.Sprintf("node %s was removed from cluster %s; to rejoin, "+
 		"empty its data directory %s and start it with --join and a member's address", n.cfg.NodeID, n.ClusterID(), n.cfg.DataDir)}
 }
 
-// acquaintances are the API addresses of all other nodes that this one has heard of.
-func (n *Node) acquaintances(i *instance) []string {
+// knownAPIAddresses returns the API addresses of all other nodes that this one knows of.
+func (n *Node) knownAPIAddresses(i *instance) []string {
 	all := slices.Clone(n.cfg.Join)
 	servers, _ := i.members()
 	for _, s := range servers {
@@ -129,19 +133,19 @@ func (n *Node) acquaintances(i *instance) []string {
 	return slices.Compact(all)
 }
 
-// checkAlone refuses to start beside another process that has this node's identity: a copy of its data directory, started elsewhere. The copy has
-// the node's votes, so that both together could make two leaders of one term. It asks where the cluster looks for this node, and where this
-// node says that it is.
-func (n *Node) checkAlone(ctx context.Context) error {
+// checkNoDuplicate fails if another process runs with this node's identity, from a copy of its data
+// directory. The copy has the same votes, so the two together could elect two leaders in one term.
+// It probes this node's advertised address and its address in the cluster's configuration.
+func (n *Node) checkNoDuplicate(ctx context.Context) error {
 	addresses := []string{n.cfg.APIAdvertise}
-	if _, committed := n.replica.machine().Configuration(); len(committed) > 0 {
+	if _, committed := n.replica.Machine().Configuration(); len(committed) > 0 {
 		if s, known := member(raft.DecodeConfiguration(committed).Servers, n.cfg.NodeID); known {
 			_, address := transport.SplitAddress(s.Address)
 			addresses = append(addresses, address)
 		}
 	}
 	for _, address := range slices.Compact(addresses) {
-		other, err := n.askBriefly(ctx, address)
+		other, err := n.quickStatusOf(ctx, address)
 		if err == nil && other.NodeId == n.cfg.NodeID && other.ClusterId == n.ClusterID() && other.Process != "" && other.Process != n.process {
 			return fmt.Errorf("%w: node %s is already running at %s, and %s is a copy of its data directory: stop the "+
 				"other process, or give this node its own ID and an empty directory",

@@ -11,15 +11,17 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// raftLogger is hclog over slog. Raft calls errors what is everyday life around an election (a peer
-// that does not answer), so its levels are lowered by one: nobody should be paged by them.
+// raftLogger implements hclog.Logger over slog. Raft logs routine events around an election, such
+// as an unreachable peer, as errors. So all its levels are lowered by one, and nobody is paged for
+// them.
 type raftLogger struct {
 	log  *slog.Logger
 	name string
 	args []any
 }
 
-func newRaftLogger(log *slog.Logger) hclog.Logger { return &raftLogger{log: log, name: "raft"} }
+// NewLogger returns a logger for Raft that writes to log.
+func raftadapter_NewLogger(log *slog.Logger) hclog.Logger { return &raftLogger{log: log, name: "raft"} }
 
 func slogLevel(level hclog.Level) slog.Level {
 	switch level {

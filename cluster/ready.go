@@ -6,18 +6,20 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 )
 
-// stuckTicks is for how many looks, one a second, a state may stand still while there is more to apply, or a write be under way.
+// stuckTicks is for how many checks, one a second, the applied index may stand still while there
+// are entries to apply.
 const stuckTicks = 3
 
-// progress sees whether the state follows the log.
-type progress struct {
+// applyProgress detects a state that has stopped following the log.
+type applyProgress struct {
 	mu      sync.Mutex
 	applied uint64
-	stuck   int // looks since it has moved, while it had entries to apply
+	stuck   int // consecutive checks without progress while entries were waiting
 }
 
-// look is told each second how far the state is, and how far the log is known to be.
-func (p *progress) look(applied, known uint64) {
+// observe records the applied index and the highest index known to be committed. It is called once
+// a second.
+func (p *applyProgress) observe(applied, known uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stuck++; applied != p.applied || applied >= known {
@@ -26,45 +28,46 @@ func (p *progress) look(applied, known uint64) {
 	p.applied = applied
 }
 
-func (p *progress) stands() bool {
+func (p *applyProgress) stalled() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.stuck >= stuckTicks
 }
 
-func (n *Node) lookAtProgress() {
-	applied, _ := n.replica.machine().Applied()
-	known := applied + uint64(n.neighbours.first())
+func (n *Node) checkApplyProgress() {
+	applied, _ := n.replica.Machine().Applied()
+	known := applied + uint64(n.peers.maxLead())
 	if i := n.instance.Load(); i != nil {
 		known = max(known, i.raft.CommitIndex())
 	}
-	n.progress.look(applied, known)
+	n.progress.observe(applied, known)
 }
 
-// Unready says why this node should not be asked, though it knows a leader; "": it may.
+// Unready returns why this node should not get requests even if it knows a leader, or "" if it is
+// ready.
 func (n *Node) Unready() string {
 	if why := n.divergence(); why != "" {
 		return why
 	}
-	if n.progress.stands() {
+	if n.progress.stalled() {
 		return "the node has stopped applying log entries"
 	}
-	if what := n.watch.Stalled(); what != "" { // before the disk is asked for its room
+	if what := n.watch.Stalled(); what != "" { // first, because the space check would hang
 		return "the disk is stalled: " + what + " has not returned"
 	}
 	if err := diskguard.CheckSpace(n.cfg.FS, n.cfg.DataDir); err != nil {
 		return err.Error()
 	}
-	if _, leads := n.Leading(); !leads && !n.current.Load() {
+	if _, leads := n.Leading(); !leads && !n.caughtUp.Load() {
 		return "the node has not caught up with the leader since it started"
 	}
 	return ""
 }
 
-// DiskFree is how many bytes the disk of the data directory has left, if that is known.
+// DiskFree returns the free bytes on the data directory's disk, if known.
 func (n *Node) DiskFree() (free uint64, known bool) {
 	if n.watch.Stalled() != "" {
-		return 0, false // who asks would hang too
+		return 0, false // querying a stalled disk would hang too
 	}
 	disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir)
 	return disk.AvailBytes, err == nil

@@ -18,12 +18,12 @@ func TestProgress_OnlyAStateThatStandsWhileThereIsMoreIsStuck(t *testing.T) {
 		{"it stood, and goes on", [][2]uint64{{1, 900}, {1, 900}, {1, 900}, {1, 900}, {2, 900}}, false},
 		{"it has caught up", [][2]uint64{{1, 9}, {1, 9}, {1, 9}, {1, 9}, {9, 9}}, false},
 	} {
-		p := &progress{}
+		p := &applyProgress{}
 		for _, l := range c.looks {
-			p.look(l[0], l[1])
+			p.observe(l[0], l[1])
 		}
-		if p.stands() != c.want {
-			t.Errorf("%s: %t", c.name, p.stands())
+		if p.stalled() != c.want {
+			t.Errorf("%s: %t", c.name, p.stalled())
 		}
 	}
 }

@@ -33,7 +33,7 @@ func (n *Node) reclaimSpace(ctx context.Context) error {
 		if d := n.disk.Load(); d != nil {
 			free, urgent = d.free, d.free < 2*d.reserve // before submissions are rejected
 		}
-		err := n.replica.machine().Reclaim(ctx, free, urgent)
+		err := n.replica.Machine().Reclaim(ctx, free, urgent)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, pebble.ErrClosed) && time.Since(warned) > reclaimWarnInterval {
 			warned = time.Now()
 			n.logger.Warn("cannot reclaim all disk space of deleted jobs; will retry", "error", err.Error())

@@ -10,23 +10,23 @@ import (
 
 // restore installs a snapshot from the leader.
 //
-// Raft's paper says that a log which does not hold the snapshot's last entry is to be discarded as a
-// whole. hashicorp/raft keeps it (#697): a follower with a stale tail then refuses every entry for
-// ever, and one with stale entries below the snapshot would hand them to others, should it ever
-// lead. So the log is discarded here. Raft has the last entry's index and term in memory, too; where
-// the discarded log reached up to the snapshot or beyond, Raft has to start over. It is kept from
-// doing anything in between: its main loop waits for restore, and restore for the shutdown.
+// The Raft paper requires discarding a log that lacks the snapshot's last entry, but hashicorp/raft
+// keeps it (hashicorp/raft #697). A follower with a stale tail then rejects entries forever, and
+// one with stale entries below the snapshot would replicate them if it became leader. So restore
+// discards the log. Raft also caches the last entry's index and term, so it must restart if the
+// discarded log reached the snapshot's index. It can do nothing in between: its main loop waits for
+// restore, and restore waits for the shutdown.
 func (i *instance) restore(source io.ReadCloser) error {
-	meta, done := i.snapshots.takeReceived()
+	meta, done := i.snapshots.TakeReceived()
 	defer done()
 	if meta == nil {
 		return errors.New("cluster: Raft restores a snapshot that was not received")
 	}
 	n := i.node
-	if applied, _ := n.replica.machine().Applied(); meta.Index < applied {
+	if applied, _ := n.replica.Machine().Applied(); meta.Index < applied {
 		return fmt.Errorf("cluster: the snapshot at index %d is older than this node's state at %d", meta.Index, applied)
 	}
-	if err := n.replica.install(source, meta.Index, meta.Term); err != nil {
+	if err := n.replica.Install(source, meta.Index, meta.Term); err != nil {
 		n.logger.Error("snapshot rejected", "error", err)
 		return err
 	}
@@ -45,13 +45,14 @@ func (i *instance) restore(source io.ReadCloser) error {
 	n.logger.Warn("the log conflicts with the installed state; restarting Raft", "log_until", last, "state_at", meta.Index)
 	i.conflict <- struct{}{}
 	<-i.down
-	return errStartOver
+	return errRestartRaft
 }
 
-// reconcile makes the log agree with the state before Raft reads it, and refuses to start where it
-// cannot: the log may be behind the state only where a snapshot has replaced what it held, and nothing was applied since.
+// reconcile makes the log consistent with the state before Raft reads it, and refuses to start if
+// it cannot. The log may be behind the state only if a snapshot was installed and nothing was
+// applied since.
 func (n *Node) reconcile() error {
-	index, term := n.replica.machine().Applied()
+	index, term := n.replica.Machine().Applied()
 	first, err := n.logs.FirstIndex()
 	if err != nil {
 		return err
@@ -80,9 +81,9 @@ func (n *Node) reconcile() error {
 			"the state in %s is at index %d, but the log is missing, including entries that this node acknowledged; "+
 				"empty the data directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
 	}
-	if state, err := n.replica.dir.current(); err != nil {
+	if state, err := n.replica.dir.Current(); err != nil {
 		return err
-	} else if state.installed != index {
+	} else if state.Installed != index {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
 			"the state in %s has applied entry %d of term %d, which is missing from the log: the log has lost entries "+
 				"that this node acknowledged; empty the data directory and restart the node to rejoin the cluster", n.cfg.DataDir, index, term)}
@@ -91,17 +92,18 @@ func (n *Node) reconcile() error {
 	return n.logs.Discard()
 }
 
-// logAgrees reports whether the log goes on from a state at this index and term: it has that very
-// entry, or the state was installed at this index, and the log was appended to since. (What it has then
-// may be acknowledged to a leader: to discard it would be to lose it.)
+// logAgrees reports whether the log continues from a state at this index and term. It does if it
+// contains that entry, or if the state was installed at this index and the log is empty or starts
+// right after it. Such later entries may have been acknowledged to a leader, so they must not be
+// discarded.
 func (n *Node) logAgrees(index, term uint64) (bool, error) {
 	if holds, err := n.logs.Holds(index, term); err != nil || holds {
 		return holds, err
 	}
-	state, err := n.replica.dir.current()
+	state, err := n.replica.dir.Current()
 	if err != nil {
 		return false, err
 	}
 	first, err := n.logs.FirstIndex()
-	return state.installed == index && (first == 0 || first == index+1), err
+	return state.Installed == index && (first == 0 || first == index+1), err
 }

@@ -71,7 +71,7 @@ func TestNode_RecoversFromStaleDNS(t *testing.T) {
 		for _, n := range nodes {
 			until(n.cfg.NodeID+" is ready, and reaches each API", func() bool {
 				for _, p := range peers {
-					if status, err := n.askBriefly(t.Context(), p.APIAddress); err != nil || status.NodeId != p.ID {
+					if status, err := n.quickStatusOf(t.Context(), p.APIAddress); err != nil || status.NodeId != p.ID {
 						return false
 					}
 				}

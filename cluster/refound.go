@@ -24,33 +24,38 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Refound says how a node begins a new cluster with an old state.
+// Refound restores a backup: it creates the data directories of a new cluster from a snapshot.
 type Refound struct {
 	NodeID  string // as Config.NodeID
-	DataDir string // empty, or not there yet
-	// RaftAddress and APIAddress are where others reach the node; one that is started at others says so itself. Default: those of Config.
+	DataDir string // must be empty or not exist
+	// RaftAddress and APIAddress are the node's advertised addresses, with the defaults of Config.
+	// A node that is started with other addresses updates them itself.
 	RaftAddress, APIAddress string
-	OpenLogs                func(dir string) (LogStores, error) // WALLogs
+	OpenLogs                func(dir string) (LogStores, error) // default: WALLogs
 	Logger                  *slog.Logger
-	// Peers, in place of NodeID and the addresses, are all members. Each gets a directory of its name below DataDir.
+	// Peers lists all members, instead of NodeID and the addresses. Each gets a subdirectory of
+	// DataDir named after its ID.
 	Peers []Peer
-	// Advance may apply entries that follow the snapshot, and says which moment the state is of then. Default: none, and not known.
+	// Advance may apply entries that follow the snapshot, and returns the point in time that the
+	// state then represents. By default nothing is applied, and the time is unknown.
 	Advance func(*fsm.Machine) (time.Time, error)
 }
 
-// Refounded is what has come of it.
+// Refounded is the result of a restore.
 type Refounded struct {
-	Before  string    `json:"before"`      // the cluster that the state was of
-	Cluster string    `json:"cluster"`     // the new one
-	Until   uint64    `json:"until"`       // the last entry of the old one's log that is in the state
-	At      time.Time `json:"at,omitzero"` // as Advance says
+	Before  string    `json:"before"`      // ID of the cluster that was backed up
+	Cluster string    `json:"cluster"`     // ID of the new cluster
+	Until   uint64    `json:"until"`       // last index of the old log that the state contains
+	At      time.Time `json:"at,omitzero"` // as returned by Advance
 }
 
-// A fence is the place of a grant in the log. So the log of a new cluster, and the numbers of its workers' sessions, begin far above the end of the state that it has: above
-// all that the old cluster has given since, and a cluster that was restored from the same backup before.
+// A fencing token is the log index at which a task was dispatched. So a restored cluster's log
+// indexes and worker session numbers start far above those in its state: above all that were issued
+// since by the old cluster, or by one restored earlier from the same backup.
 const (
 	fenceGap = 1 << 32
-	// gapPerMS is more entries than a cluster writes: the gap grows by the age of the state.
+	// gapPerMS exceeds the entries that a cluster can write in a millisecond. The gap grows with
+	// the age of the state.
 	gapPerMS = 10
 	// gapAgeMax keeps a wrong clock from using up the 44 bits that sdk.Fence has for an index.
 	gapAgeMax = 5 * 365 * 24 * time.Hour
@@ -63,8 +68,8 @@ func gapSince(at time.Time) uint64 {
 	return fenceGap + gapPerMS*uint64(min(max(time.Since(at), 0), gapAgeMax).Milliseconds())
 }
 
-// Run makes the data directories of a cluster's members, from a snapshot. The cluster has an identity of its own: members of the old one
-// that still run do not mix with it. On an error nothing is left.
+// Run creates the members' data directories from a snapshot. The cluster gets a new ID, so that
+// surviving members of the old one cannot mix with it. On error it removes what it created.
 func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	if f.OpenLogs == nil {
 		f.OpenLogs = WALLogs
@@ -76,7 +81,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 		dirOf = func(Peer) string { return f.DataDir }
 	}
 	for _, p := range f.Peers {
-		if !nodeIDForm.MatchString(p.ID) || p.ID == "." || p.ID == ".." {
+		if !nodeIDPattern.MatchString(p.ID) || p.ID == "." || p.ID == ".." {
 			return done, fmt.Errorf("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", p.ID)
 		}
 	}
@@ -86,7 +91,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	if names, err := os.ReadDir(f.DataDir); err == nil && len(names) > 0 {
 		return done, fmt.Errorf("%s is not empty: restore needs an empty directory", f.DataDir)
 	}
-	lock, err := lockDataDir(vfs.Default, dirOf(f.Peers[0]))
+	lock, err := datadir_Lock(vfs.Default, dirOf(f.Peers[0]))
 	if err != nil {
 		return done, err
 	}
@@ -99,28 +104,28 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 			}
 		}
 	}()
-	var first string // its state
+	var first string // path of the first member's state
 	var at fsm.Witness
 	for _, p := range f.Peers {
-		dir, err := openStateDir(vfs.Default, filepath.Join(dirOf(p), "state"))
+		dir, err := datadir_OpenStateDir(vfs.Default, filepath.Join(dirOf(p), "state"))
 		if err != nil {
 			return done, err
 		}
-		now, err := dir.current()
+		now, err := dir.Current()
 		if err != nil {
 			return done, err
 		}
-		if path := dir.join(now.name()); first == "" {
+		if path := dir.Join(now.Name()); first == "" {
 			first = path
-			done, at, err = f.state(path, snapshot)
+			done, at, err = f.buildState(path, snapshot)
 		} else {
 			err = cloneState(first, path)
 		}
 		if err == nil {
-			err = dir.flip(current{number: now.number, installed: at.Index})
+			err = dir.SetCurrent(datadir_Current{Number: now.Number, Installed: at.Index})
 		}
 		if err == nil {
-			err = f.member(dirOf(p), at.Term, identity{Node: p.ID, Cluster: done.Cluster})
+			err = f.writeMember(dirOf(p), at.Term, datadir_Identity{Node: p.ID, Cluster: done.Cluster})
 		}
 		if err != nil {
 			return done, err
@@ -129,8 +134,9 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	return done, nil
 }
 
-// state makes what all members begin with, and says where their log begins.
-func (f Refound) state(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
+// buildState builds the state that all members start with. w is the position at which their logs
+// begin.
+func (f Refound) buildState(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
 	options := fsm.Options{Logger: f.Logger, Background: func(hash func()) { go hash() }}
 	machine, _, err := fsm.Restore(vfs.Default, path, snapshot, options)
 	if err != nil {
@@ -148,7 +154,7 @@ func (f Refound) state(path string, snapshot io.Reader) (done Refounded, w fsm.W
 		return done, w, err
 	}
 	gap := gapSince(done.At)
-	if done.Cluster, err = rename(vfs.Default, path, done.Before, guarded, gap); err != nil {
+	if done.Cluster, err = assignClusterID(vfs.Default, path, done.Before, guarded, gap); err != nil {
 		return done, w, err
 	}
 	if machine, err = fsm.Open(vfs.Default, path, options); err != nil {
@@ -165,7 +171,8 @@ func (f Refound) state(path string, snapshot io.Reader) (done Refounded, w fsm.W
 	return done, w, errors.Join(err, machine.Close())
 }
 
-// cloneState copies a closed state. Its tables never change, so that links will do.
+// cloneState copies a closed state. Its tables are immutable, so they are hard-linked where
+// possible.
 func cloneState(from, to string) error {
 	names, err := vfs.Default.List(from)
 	if err = errors.Join(err, os.MkdirAll(to, 0o700)); err != nil {
@@ -183,8 +190,8 @@ func cloneState(from, to string) error {
 	return durable.SyncDir(vfs.Default, to)
 }
 
-// member writes what a node has beside its state.
-func (f Refound) member(dir string, term uint64, who identity) error {
+// writeMember writes a member's term and identity.
+func (f Refound) writeMember(dir string, term uint64, who datadir_Identity) error {
 	logs, err := f.OpenLogs(filepath.Join(dir, "raft"))
 	if err != nil {
 		return err
@@ -192,20 +199,21 @@ func (f Refound) member(dir string, term uint64, who identity) error {
 	if err := errors.Join((&logstore.ChecksumStable{StableStore: logs.Stable}).SetUint64([]byte(logstore.TermKey), term), logs.Close()); err != nil {
 		return err
 	}
-	return writeIdentity(vfs.Default, dir, who)
+	return datadir_WriteIdentity(vfs.Default, dir, who)
 }
 
-// machineRecord is the key of the state machine's own record, which has the cluster's id (docs/internals/records.md).
+// machineRecord is the key of the state machine's metadata record, which contains the cluster ID
+// (docs/internals/records.md).
 var machineRecord = []byte("\x01state")
 
-// rename gives a closed state the id of a new cluster. No entry of a log can: an id is for ever. The nodes of one that asks for tokens are given
-// something new to know each other by.
-func rename(fs vfs.FS, path, before string, guarded bool, gap uint64) (after string, err error) {
+// assignClusterID gives a closed state a new cluster ID. It writes to the store directly, because
+// no log entry can change the ID. If the cluster requires tokens, it also replaces the node secret.
+func assignClusterID(fs vfs.FS, path, before string, guarded bool, gap uint64) (after string, err error) {
 	old, err := hex.DecodeString(before)
 	if err != nil || len(old) != transport.ClusterIDLen/2 {
 		return "", fmt.Errorf("the state is from cluster %q, which was never initialized", before)
 	}
-	db, err := pebble.Open(path, &pebble.Options{FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: quiet{}})
+	db, err := pebble.Open(path, &pebble.Options{FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: silentPebbleLogger{}})
 	if err != nil {
 		return "", err
 	}
@@ -220,7 +228,7 @@ func rename(fs vfs.FS, path, before string, guarded bool, gap uint64) (after str
 	}
 	id := make([]byte, len(old))
 	rand.Read(id)
-	renamed, err := renameRecord(record, old, id, gap)
+	renamed, err := rewriteMachineRecord(record, old, id, gap)
 	if err != nil {
 		return "", err
 	}
@@ -238,10 +246,11 @@ func rename(fs vfs.FS, path, before string, guarded bool, gap uint64) (after str
 	return hex.EncodeToString(id), db.Flush()
 }
 
-// renameRecord changes the two things of the machine's record that another cluster must not share: its id, and before that the number of the last session
-// of a worker. A worker that has outlived the old cluster comes back with its number, which must not be another one's by then.
-func renameRecord(record, old, id []byte, gap uint64) ([]byte, error) {
-	at := 1 // after the record's version: the index, the term, the time, the last place in a lane
+// rewriteMachineRecord changes the two adjacent fields of the metadata record that a new cluster
+// must not share: the last worker session number and the cluster ID. A worker that outlived the old
+// cluster reconnects with its session number, which must not have been reissued.
+func rewriteMachineRecord(record, old, id []byte, gap uint64) ([]byte, error) {
+	at := 1 // after the version, skip four varints: index, term, time, last lane position
 	for range 4 {
 		for at < len(record) && record[at] >= 0x80 {
 			at++
@@ -261,11 +270,11 @@ func renameRecord(record, old, id []byte, gap uint64) ([]byte, error) {
 
 var errRecord = errors.New("the state's metadata record has an unknown format")
 
-// quiet takes what Pebble says of every file that it opens.
-type quiet struct{}
+// silentPebbleLogger discards Pebble's messages about the files that it opens.
+type silentPebbleLogger struct{}
 
-func (quiet) Infof(string, ...any)  {}
-func (quiet) Errorf(string, ...any) {}
-func (quiet) Fatalf(format string, args ...any) {
+func (silentPebbleLogger) Infof(string, ...any)  {}
+func (silentPebbleLogger) Errorf(string, ...any) {}
+func (silentPebbleLogger) Fatalf(format string, args ...any) {
 	panic(fmt.Sprintf("cluster: the state's store: "+format, args...))
 }

@@ -30,8 +30,8 @@ func TestOpen_ReportsEveryProblemAtOnce(t *testing.T) {
 	}
 }
 
-// used runs a node for a while and stops it: its disk belongs to a cluster then.
-func (w *world) used(id string) *testNode {
+// runOnce runs a node for a while and stops it: its disk belongs to a cluster then.
+func (w *world) runOnce(id string) *testNode {
 	w.t.Helper()
 	w.start(id)
 	n := w.leader(id)
@@ -52,18 +52,20 @@ func TestOpen_RefusesWhatDoesNotBelongTogether(t *testing.T) {
 	}{
 		{"another node's directory", func(w *world, n *testNode, c *Config) { c.NodeID = "n2" }, `belongs to node "n1", not "n2"`},
 		{"no identity", func(w *world, n *testNode, c *Config) { n.disk.Remove("/data/node.json") }, "node.json is missing"},
-		{"damaged identity", func(w *world, n *testNode, c *Config) { durable.WriteFile(n.disk, "/data", identityFile, []byte("{")) }, "is corrupt"},
+		{"damaged identity", func(w *world, n *testNode, c *Config) {
+			durable.WriteFile(n.disk, "/data", datadir_IdentityFile, []byte("{"))
+		}, "is corrupt"},
 		{"a newer version's directory", func(w *world, n *testNode, c *Config) {
-			durable.WriteFile(n.disk, "/data", identityFile, []byte(`{"format":2,"node":"n1"}`))
+			durable.WriteFile(n.disk, "/data", datadir_IdentityFile, []byte(`{"format":2,"node":"n1"}`))
 		}, "newer version"},
 		{"another cluster's state", func(w *world, n *testNode, c *Config) {
-			writeIdentity(n.disk, "/data", identity{Node: "n1", Cluster: strings.Repeat("0", transport.ClusterIDLen)})
+			datadir_WriteIdentity(n.disk, "/data", datadir_Identity{Node: "n1", Cluster: strings.Repeat("0", transport.ClusterIDLen)})
 		}, "is from cluster"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				n := w.used("n1")
+				n := w.runOnce("n1")
 				_, err := w.open("n1", func(c *Config) { test.change(w, n, c) })
 				n.Node = nil
 				if err == nil || !strings.Contains(err.Error(), test.want) {
@@ -95,7 +97,7 @@ func TestRun_RefusesToStartWithoutItsPast(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
-				test.lose(w.used("n1"))
+				test.lose(w.runOnce("n1"))
 				n := w.start("n1")
 				err := <-n.run
 				n.run = nil
@@ -112,7 +114,7 @@ func TestRun_RefusesToStartWithoutItsPast(t *testing.T) {
 func TestRun_ALostStateIsReplayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		n := w.used("n1")
+		n := w.runOnce("n1")
 		n.disk.RemoveAll("/data/state")
 		w.start("n1")
 		leader := w.leader("n1")
@@ -138,7 +140,7 @@ func TestReplica_ANewerVersionsEntryEndsTheProcess(t *testing.T) {
 	if _, ok := r.ApplyBatch([]*raft.Log{{Index: 2, Term: 1, Type: raft.LogCommand, Data: data}})[0].(error); !ok {
 		t.Error("the entry after it was applied")
 	}
-	if index, _ := r.machine().Applied(); index != 0 {
+	if index, _ := r.Machine().Applied(); index != 0 {
 		t.Errorf("the state is at %d", index)
 	}
 }

@@ -13,36 +13,38 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// RemoveNode takes a node out of the cluster, alive or dead. Its process, when it runs, ends with ExitRemoved.
+// RemoveNode removes a node from the cluster, whether or not it is running. A running node exits
+// with ExitRemoved.
 //
-// It is refused when too few of the voters that stay would answer: the change itself would not be committed then, and the cluster would
-// stand still until one of them is back.
+// It fails if too few of the remaining voters are available, because the change could then not be
+// committed, and the cluster would stall until one of them returned.
 //
-// A leader that is to go hands leadership over first, and answers engine.ErrNotLeader: the next one removes it. So nobody waits for an
-// election, and who removes a node remains to say that it did.
+// A leader that is asked to remove itself transfers leadership and returns engine.ErrNotLeader, so
+// that the next leader removes it. That avoids waiting for an election, and the node that makes the
+// change survives to report it.
 func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	i, err := n.leader()
 	if err != nil {
 		return err
 	}
-	if err := n.changeMembers(ctx); err != nil {
+	if err := n.lockMembership(ctx); err != nil {
 		return err
 	}
-	defer n.changedMembers()
+	defer n.unlockMembership()
 	servers, _ := i.members()
 	if _, known := member(servers, id); !known {
-		return noNode(servers, id)
+		return unknownNodeError(servers, id)
 	}
 	rest := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == id })
 	if len(rest) == 0 {
 		return refusal(fsm.CodeConflict, "node %s is the last voter and cannot be removed; stop it instead, which keeps its data directory", id)
 	}
-	able, ailments := n.examine(ctx, i, rest)
+	able, ailments := n.checkAvailable(ctx, i, rest)
 	if needed := len(rest)/2 + 1; len(able) < needed {
 		return refusal(fsm.CodeConflict, "removing node %s would lose the quorum: %d of %d voters would be "+
 			"available, and %d are needed; %s. Fix that first, or remove that node instead of %s", id, len(able), len(rest), needed, strings.Join(ailments, ", "), id)
 	}
-	if id == n.cfg.NodeID && n.stepAside(ctx, i, able) {
+	if id == n.cfg.NodeID && n.transferBeforeRemoval(ctx, i, able) {
 		return engine.ErrNotLeader
 	}
 	if err := n.setRemoved(ctx, id, true); err != nil { // first, so that no crash leaves the certificate valid
@@ -55,12 +57,13 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	return nil
 }
 
-// stepAside makes one of the nodes the leader, and reports whether it is.
-func (n *Node) stepAside(ctx context.Context, i *instance, to []raft.Server) bool {
+// transferBeforeRemoval transfers leadership to the first of the nodes, and reports whether this
+// node has stopped leading.
+func (n *Node) transferBeforeRemoval(ctx context.Context, i *instance, to []raft.Server) bool {
 	if i.log.wait(ctx, func() raft.Future { return i.raft.LeadershipTransferToServer(to[0].ID, to[0].Address) }) != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTime)
+	ctx, cancel := context.WithTimeout(ctx, quickStatusTimeout)
 	defer cancel()
 	for {
 		if _, leader := i.raft.LeaderWithID(); leader != "" && string(leader) != n.cfg.NodeID {

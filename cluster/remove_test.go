@@ -62,7 +62,7 @@ func TestRemoveNode_WhoIsCutOffDoesNotCount(t *testing.T) {
 		w := newWorld(t, "n1", "n2", "n3")
 		leader, others := w.three()
 		w.isolate(others[0])
-		w.until("the leader misses it", func() bool { return !leader.instance.Load().peers.reachable(raft.ServerID(others[0])) })
+		w.until("the leader misses it", func() bool { return !leader.instance.Load().followers.Reachable(raft.ServerID(others[0])) })
 		refused(t, leader.RemoveNode(w.ctx, others[1]), fsm.CodeConflict, "Raft address")
 	})
 }

@@ -16,19 +16,21 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Replay is what replaying a log into an empty machine gave.
+// Replay is the result of replaying a log into an empty machine.
 type Replay struct {
 	First, Last uint64 // indexes of the log
 	Commands    int    // entries that carry commands
 	Hashes      []fsm.HashResult
 }
 
-// ReplayLog replays the log of a stopped node into an empty state machine in memory and reports the
-// state hash at every HashState command: law 11, the same index gives the same hash on every replica
-// and from an empty directory. The node's own state is not read, and nothing is changed.
+// ReplayLog replays the log of a stopped node into an empty state machine in memory, and reports
+// the state hash at every HashState command. It checks determinism (guarantee 11): the same index
+// gives the same hash on every replica and from an empty state. It does not read the node's state,
+// and changes nothing.
 //
-// The log must begin at its beginning: TrailingLogs decides how much of it a node keeps. Entries at
-// the end may never have been committed; a hash that some node reported is of a committed one.
+// The log must start at index 1; TrailingLogs decides how much of it a node keeps. The last entries
+// may never have been committed, but a hash that a node has reported is always of a committed
+// entry.
 func ReplayLog(ctx context.Context, dataDir string, logger *slog.Logger) (*Replay, error) {
 	r := &Replay{}
 	machine, err := fsm.Open(vfs.NewMem(), "replay", fsm.Options{
@@ -55,18 +57,18 @@ func ReplayLog(ctx context.Context, dataDir string, logger *slog.Logger) (*Repla
 	return r, errors.Join(err, machine.Close())
 }
 
-// LogRecord is an entry of a node's log: a command for the state machine, a configuration of Raft, or one
-// that concerns Raft alone.
+// LogRecord is an entry of a node's log: commands for the state machine, a Raft configuration, or
+// an entry internal to Raft.
 type LogRecord struct {
 	Index, Term   uint64
 	AppendedAt    time.Time `json:",omitzero"` // when its leader appended it
 	Command       bool
 	Configuration bool
-	Data          []byte // of a command, what fsm.DecodeEntry reads
+	Data          []byte // for a command, the input of fsm.DecodeEntry
 }
 
-// Apply applies the record to a machine that has applied all before it. The result is nil for what is no
-// command.
+// Apply applies the record to a machine that has applied all earlier ones. The result is nil unless
+// the record is a command.
 func (e LogRecord) Apply(m *fsm.Machine) (*fsm.Result, error) {
 	switch {
 	case e.Command:
@@ -88,11 +90,11 @@ func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) e
 	if _, err := os.Stat(filepath.Join(path, logstore.StableFile)); err != nil {
 		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
-	lock, err := lockDataDir(vfs.Default, dataDir)
+	lock, err := datadir_Lock(vfs.Default, dataDir)
 	if err != nil {
 		return err
 	}
-	amended, err := readAmendments(vfs.Default, dataDir)
+	amended, err := datadir_ReadOverrides(vfs.Default, dataDir)
 	if err != nil {
 		return errors.Join(err, lock.Close())
 	}
@@ -100,7 +102,7 @@ func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) e
 	if err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	return errors.Join(walk(ctx, amendedLog{&logstore.ChecksumLog{LogStore: store}, amended}, visit), store.Close(), lock.Close())
+	return errors.Join(walk(ctx, datadir_OverriddenLog{&logstore.ChecksumLog{LogStore: store}, amended}, visit), store.Close(), lock.Close())
 }
 
 func walk(ctx context.Context, log raft.LogStore, visit func(LogRecord) error) error {

@@ -16,58 +16,62 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// replica is this node's copy of the state: raft.BatchingFSM over an fsm.Machine. Raft calls
-// ApplyBatch, Snapshot and Restore from one goroutine; the other methods are safe from any.
+// Replica is a node's copy of the state. It implements the applying and snapshotting of
+// raft.BatchingFSM over an fsm.Machine. Raft calls ApplyBatch, Snapshot and Install from one
+// goroutine; the other methods are safe for concurrent use.
 //
-// Raft's configuration entries arrive in ApplyBatch too and are stored with their index, so that the
-// flushed state is a complete snapshot (raft.ConfigurationStore, which has no term, is not needed).
-type replica struct {
-	dir     *stateDir
-	disk    vfs.FS // for the machine
-	options fsm.Options
-	logger  *slog.Logger
-	watch   *diskguard.Watchdog
-	fail    func(code int, reason string)
-	now     atomic.Pointer[[]*raft.Log] // are being applied
-	applied func()                      // called after commands were applied
+// Raft's configuration entries arrive in ApplyBatch too, and are stored with their index, so that
+// the flushed state is a complete snapshot. raft.ConfigurationStore, which lacks the term, is not
+// needed.
+type replica_Replica struct {
+	dir        *datadir_StateDir
+	disk       vfs.FS // dir.FS under the watchdog, for the machine
+	options    fsm.Options
+	logger     *slog.Logger
+	watch      *diskguard.Watchdog
+	fail       func(code int, reason string)
+	applying   atomic.Pointer[[]*raft.Log] // entries being applied
+	AfterApply func()                      // called after commands were applied; set it before Raft starts
 
 	mu      sync.RWMutex
 	current *fsm.Machine
-	broken  bool // a write failed: nothing is applied any more
+	broken  bool // a write failed, so nothing more is applied
 
 	closing  chan struct{}
 	replaced chan struct{}  // closed when the next state is installed
-	retired  sync.WaitGroup // machines that were replaced and are closed after a while
+	retired  sync.WaitGroup // replaced machines that are waiting to be closed
 }
 
-func openReplica(dir *stateDir, options fsm.Options, logger *slog.Logger, watch *diskguard.Watchdog, fail func(int, string)) (*replica, error) {
-	now, err := dir.current()
+// Open opens the current state in dir. The replica calls fail with an exit code when the process
+// must stop.
+func replica_Open(dir *datadir_StateDir, options fsm.Options, logger *slog.Logger, watch *diskguard.Watchdog, fail func(int, string)) (*replica_Replica, error) {
+	now, err := dir.Current()
 	if err != nil {
 		return nil, err
 	}
-	disk := watch.WatchFS(dir.fs, ExitStateStore)
-	machine, err := fsm.Open(disk, dir.join(now.name()), options)
+	disk := watch.WatchFS(dir.FS, ExitStateStore)
+	machine, err := fsm.Open(disk, dir.Join(now.Name()), options)
 	if err != nil {
 		return nil, err
 	}
-	if err := durable.SyncDir(dir.fs, dir.path); err != nil {
+	if err := durable.SyncDir(dir.FS, dir.Path); err != nil {
 		return nil, errors.Join(err, machine.Close())
 	}
-	return &replica{dir: dir, disk: disk, options: options, logger: logger, watch: watch, fail: fail, current: machine,
+	return &replica_Replica{dir: dir, disk: disk, options: options, logger: logger, watch: watch, fail: fail, current: machine,
 		closing: make(chan struct{}), replaced: make(chan struct{})}, nil
 }
 
-// machine returns the state machine in use. It is replaced when a snapshot is installed; the old one
-// stays readable for retireAfter.
-func (r *replica) machine() *fsm.Machine {
+// Machine returns the current state machine. Installing a snapshot replaces it, and the old one
+// stays readable for up to RetireAfter.
+func (r *replica_Replica) Machine() *fsm.Machine {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return r.current
 }
 
-// ApplyBatch applies committed entries. The response of a command is its *fsm.Result, or an error
-// when this node's disk failed; then the process is ending.
-func (r *replica) ApplyBatch(logs []*raft.Log) []any {
+// ApplyBatch applies committed entries. The response to a command is its *fsm.Result, or an error
+// if the write failed, in which case the process is stopping.
+func (r *replica_Replica) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	for from := 0; from < len(logs); {
 		to := from
@@ -92,32 +96,32 @@ func (r *replica) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
-func (r *replica) applyConfiguration(l *raft.Log) error {
+func (r *replica_Replica) applyConfiguration(l *raft.Log) error {
 	if l.Type != raft.LogConfiguration {
 		return fmt.Errorf("cluster: log entry %d has type %v", l.Index, l.Type)
 	}
 	return r.write("store the configuration", func(m *fsm.Machine) error { return m.SetConfiguration(l.Index, l.Term, l.Data) })
 }
 
-// Snapshot costs nothing: the state is the snapshot. Persist flushes it.
-func (r *replica) Snapshot() (raft.FSMSnapshot, error) {
-	return &localSnapshot{replica: r, of: r.machine()}, nil
+// Snapshot copies nothing, because the state is the snapshot. Persist flushes it.
+func (r *replica_Replica) Snapshot() (raft.FSMSnapshot, error) {
+	return &localSnapshot{replica: r, machine: r.Machine()}, nil
 }
 
 type localSnapshot struct {
-	replica *replica
-	of      *fsm.Machine
+	replica *replica_Replica
+	machine *fsm.Machine
 }
 
-// Persist makes the state durable. When it returns nil, Raft may cut the log (logstore.GuardedLog sees to it
-// that the log keeps what the flush did not reach).
+// Persist makes the state durable. When it returns nil, Raft may compact the log.
+// logstore.GuardedLog keeps any entries that the flush did not cover.
 func (s *localSnapshot) Persist(to raft.SnapshotSink) error {
 	k, ok := to.(*sink)
 	if !ok {
 		return fmt.Errorf("cluster: a snapshot for %T", to)
 	}
 	k.local = true
-	if s.replica.machine() != s.of {
+	if s.replica.Machine() != s.machine {
 		return errors.New("cluster: a snapshot from the leader has replaced the state")
 	}
 	return s.replica.flush()
@@ -125,23 +129,22 @@ func (s *localSnapshot) Persist(to raft.SnapshotSink) error {
 
 func (s *localSnapshot) Release() {}
 
-func (r *replica) flush() error {
+func (r *replica_Replica) flush() error {
 	return r.write("flush the state", func(m *fsm.Machine) error {
 		_, err := m.Flush()
 		return err
 	})
 }
 
-// writeSnapshot writes the whole state as it is now.
-func (r *replica) writeSnapshot(w io.Writer) (fsm.Witness, error) {
-	return r.machine().WriteSnapshot(w)
+func (r *replica_Replica) writeSnapshot(w io.Writer) (fsm.Witness, error) {
+	return r.Machine().WriteSnapshot(w)
 }
 
 // Close flushes and closes the state.
-func (r *replica) Close() error {
+func (r *replica_Replica) Close() error {
 	close(r.closing)
 	r.retired.Wait()
-	m := r.machine()
+	m := r.Machine()
 	defer r.watch.BeginLong("close the state", m.TableWrites, func() (int, string) {
 		return ExitStateStore, "timed out closing the state: a read is still in progress"
 	})()

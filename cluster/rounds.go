@@ -7,49 +7,52 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rounds tells a leader which followers have answered a message that it sent after a given moment.
+// Rounds tells a leader which followers have answered a message sent after a given moment. It is
+// the leadership check of Raft's read index protocol.
 //
-// Raft's own check, VerifyLeader, takes any answer that comes after the call, also one to a heartbeat from before it. That
-// was given when the follower may not have known of the next leader yet: leadership was being handed over, the process was
-// stopped and found old answers in its sockets, or the machine slept, which no clock of the process need show. An answer to
-// something that was sent after the call, on the other hand, proves by its term alone that nobody else led before it. It takes
-// no clock, and no further messages: Raft's check makes it send heartbeats at once.
-type rounds struct {
-	now atomic.Uint64 // the round that what is sent now belongs to
+// Raft's own VerifyLeader accepts any response that arrives after the call, even to a heartbeat
+// sent before it. The follower may have sent that response before it learned of a new leader:
+// during a leadership transfer, while this process was suspended with old responses in its sockets,
+// or while the host slept, which no clock of the process need show. In contrast, a response to a
+// message sent after the call proves by its term alone that no other node led before the call. This
+// needs no clock and no extra messages, because VerifyLeader triggers heartbeats at once.
+type raftadapter_Rounds struct {
+	now atomic.Uint64 // the round to which messages sent now belong
 
-	mu      sync.Mutex // guards what follows
-	answers map[raft.ServerID]answer
-	moved   chan struct{} // closed when an answer of a newer round has come
+	mu    sync.Mutex // guards what follows
+	acks  map[raft.ServerID]raftadapter_Ack
+	moved chan struct{} // closed when an ack of a newer round arrives
 }
 
-// answer is the newest round in which a follower knew of no later term than this one.
-type answer struct{ term, round uint64 }
+// Ack says that a follower knew of no term later than Term when it answered a message of Round.
+type raftadapter_Ack struct{ Term, Round uint64 }
 
-func newRounds() *rounds {
-	return &rounds{answers: map[raft.ServerID]answer{}, moved: make(chan struct{})}
+// NewRounds returns a tracker that has seen no acks.
+func raftadapter_NewRounds() *raftadapter_Rounds {
+	return &raftadapter_Rounds{acks: map[raft.ServerID]raftadapter_Ack{}, moved: make(chan struct{})}
 }
 
-// begin begins a round.
-func (r *rounds) begin() uint64 { return r.now.Add(1) }
+// Begin starts a new round and returns its number.
+func (r *raftadapter_Rounds) Begin() uint64 { return r.now.Add(1) }
 
-// current is the round under way. It is asked before a message is sent.
-func (r *rounds) current() uint64 { return r.now.Load() }
+// Current returns the current round. Call it before sending a message.
+func (r *raftadapter_Rounds) Current() uint64 { return r.now.Load() }
 
-// answered notes that a follower has answered a message of this term and round, by that same term.
-func (r *rounds) answered(by raft.ServerID, a answer) {
+// Record notes that a follower answered a message of the given term and round with the same term.
+func (r *raftadapter_Rounds) Record(by raft.ServerID, a raftadapter_Ack) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if was := r.answers[by]; was.term > a.term || was.term == a.term && was.round >= a.round {
+	if was := r.acks[by]; was.Term > a.Term || was.Term == a.Term && was.Round >= a.Round {
 		return
 	}
-	r.answers[by] = a
+	r.acks[by] = a
 	close(r.moved)
 	r.moved = make(chan struct{})
 }
 
-// confirm reports whether a majority of the voters, self counted among them, has answered in this round or a later one.
-// Where it has not, moved is closed when it is worth asking again.
-func (r *rounds) confirm(self raft.ServerID, servers []raft.Server, since answer) (confirmed bool, moved <-chan struct{}) {
+// Confirm reports whether a majority of the voters, including self, have answered in the round of
+// since or a later one of the same term. If not, moved is closed when the result may have changed.
+func (r *raftadapter_Rounds) Confirm(self raft.ServerID, servers []raft.Server, since raftadapter_Ack) (confirmed bool, moved <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	voters, votes := 0, 0
@@ -58,7 +61,7 @@ func (r *rounds) confirm(self raft.ServerID, servers []raft.Server, since answer
 			continue
 		}
 		voters++
-		if a := r.answers[s.ID]; s.ID == self || a.term == since.term && a.round >= since.round {
+		if a := r.acks[s.ID]; s.ID == self || a.Term == since.Term && a.Round >= since.Round {
 			votes++
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/fanfold/fanfold/engine"
 )
 
-// lateNet holds up what is on its way to one node: answers to its heartbeats, which the others have given already, and the
+// delayingNet holds up what is on its way to one node: answers to its heartbeats, which the others have given already, and the
 // others' calls.
-type lateNet struct {
+type delayingNet struct {
 	to raft.ServerAddress
 
 	mu      sync.Mutex
@@ -24,26 +24,26 @@ type lateNet struct {
 	calls   chan struct{}
 }
 
-func (l *lateNet) isTo(address raft.ServerAddress) bool {
+func (l *delayingNet) isTo(address raft.ServerAddress) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return address == l.to
 }
 
-func (l *lateNet) hold() {
+func (l *delayingNet) hold() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting, l.answers, l.calls = 0, make(chan struct{}), make(chan struct{})
 }
 
-func (l *lateNet) release(which *chan struct{}) {
+func (l *delayingNet) release(which *chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	close(*which)
 	*which = nil
 }
 
-func (l *lateNet) pass(which *chan struct{}) {
+func (l *delayingNet) pass(which *chan struct{}) {
 	l.mu.Lock()
 	held := *which
 	if held != nil && which == &l.answers {
@@ -55,18 +55,18 @@ func (l *lateNet) pass(which *chan struct{}) {
 	}
 }
 
-func (l *lateNet) held() int {
+func (l *delayingNet) held() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.waiting
 }
 
-type lateTransport struct {
+type delayingTransport struct {
 	*raft.InmemTransport
-	net *lateNet
+	net *delayingNet
 }
 
-func (t lateTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t delayingTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if t.net.isTo(to) {
 		t.net.pass(&t.net.calls)
 	}
@@ -77,7 +77,7 @@ func (t lateTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, ar
 	return err
 }
 
-func (t lateTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (t delayingTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if to == t.net.to {
 		t.net.pass(&t.net.calls)
 	}
@@ -91,11 +91,11 @@ func TestVerifyLeader_AnswersToWhatWasSentBeforeDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
-		late := &lateNet{}
+		late := &delayingNet{}
 		for _, id := range ids {
 			w.start(id, func(c *Config) {
 				c.RaftTransport = func() (raft.Transport, error) {
-					return lateTransport{w.transport(id).(*raft.InmemTransport), late}, nil
+					return delayingTransport{w.transport(id).(*raft.InmemTransport), late}, nil
 				}
 			})
 		}
@@ -167,21 +167,21 @@ func TestVerifyLeader_AsksTheOthersAndWritesNothing(t *testing.T) {
 }
 
 func TestRounds_OnlyVotersCount(t *testing.T) {
-	r := newRounds()
+	r := raftadapter_NewRounds()
 	servers := []raft.Server{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4", Suffrage: raft.Nonvoter}}
-	since := answer{term: 3, round: r.begin()}
-	confirmed := func() bool { yes, _ := r.confirm("n1", servers, since); return yes }
-	r.answered("n4", answer{3, since.round})
-	r.answered("n2", answer{3, since.round - 1})
-	r.answered("n3", answer{2, since.round + 1})
+	since := raftadapter_Ack{Term: 3, Round: r.Begin()}
+	confirmed := func() bool { yes, _ := r.Confirm("n1", servers, since); return yes }
+	r.Record("n4", raftadapter_Ack{3, since.Round})
+	r.Record("n2", raftadapter_Ack{3, since.Round - 1})
+	r.Record("n3", raftadapter_Ack{2, since.Round + 1})
 	if confirmed() {
 		t.Error("confirmed by one that has no vote, an older answer, and one of an older term")
 	}
-	r.answered("n2", answer{3, since.round})
+	r.Record("n2", raftadapter_Ack{3, since.Round})
 	if !confirmed() {
 		t.Error("two of three voters do not confirm")
 	}
-	if yes, _ := r.confirm("n1", servers[:1], answer{3, r.begin()}); !yes {
+	if yes, _ := r.Confirm("n1", servers[:1], raftadapter_Ack{3, r.Begin()}); !yes {
 		t.Error("the only voter does not confirm itself")
 	}
 }

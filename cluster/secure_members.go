@@ -10,10 +10,10 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// idAt is the node that is to be at an address; "" where this node does not know.
+// idAt returns the ID of the node expected at a Raft address, or "" if unknown.
 func (n *Node) idAt(address raft.ServerAddress) string {
 	if i := n.instance.Load(); i != nil {
-		if id := i.met.who(address); id != "" {
+		if id := i.addresses.IDAt(address); id != "" {
 			return id
 		}
 		for _, s := range i.raft.GetConfiguration().Configuration().Servers {
@@ -25,9 +25,9 @@ func (n *Node) idAt(address raft.ServerAddress) string {
 	return ""
 }
 
-// isMember says whether a node, which has shown a certificate, may speak Raft to this one. One that was removed keeps its certificate, and must not.
-// A node that was away for long may not have heard of a newer member, which may well be the leader that is to tell it: so it asks the members that it
-// knows.
+// isMember returns nil if a node that presented a certificate may make Raft calls to this one. A
+// removed node keeps its certificate, and must be rejected. A node that was down for long may not
+// know a newer member, which may even be the leader, so it asks the members that it knows.
 func (n *Node) isMember(ctx context.Context, id string) error {
 	i := n.instance.Load()
 	for i == nil { // Raft is starting here
@@ -39,13 +39,13 @@ func (n *Node) isMember(ctx context.Context, id string) error {
 		}
 	}
 	if len(i.raft.GetConfiguration().Configuration().Servers) == 0 || n.isListed(id) {
-		return nil // without a list, this one is being taken in
+		return nil // a node without a configuration is still joining
 	}
 	asked := n.otherMembers()
 	heard := make(chan bool, len(asked))
 	for _, address := range asked {
 		go func() {
-			status, err := n.askBriefly(ctx, address)
+			status, err := n.quickStatusOf(ctx, address)
 			heard <- err == nil && status.GetClusterId() == n.ClusterID() && lists(status, id)
 		}()
 	}
@@ -57,7 +57,7 @@ func (n *Node) isMember(ctx context.Context, id string) error {
 	return fmt.Errorf("node %s is not a member of this cluster, according to this node and the nodes that it can reach", id)
 }
 
-// isListed reports whether a node is among the members, as far as this one knows.
+// isListed reports whether a node is in this node's latest configuration.
 func (n *Node) isListed(id string) bool {
 	i := n.instance.Load()
 	if i == nil {

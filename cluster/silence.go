@@ -9,24 +9,31 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
-// A leader whose machine dies closes nothing. Raft's followers look for its heartbeats at random moments, one to two timeouts apart, and
-// nobody is elected before most of them have looked: up to three timeouts, and two more when the last one lacks entries. Here each
-// looks when the timeout is over, and asks again who was not that far. All that decides stays Raft's, the pre-vote too: a node that is
-// cut off by itself disturbs nobody.
+// This file makes failover faster than Raft's own timers, in two cases.
+//
+// When the leader's host dies, no connection is closed. Raft's followers check for heartbeats at
+// random intervals of one to two timeouts, and no node is elected until a majority has checked.
+// That takes up to three timeouts, and two more if the last follower lacks entries. Here each
+// follower checks as soon as the timeout expires, and repeats its pre-vote to voters whose timeout
+// has not expired yet. Raft still makes every decision, including the pre-vote, so an isolated node
+// disturbs no other.
 
 const (
-	// beats is how many heartbeats Raft sends in one timeout, at most.
-	beats = 10
-	// canvasses is how often a voter is asked in one pre-vote, a heartbeat apart.
-	canvasses = 8
-	// electionWrites is how many writes of a term or vote an election is given time for: two of the candidate, two of a voter, and reserve.
+	// heartbeatsPerTimeout is the maximum number of heartbeats that Raft sends in one timeout.
+	heartbeatsPerTimeout = 10
+	// maxPreVoteAttempts is how often a voter is asked in one pre-vote, one heartbeat interval
+	// apart.
+	maxPreVoteAttempts = 8
+	// electionWrites is how many writes of a term or vote an election must have time for: two by
+	// the candidate, two by a voter, and a margin.
 	electionWrites = 6
 )
 
-// missLeader has Raft look for the leader's heartbeats as soon as they are overdue, until ctx is done.
-func (i *instance) missLeader(ctx context.Context) {
+// watchHeartbeats makes Raft check for the leader's heartbeats as soon as they are overdue, until
+// ctx is done.
+func (i *instance) watchHeartbeats(ctx context.Context) {
 	timeout := i.conf.HeartbeatTimeout
-	for wait := timeout; rest(ctx.Done(), wait); {
+	for wait := timeout; sleep(ctx.Done(), wait); {
 		heard := i.raft.LastContact()
 		if wait = timeout - time.Since(heard); wait > 0 {
 			continue
@@ -36,39 +43,41 @@ func (i *instance) missLeader(ctx context.Context) {
 		if leader == "" || i.raft.State() != raft.Follower {
 			continue
 		}
-		// In turn, for two who stand at once split the votes. The first waits too: it may be this process that has stood still.
-		if !rest(ctx.Done(), time.Duration(2+3*i.turnAfter(leader))*timeout/beats/2) {
+		// Stagger the followers, because simultaneous candidates split the vote. The first waits
+		// too, in case this process was the one that paused.
+		if !sleep(ctx.Done(), time.Duration(2+3*i.electionRank(leader))*timeout/heartbeatsPerTimeout/2) {
 			return
 		}
 		if !i.raft.LastContact().Equal(heard) {
 			wait = 0
 			continue
 		}
-		// Raft looks at once when its timeout has become shorter.
-		i.tune(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout++; c.ElectionTimeout++ })
-		i.tune(func(c *raft.ReloadableConfig) {
+		// Raft checks at once when its timeout is reduced.
+		i.reloadConfig(func(c *raft.ReloadableConfig) { c.HeartbeatTimeout++; c.ElectionTimeout++ })
+		i.reloadConfig(func(c *raft.ReloadableConfig) {
 			c.HeartbeatTimeout--
 			c.ElectionTimeout = max(c.ElectionTimeout-1, timeout)
 		})
 	}
 }
 
-// standsOn waits for a heartbeat's time, and reports whether this node still asks for pre-votes for a term.
-func (i *instance) standsOn(term uint64) bool {
-	return rest(i.down, i.conf.HeartbeatTimeout/beats) && i.started.Load() && i.raft.State() == raft.Candidate && i.raft.CurrentTerm() < term
+// stillCandidate waits one heartbeat interval, and reports whether this node is still collecting
+// pre-votes for term.
+func (i *instance) stillCandidate(term uint64) bool {
+	return sleep(i.down, i.conf.HeartbeatTimeout/heartbeatsPerTimeout) && i.started.Load() && i.raft.State() == raft.Candidate && i.raft.CurrentTerm() < term
 }
 
-// votedIn is told how long the disk took for a term. On disks that take longer for the votes than a candidate waits for them, nobody
-// would ever be elected.
-func (i *instance) votedIn(took time.Duration) {
+// adaptElectionTimeout scales the election timeout to the time that the disk took to write a term.
+// If votes took longer to write than a candidate waits for them, no node would ever be elected.
+func (i *instance) adaptElectionTimeout(took time.Duration) {
 	if i.started.Load() {
-		i.tune(func(c *raft.ReloadableConfig) {
+		i.reloadConfig(func(c *raft.ReloadableConfig) {
 			c.ElectionTimeout = max(i.conf.ElectionTimeout, c.HeartbeatTimeout, electionWrites*took)
 		})
 	}
 }
 
-// timedTerms tells how long it takes to write a term.
+// timedTerms is a stable store that reports how long each write of a term takes.
 type timedTerms struct {
 	raft.StableStore
 	took func(time.Duration)
@@ -83,8 +92,8 @@ func (s timedTerms) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// rest waits, and reports false when done has come first.
-func rest(done <-chan struct{}, d time.Duration) bool {
+// sleep waits for d. It reports false if done is closed first.
+func sleep(done <-chan struct{}, d time.Duration) bool {
 	select {
 	case <-done:
 		return false

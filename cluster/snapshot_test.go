@@ -67,8 +67,8 @@ func (w *world) others(leader *testNode, ids ...string) (others []string) {
 	return others
 }
 
-// whole checks that a node's log has no hole and joins on to its state on disk.
-func (w *world) whole(id string) {
+// checkLog checks that a node's log has no hole and joins on to its state on disk.
+func (w *world) checkLog(id string) {
 	w.t.Helper()
 	n := w.nodes[id]
 	s := n.Status()
@@ -92,7 +92,7 @@ func TestSnapshot_LaggingNodeGetsTheState(t *testing.T) {
 		leader = w.leader(ids...)
 		w.sameHash(leader, ids...)
 		for _, id := range ids {
-			w.whole(id)
+			w.checkLog(id)
 		}
 
 		// The installed state is a node's own: it survives a restart, and the node goes on from it.
@@ -104,7 +104,7 @@ func TestSnapshot_LaggingNodeGetsTheState(t *testing.T) {
 		_, index := w.submit(leader)
 		w.caughtUp(index, ids...)
 		w.sameHash(leader, ids...)
-		w.whole(lagging)
+		w.checkLog(lagging)
 	})
 }
 
@@ -206,7 +206,7 @@ func TestSnapshot_ConflictingTailIsDiscarded(t *testing.T) {
 		w.submit(leader)
 		w.sameHash(leader, ids...)
 		for _, id := range ids {
-			w.whole(id)
+			w.checkLog(id)
 			if exits := w.exits(id); exits != nil {
 				t.Errorf("%s exited with %v", id, exits)
 			}
@@ -253,7 +253,7 @@ func TestSnapshot_CrashAfterTheFlip(t *testing.T) {
 		_, index = w.submit(leader)
 		w.caughtUp(index, ids...)
 		w.sameHash(leader, ids...)
-		w.whole(lagging)
+		w.checkLog(lagging)
 	})
 }
 
@@ -276,7 +276,7 @@ func survives(t *testing.T, empty bool) {
 	if !empty {
 		for _, id := range []string{"n2", "n3"} {
 			w.start(id, long, joining("n1:2"))
-			w.until(id+" is a member", func() bool { return w.nodes[id].ClusterID() != "" && !w.nodes[id].whoAmI().Joining })
+			w.until(id+" is a member", func() bool { return w.nodes[id].ClusterID() != "" && !w.nodes[id].currentIdentity().Joining })
 		}
 		index = leader.Status().AppliedIndex
 		w.isolate("n2")
@@ -287,7 +287,7 @@ func survives(t *testing.T, empty bool) {
 	} else {
 		w.start("n2", long, joining("n1:2"))
 	}
-	w.until("n2 is a member", func() bool { return w.nodes["n2"].ClusterID() != "" && !w.nodes["n2"].whoAmI().Joining })
+	w.until("n2 is a member", func() bool { return w.nodes["n2"].ClusterID() != "" && !w.nodes["n2"].currentIdentity().Joining })
 	w.caughtUp(leader.Status().AppliedIndex, "n2")
 	leader = w.leader("n1", "n2", "n3")
 	_, index = w.submit(leader)
@@ -322,7 +322,7 @@ func (w *world) flipTo(stopped string, from *testNode) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := (&stateDir{fs: fs, path: "/data/state"}).flip(current{number: 2, installed: restored.Index}); err != nil {
+	if err := (&datadir_StateDir{FS: fs, Path: "/data/state"}).SetCurrent(datadir_Current{Number: 2, Installed: restored.Index}); err != nil {
 		w.t.Fatal(err)
 	}
 }

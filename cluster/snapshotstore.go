@@ -13,33 +13,36 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// snapshotStore is Raft's view of the state directory: the state itself is the snapshot.
+// SnapshotStore implements raft.SnapshotStore over the state directory: the state itself is the
+// snapshot.
 //
-// The usual store writes a copy of the state beside the state, and two truths about how far a node has
-// come then drift apart: a snapshot that was received but never restored hides entries
-// (rqlite #2747), one restored halfway applies entries twice (#2759). Here there is one truth, the
-// index in the state on disk. A local snapshot is a flush; List says what is flushed; a file exists
-// only while a snapshot travels between two nodes (HashiCorp Vault's way).
-type snapshotStore struct {
-	replica *replica
-	fs      vfs.FS
-	lagging *catchUps
-	down    <-chan struct{} // closed when Raft shuts down, and waits for what it sends
+// The usual store keeps a copy beside the state, and the two can then disagree about a node's
+// position. A snapshot that was received but never restored hides entries (rqlite #2747), and one
+// restored halfway applies entries twice (rqlite #2759). Here the only position is the index in the
+// state on disk. A local snapshot is a flush, List reports what is flushed, and a file exists only
+// while a snapshot is transferred between nodes, as in HashiCorp Vault.
+type replica_SnapshotStore struct {
+	replica  *replica_Replica
+	fs       vfs.FS
+	catchUps *replica_CatchUps
+	down     <-chan struct{} // closed when Raft shuts down, which waits for outgoing snapshots
 
 	mu       sync.Mutex
 	last     int
 	received *raft.SnapshotMeta // a complete file, about to be restored
 }
 
-const stateSnapshot = "state" // id of the only snapshot that List knows
+const stateSnapshot = "state" // ID of the only snapshot that List returns
 
-func newSnapshotStore(r *replica, lagging *catchUps, down <-chan struct{}) *snapshotStore {
-	return &snapshotStore{replica: r, fs: r.dir.fs, lagging: lagging, down: down}
+// NewSnapshotStore returns the store of one Raft instance. It registers outgoing snapshots in
+// replica_CatchUps, and aborts them when down is closed. Both may be nil if only List is used.
+func replica_NewSnapshotStore(r *replica_Replica, lagging *replica_CatchUps, down <-chan struct{}) *replica_SnapshotStore {
+	return &replica_SnapshotStore{replica: r, fs: r.dir.FS, catchUps: lagging, down: down}
 }
 
-// List returns what is on disk, or nothing when nothing was flushed yet.
-func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
-	w := s.replica.machine().Flushed()
+// List returns the flushed state, or nothing if nothing has been flushed yet.
+func (s *replica_SnapshotStore) List() ([]*raft.SnapshotMeta, error) {
+	w := s.replica.Machine().Flushed()
 	if w.Index == 0 {
 		return nil, nil
 	}
@@ -60,9 +63,9 @@ func snapshotMeta(id string, w fsm.Witness, size int64) (*raft.SnapshotMeta, err
 	}, nil
 }
 
-// Open returns a received snapshot for restoring it, or the state as a stream for a follower. The
-// stream goes through a file, because Raft announces its size before its first byte.
-func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+// Open returns a received snapshot for restoring, or else the state as a stream for a follower. The
+// stream is spooled to a file, because Raft announces its size before sending it.
+func (s *replica_SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	meta := s.received
 	s.mu.Unlock()
@@ -73,11 +76,12 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	return s.spool()
 }
 
-func (s *snapshotStore) spool() (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s *replica_SnapshotStore) spool() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	number, id := s.newID("outgoing")
-	// What is sent is at least this far; the follower goes on from there, so the log must keep it.
-	index, _ := s.replica.machine().Applied()
-	s.lagging.begin(number, index)
+	// The snapshot is at this index or later. The follower continues from there, so the log must be
+	// retained.
+	index, _ := s.replica.Machine().Applied()
+	s.catchUps.Begin(number, index)
 	out := &outgoing{store: s, number: number, path: s.path(id)}
 	meta, err := out.fill(id)
 	if err != nil {
@@ -86,22 +90,22 @@ func (s *snapshotStore) spool() (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, out, nil
 }
 
-func (s *snapshotStore) newID(kind string) (int, string) {
+func (s *replica_SnapshotStore) newID(kind string) (int, string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last++
 	return s.last, fmt.Sprintf("%s-%d", kind, s.last)
 }
 
-func (s *snapshotStore) room() diskguard.SpaceGuard {
-	return diskguard.NewSpaceGuard(s.fs, s.replica.dir.path)
+func (s *replica_SnapshotStore) spaceGuard() diskguard.SpaceGuard {
+	return diskguard.NewSpaceGuard(s.fs, s.replica.dir.Path)
 }
 
-func (s *snapshotStore) path(id string) string { return s.replica.dir.join(id) }
+func (s *replica_SnapshotStore) path(id string) string { return s.replica.dir.Join(id) }
 
-// outgoing is the state on its way to a follower.
+// outgoing is a snapshot being sent to a follower.
 type outgoing struct {
-	store  *snapshotStore
+	store  *replica_SnapshotStore
 	number int
 	path   string
 	file   vfs.File
@@ -112,7 +116,7 @@ func (o *outgoing) fill(id string) (*raft.SnapshotMeta, error) {
 	if err != nil {
 		return nil, err
 	}
-	counted := &spoolWriter{to: f, down: o.store.down, room: o.store.room()}
+	counted := &spoolWriter{to: f, down: o.store.down, space: o.store.spaceGuard()}
 	w, err := o.store.replica.writeSnapshot(counted)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
@@ -126,7 +130,7 @@ func (o *outgoing) fill(id string) (*raft.SnapshotMeta, error) {
 func (o *outgoing) Read(p []byte) (int, error) { return o.file.Read(p) }
 
 func (o *outgoing) Close() error {
-	o.store.lagging.done(o.number)
+	o.store.catchUps.Done(o.number)
 	var err error
 	if o.file != nil {
 		err = o.file.Close()
@@ -134,12 +138,12 @@ func (o *outgoing) Close() error {
 	return errors.Join(err, o.store.fs.RemoveAll(o.path))
 }
 
-// spoolWriter counts what is written, and writes nothing more when Raft shuts down or the disk is nearly full.
+// spoolWriter counts the bytes written, and fails when Raft shuts down or the disk is nearly full.
 type spoolWriter struct {
-	to   io.Writer
-	down <-chan struct{}
-	room diskguard.SpaceGuard
-	n    int64
+	to    io.Writer
+	down  <-chan struct{}
+	space diskguard.SpaceGuard
+	n     int64
 }
 
 func (s *spoolWriter) Write(p []byte) (int, error) {
@@ -148,7 +152,7 @@ func (s *spoolWriter) Write(p []byte) (int, error) {
 		return 0, errors.New("cluster: this node is stopping")
 	default:
 	}
-	if err := s.room.Use(len(p)); err != nil {
+	if err := s.space.Use(len(p)); err != nil {
 		return 0, err
 	}
 	n, err := s.to.Write(p)
@@ -156,25 +160,25 @@ func (s *spoolWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Create begins a snapshot: a local one, which localSnapshot.Persist turns into a flush, or one from
-// the leader, whose bytes are written to the sink.
-func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+// Create starts a snapshot: either a local one, which localSnapshot.Persist turns into a flush, or
+// one from the leader, whose bytes are written to the sink.
+func (s *replica_SnapshotStore) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	_, id := s.newID("incoming")
-	return &sink{store: s, room: s.room(), meta: &raft.SnapshotMeta{
+	return &sink{store: s, space: s.spaceGuard(), meta: &raft.SnapshotMeta{
 		Version: version, ID: id, Index: index, Term: term,
 		Configuration: configuration, ConfigurationIndex: configurationIndex,
 	}}, nil
 }
 
-// sink receives a snapshot into a file. It becomes the state in replica.Restore, not here: a file
-// that nobody restored is nothing.
+// sink receives a snapshot into a file. The file has no effect until Replica.Install makes it the
+// state.
 type sink struct {
-	store *snapshotStore
+	store *replica_SnapshotStore
 	meta  *raft.SnapshotMeta
 	file  vfs.File
-	room  diskguard.SpaceGuard
-	local bool // no bytes come: the state was flushed
+	space diskguard.SpaceGuard
+	local bool // the state was flushed, and no bytes are written
 }
 
 func (k *sink) ID() string {
@@ -185,7 +189,7 @@ func (k *sink) ID() string {
 }
 
 func (k *sink) Write(p []byte) (int, error) {
-	if err := k.room.Use(len(p)); err != nil {
+	if err := k.space.Use(len(p)); err != nil {
 		return 0, err
 	}
 	if k.file == nil {
@@ -223,14 +227,14 @@ func (k *sink) Cancel() error {
 	return errors.Join(k.file.Close(), k.store.fs.RemoveAll(k.store.path(k.meta.ID)))
 }
 
-// takeReceived hands over the snapshot that was received; done removes its file.
-func (s *snapshotStore) takeReceived() (meta *raft.SnapshotMeta, done func()) {
+// TakeReceived returns the snapshot that was received, if any. done removes its file.
+func (s *replica_SnapshotStore) TakeReceived() (meta *raft.SnapshotMeta, done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	meta, s.received = s.received, nil
 	return meta, func() {
 		if meta != nil {
-			_ = s.fs.RemoveAll(s.path(meta.ID)) // what stays is removed at the next start
+			_ = s.fs.RemoveAll(s.path(meta.ID)) // leftovers are removed at the next start
 		}
 	}
 }

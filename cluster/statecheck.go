@@ -90,7 +90,7 @@ func (n *Node) queueHash(h ownHash) {
 
 // requestStateChecks proposes a check after each interval while this node leads, until ctx is done.
 func (n *Node) requestStateChecks(ctx context.Context) error {
-	for n.cfg.StateCheckInterval > 0 && rest(ctx.Done(), n.cfg.StateCheckInterval) {
+	for n.cfg.StateCheckInterval > 0 && sleep(ctx.Done(), n.cfg.StateCheckInterval) {
 		e, leads := n.Leading()
 		if !leads || len(n.otherMembers()) == 0 || n.Machine().Version() < fsm.VersionRangeHash {
 			continue

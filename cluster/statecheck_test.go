@@ -225,7 +225,7 @@ func TestStateCheck_WritesNothingWhenItCannotCompare(t *testing.T) {
 		ids    []string
 		change func(*Config)
 	}{
-		"before the upgrade is finished": {[]string{"n1", "n2", "n3"}, func(c *Config) { c.knows = fsm.VersionRangeHash - 1 }},
+		"before the upgrade is finished": {[]string{"n1", "n2", "n3"}, func(c *Config) { c.maxVersion = fsm.VersionRangeHash - 1 }},
 		"single node":                    {[]string{"n1"}, func(*Config) {}},
 		"disabled":                       {[]string{"n1", "n2", "n3"}, func(c *Config) { c.StateCheckInterval = -1 }},
 	} {

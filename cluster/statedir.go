@@ -12,49 +12,51 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
-// stateDir is the directory of the state machine's data:
+// StateDir is the directory of the state machine's data:
 //
 //	CURRENT     one line: the directory in use, the index at which it was installed (0 = never), a checksum
 //	000001/     Pebble's files
-//	incoming    a snapshot being received, or spooled to be sent; removed at start
+//	incoming-N  a snapshot being received (outgoing-N: being sent); removed at start
 //
-// A snapshot from the leader is built in the next directory (000002) and becomes the state by an
-// atomic rename over CURRENT. Before the rename the old state is whole, after it the new one; there
-// is no third case.
-type stateDir struct {
-	fs   vfs.FS
-	path string
+// A snapshot from the leader is built in the next directory (000002), and becomes the state by an
+// atomic rename over CURRENT. A crash therefore leaves either the complete old state or the
+// complete new one.
+type datadir_StateDir struct {
+	FS   vfs.FS
+	Path string
 }
 
-const currentFile = "CURRENT"
+// CurrentFile is the name of the file that points to the state in use.
+const datadir_CurrentFile = "CURRENT"
 
-// current is what CURRENT says. Installed is the index of the snapshot that the directory was built
-// from: it changes together with the state, so it tells, at any time, whether a log that does not
-// reach back to the state's last entry may be trusted (see logAgrees).
-type current struct {
-	number    uint64
-	installed uint64
+// Current is the content of CURRENT. Installed is the index of the snapshot from which the
+// directory was built. It changes atomically with the state, so it always tells whether a log that
+// lacks the state's last entry can be trusted.
+type datadir_Current struct {
+	Number    uint64
+	Installed uint64
 }
 
-func (c current) sum() uint32 {
-	return crc32.Checksum(fmt.Appendf(nil, "%d %d", c.number, c.installed), castagnoli)
+func (c datadir_Current) sum() uint32 {
+	return crc32.Checksum(fmt.Appendf(nil, "%d %d", c.Number, c.Installed), castagnoli)
 }
 
-func (c current) name() string { return fmt.Sprintf("%06d", c.number) }
+// Name returns the name of the directory in use.
+func (c datadir_Current) Name() string { return fmt.Sprintf("%06d", c.Number) }
 
-// openStateDir makes the directory when it is missing, and removes what a crash left over.
-func openStateDir(fs vfs.FS, path string) (*stateDir, error) {
-	d := &stateDir{fs: fs, path: path}
+// OpenStateDir creates the directory if it is missing, and removes the leftovers of a crash.
+func datadir_OpenStateDir(fs vfs.FS, path string) (*datadir_StateDir, error) {
+	d := &datadir_StateDir{FS: fs, Path: path}
 	if err := durable.MakeDir(fs, path); err != nil {
 		return nil, err
 	}
-	now, err := d.current()
+	now, err := d.Current()
 	if err != nil {
 		return nil, err
 	}
-	if now.number == 0 {
-		now.number = 1
-		if err := d.flip(now); err != nil {
+	if now.Number == 0 {
+		now.Number = 1
+		if err := d.SetCurrent(now); err != nil {
 			return nil, err
 		}
 	}
@@ -63,7 +65,7 @@ func openStateDir(fs vfs.FS, path string) (*stateDir, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		if name != currentFile && name != now.name() {
+		if name != datadir_CurrentFile && name != now.Name() {
 			if err := fs.RemoveAll(fs.PathJoin(path, name)); err != nil {
 				return nil, err
 			}
@@ -72,41 +74,44 @@ func openStateDir(fs vfs.FS, path string) (*stateDir, error) {
 	return d, nil
 }
 
-func (d *stateDir) join(name string) string { return d.fs.PathJoin(d.path, name) }
+// Join returns the path of a file in the directory.
+func (d *datadir_StateDir) Join(name string) string { return d.FS.PathJoin(d.Path, name) }
 
-// current reads CURRENT; number is 0 when there is none yet.
-func (d *stateDir) current() (c current, err error) {
-	content, err := durable.ReadFile(d.fs, d.join(currentFile))
+// Current reads CURRENT. Number is 0 if the file does not exist yet.
+func (d *datadir_StateDir) Current() (c datadir_Current, err error) {
+	content, err := durable.ReadFile(d.FS, d.Join(datadir_CurrentFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return current{}, nil
+		return datadir_Current{}, nil
 	}
 	if err != nil {
-		return current{}, err
+		return datadir_Current{}, err
 	}
 	var sum uint32
-	_, err = fmt.Sscanf(string(content), "%d %d %08x\n", &c.number, &c.installed, &sum)
-	if err != nil { // a file of before there was a checksum
-		_, err = fmt.Sscanf(string(content), "%d %d\n", &c.number, &c.installed)
+	_, err = fmt.Sscanf(string(content), "%d %d %08x\n", &c.Number, &c.Installed, &sum)
+	if err != nil { // older versions wrote no checksum
+		_, err = fmt.Sscanf(string(content), "%d %d\n", &c.Number, &c.Installed)
 		sum = c.sum()
 	}
-	if err != nil || c.number == 0 || sum != c.sum() || strings.IndexByte(string(content), '\n') != len(content)-1 {
-		return current{}, fmt.Errorf("cluster: %s: %w", d.join(currentFile), durable.Corruptf("unexpected content %q", content))
+	if err != nil || c.Number == 0 || sum != c.sum() || strings.IndexByte(string(content), '\n') != len(content)-1 {
+		return datadir_Current{}, fmt.Errorf("cluster: %s: %w", d.Join(datadir_CurrentFile), durable.Corruptf("unexpected content %q", content))
 	}
 	return c, nil
 }
 
-// flip makes another directory the one in use, durably.
-func (d *stateDir) flip(to current) error {
-	if err := d.prepare(to); err != nil {
+// SetCurrent durably switches to another directory.
+func (d *datadir_StateDir) SetCurrent(to datadir_Current) error {
+	if err := d.PrepareCurrent(to); err != nil {
 		return err
 	}
-	return d.commit()
+	return d.CommitCurrent()
 }
 
-// prepare is the first half of flip: it may fail, and nothing has changed.
-func (d *stateDir) prepare(to current) error {
-	return durable.WriteTemporary(d.fs, d.path, currentFile, fmt.Appendf(nil, "%s %d %08x\n", to.name(), to.installed, to.sum()))
+// PrepareCurrent is the first half of SetCurrent. If it fails, nothing has changed.
+func (d *datadir_StateDir) PrepareCurrent(to datadir_Current) error {
+	return durable.WriteTemporary(d.FS, d.Path, datadir_CurrentFile, fmt.Appendf(nil, "%s %d %08x\n", to.Name(), to.Installed, to.sum()))
 }
 
-// commit is the second half.
-func (d *stateDir) commit() error { return durable.CommitTemporary(d.fs, d.path, currentFile) }
+// CommitCurrent is the second half of SetCurrent.
+func (d *datadir_StateDir) CommitCurrent() error {
+	return durable.CommitTemporary(d.FS, d.Path, datadir_CurrentFile)
+}

@@ -17,14 +17,14 @@ type Status = api.Status
 // NodeStatus is a member, as the answering node sees it.
 type NodeStatus = api.NodeStatus
 
-// Status never waits: it is answered without a leader, too.
+// Status returns this node's view of the cluster. It never waits, and needs no leader.
 func (n *Node) Status() Status {
-	applied, _ := n.replica.machine().Applied()
+	applied, _ := n.replica.Machine().Applied()
 	s := Status{
 		ClusterID: n.ClusterID(), NodeID: n.cfg.NodeID, Version: n.cfg.Version,
-		AppliedIndex: applied, FlushedIndex: n.replica.machine().Flushed().Index,
-		ClusterVersion: n.replica.machine().Version(), NewestVersion: n.cfg.knows,
-		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.followed.Load(), GivingWay: n.givingWay(),
+		AppliedIndex: applied, FlushedIndex: n.replica.Machine().Flushed().Index,
+		ClusterVersion: n.replica.Machine().Version(), NewestVersion: n.cfg.maxVersion,
+		Process: n.process, Advertised: string(n.self), Founders: n.bootstrapPeerList(), DiskFull: n.diskLow.Load(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.backupActive.Load(), GivingWay: n.throttledNamespaces(),
 	}
 	if absent := n.absentPeers.Load(); absent != nil {
 		s.AbsentFounders = *absent
@@ -51,18 +51,18 @@ func (n *Node) Status() Status {
 	s.Advertised = string(i.transport.LocalAddr())
 	servers, index := i.members()
 	s.MembersIndex = index
-	first, ahead := n.neighbours.first(), n.clocksAhead()
+	first, ahead := n.peers.maxLead(), n.clocksAhead()
 	for _, server := range servers {
 		node := NodeStatus{ID: string(server.ID), Voter: server.Suffrage == raft.Voter, Leader: server.ID == leader}
 		node.RaftAddress, node.APIAddress = transport.SplitAddress(server.Address)
 		self := node.ID == n.cfg.NodeID
 		if self {
-			node.Reachable, node.AppliedIndex, node.Behind, node.NewestVersion = true, applied, uint64(first), n.cfg.knows
+			node.Reachable, node.AppliedIndex, node.Behind, node.NewestVersion = true, applied, uint64(first), n.cfg.maxVersion
 		} else {
-			one, answers := n.neighbours.get(node.ID)
-			node.Reachable = node.Leader || answers && !leads || leads && i.peers.reachable(server.ID)
+			one, answers := n.peers.get(node.ID)
+			node.Reachable = node.Leader || answers && !leads || leads && i.followers.Reachable(server.ID)
 			if answers {
-				node.AppliedIndex, node.Behind, node.NewestVersion = one.applied, uint64(max(0, first-one.before)), one.newest
+				node.AppliedIndex, node.Behind, node.NewestVersion = one.applied, uint64(max(0, first-one.lead)), one.maxVersion
 			}
 		}
 		node.ClockAhead = ahead[node.ID]
@@ -74,15 +74,15 @@ func (n *Node) Status() Status {
 // keptHashes is how many state hashes a node remembers.
 const keptHashes = 64
 
-// hashes are the newest state hashes of this replica, by log index.
-type hashes struct {
+// recentHashes holds this replica's newest state hashes, by log index.
+type recentHashes struct {
 	mu      sync.Mutex
 	known   map[uint64]string
 	order   []uint64
-	changed chan struct{} // closed at the next one
+	changed chan struct{} // closed when the next hash is added
 }
 
-func (h *hashes) add(r fsm.HashResult) {
+func (h *recentHashes) add(r fsm.HashResult) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.known == nil {
@@ -103,7 +103,7 @@ func (h *hashes) add(r fsm.HashResult) {
 }
 
 // get returns the hash at index, or a channel that is closed when there is a new one.
-func (h *hashes) get(index uint64) (hash string, known bool, changed <-chan struct{}) {
+func (h *recentHashes) get(index uint64) (hash string, known bool, changed <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.changed == nil {
@@ -113,8 +113,8 @@ func (h *hashes) get(index uint64) (hash string, known bool, changed <-chan stru
 	return hash, known, h.changed
 }
 
-// NodeHash returns the hash of this node's state at index, which a HashState command has asked for.
-// It waits until this node has applied that entry, or for ctx; the last 64 hashes are kept.
+// NodeHash returns the hash of this node's state that a HashState command requested at index. It
+// waits until the hash is computed or ctx is done. The last 64 hashes are kept.
 func (n *Node) NodeHash(ctx context.Context, index uint64) (hash string, known bool) {
 	for {
 		hash, known, changed := n.hashes.get(index)
@@ -129,7 +129,7 @@ func (n *Node) NodeHash(ctx context.Context, index uint64) (hash string, known b
 	}
 }
 
-func (n *Node) givingWay() []string {
+func (n *Node) throttledNamespaces() []string {
 	if e := n.leading.Load(); e != nil {
 		return e.GivingWay()
 	}
@@ -138,7 +138,7 @@ func (n *Node) givingWay() []string {
 
 // noteBackup records a request of a continuous backup, and the index that it confirms unless 0.
 func (n *Node) noteBackup(index uint64) {
-	if n.followed.Store(true); index > 0 {
+	if n.backupActive.Store(true); index > 0 {
 		n.backedUp.Store(index)
 	}
 }

@@ -40,11 +40,11 @@ func TestStatus_EveryNodeKnowsHowFarTheOthersAre(t *testing.T) {
 }
 
 func TestStatus_ANodeThatLagsIsBehind(t *testing.T) {
-	n := &neighbours{}
+	n := &peerStatuses{}
 	for id, before := range map[string]int64{"n2": 40, "n3": -2} {
-		n.put(neighbour{id: id, before: before, at: time.Now()})
+		n.put(peerStatus{id: id, lead: before, at: time.Now()})
 	}
-	if first := n.first(); first != 40 {
+	if first := n.maxLead(); first != 40 {
 		t.Errorf("the first is %d entries before this node", first)
 	}
 }

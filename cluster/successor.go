@@ -12,49 +12,54 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
-// A process that ends has its connections closed by the system. So the followers of a killed leader need not wait for heartbeats that do not
-// come: one whose connection ends looks whether anybody listens at the leader's address any more, and if not, stands for election at once. Raft
-// lets it, as after a transfer of leadership, though the others still believe in the old leader. To be wrong costs an election and nothing else.
+// When only the leader's process dies, the operating system closes its connections, so followers
+// need not wait for a heartbeat timeout. A follower whose connection ends probes the leader's
+// address, and starts an election at once if nothing listens there. It uses TimeoutNow, as a
+// leadership transfer does, so the others vote although they still know a leader. A false alarm
+// costs only an election.
 
 const (
-	// successorPause is between the followers, in the order of their names: two who stand at once split the votes. The next one has
-	// its turn when the one before lacks entries, or is gone too.
-	successorPause = 100 * time.Millisecond
-	// lookTime bounds a look at the leader's address. A machine that is gone does not answer: that is for heartbeats to notice.
-	lookTime = 200 * time.Millisecond
-	// looks are how often it is looked, with a pause between: the system closes the files of a process one after another.
-	looks, lookPause = 5, 10 * time.Millisecond
+	// electionStagger is the delay between followers, in the order of their IDs, because
+	// simultaneous candidates split the vote. The next one gets its turn if the previous one lacks
+	// entries or is down too.
+	electionStagger = 100 * time.Millisecond
+	// probeTimeout limits one probe of the leader's address. A dead host does not respond, and is
+	// left to the heartbeat timeout.
+	probeTimeout = 200 * time.Millisecond
+	// The address is probed several times, because the operating system closes a process's sockets
+	// one after another.
+	probeAttempts, probeInterval = 5, 10 * time.Millisecond
 )
 
-// parted is told of each connection that another node has ended.
-func (n *Node) parted() {
+// notePeerClosed is called for each Raft connection that another node has closed.
+func (n *Node) notePeerClosed() {
 	select {
-	case n.partings <- struct{}{}:
+	case n.peerClosed <- struct{}{}:
 	default:
 	}
 }
 
-// succeed stands for election when the leader's process has ended, until ctx is done.
-func (i *instance) succeed(ctx context.Context) {
+// watchLeaderExit starts an election when the leader's process has exited, until ctx is done.
+func (i *instance) watchLeaderExit(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-i.node.partings:
+		case <-i.node.peerClosed:
 		}
 		leader, id := i.raft.LeaderWithID()
-		if leader == "" || string(id) == i.node.cfg.NodeID || !i.gone(ctx, leader) {
+		if leader == "" || string(id) == i.node.cfg.NodeID || !i.refusesConnections(ctx, leader) {
 			continue
 		}
-		turn := i.turnAfter(id)
+		turn := i.electionRank(id)
 		if turn < 0 {
 			continue
 		}
-		if !rest(ctx.Done(), time.Duration(turn)*successorPause) {
+		if !sleep(ctx.Done(), time.Duration(turn)*electionStagger) {
 			return
 		}
-		if _, now := i.raft.LeaderWithID(); now != "" && now != id || i.raft.State() != raft.Follower || turn > 0 && !i.gone(ctx, leader) {
-			continue // somebody leads, or this node stands already
+		if _, now := i.raft.LeaderWithID(); now != "" && now != id || i.raft.State() != raft.Follower || turn > 0 && !i.refusesConnections(ctx, leader) {
+			continue // there is a leader, or this node is already a candidate
 		}
 		i.node.logger.Info("the leader's process has exited; starting an election", "leader", id)
 		var answer raft.TimeoutNowResponse
@@ -64,24 +69,26 @@ func (i *instance) succeed(ctx context.Context) {
 	}
 }
 
-// gone reports whether nobody listens at a node's address, on a machine that answers.
-func (i *instance) gone(ctx context.Context, address raft.ServerAddress) bool {
+// refusesConnections reports whether the host at an address responds, but nothing listens on the
+// port.
+func (i *instance) refusesConnections(ctx context.Context, address raft.ServerAddress) bool {
 	raftAddress, _ := transport.SplitAddress(address)
-	for range looks {
-		conn, err := i.node.cfg.DialRaft(raftAddress, lookTime)
+	for range probeAttempts {
+		conn, err := i.node.cfg.DialRaft(raftAddress, probeTimeout)
 		if err != nil {
 			return errors.Is(err, syscall.ECONNREFUSED)
 		}
 		_ = conn.Close()
-		if !rest(ctx.Done(), lookPause) {
+		if !sleep(ctx.Done(), probeInterval) {
 			return false
 		}
 	}
 	return false
 }
 
-// turnAfter is this node's place among those that may follow a leader; -1: it may not.
-func (i *instance) turnAfter(leader raft.ServerID) int {
+// electionRank returns this node's position among the voters that could succeed leader, or -1 if it
+// is not one of them.
+func (i *instance) electionRank(leader raft.ServerID) int {
 	var may []string
 	for _, s := range i.raft.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter && s.ID != leader {

@@ -12,22 +12,22 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
-// listener hears what nodes say.
-type listener struct {
+// messageHandler hears what nodes say.
+type messageHandler struct {
 	slog.Handler
 	heard chan string
 }
 
-func (l listener) Handle(_ context.Context, r slog.Record) error {
+func (l messageHandler) Handle(_ context.Context, r slog.Record) error {
 	select {
 	case l.heard <- r.Message:
 	default:
 	}
 	return nil
 }
-func (l listener) Enabled(context.Context, slog.Level) bool { return true }
-func (l listener) WithAttrs([]slog.Attr) slog.Handler       { return l }
-func (l listener) WithGroup(string) slog.Handler            { return l }
+func (l messageHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (l messageHandler) WithAttrs([]slog.Attr) slog.Handler       { return l }
+func (l messageHandler) WithGroup(string) slog.Handler            { return l }
 
 // TestSucceed_TheEndOfTheLeaderIsNoticedByItsConnections ends what a killed process would: the leader's connections, and its port.
 func TestSucceed_TheEndOfTheLeaderIsNoticedByItsConnections(t *testing.T) {
@@ -39,7 +39,7 @@ func TestSucceed_TheEndOfTheLeaderIsNoticedByItsConnections(t *testing.T) {
 	nodes := map[string]*Node{}
 	for _, p := range peers {
 		n, err := Open(Config{NodeID: p.ID, DataDir: t.TempDir(), Peers: peers, RaftAddress: p.RaftAddress, APIAddress: p.APIAddress,
-			Logger: slog.New(listener{heard: heard}), TimeoutMultiplier: 2})
+			Logger: slog.New(messageHandler{heard: heard}), TimeoutMultiplier: 2})
 		if err != nil {
 			t.Fatal(err)
 		}

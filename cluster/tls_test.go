@@ -37,7 +37,7 @@ func newCA(t *testing.T) (dir string, ca *authority.Authority) {
 	return dir, ca
 }
 
-func secureOf(t *testing.T, dir string) *transport.TLS {
+func openTLS(t *testing.T, dir string) *transport.TLS {
 	t.Helper()
 	s, err := transport.OpenTLS(dir, filepath.Base(dir), testLogger())
 	if err != nil {
@@ -108,9 +108,9 @@ func TestTLS_SaysWhatIsMissing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := serveBehindTLS(t, secureOf(t, ours+"/n1"), false)
-	elsewhere := serveBehindTLS(t, secureOf(t, ours+"/n2"), false)
-	open := serveBehindTLS(t, secureOf(t, ours+"/n1"), true)
+	address := serveBehindTLS(t, openTLS(t, ours+"/n1"), false)
+	elsewhere := serveBehindTLS(t, openTLS(t, ours+"/n2"), false)
+	open := serveBehindTLS(t, openTLS(t, ours+"/n1"), true)
 	plain, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func TestTLS_SaysWhatIsMissing(t *testing.T) {
 // TestTLS_ConnectionsEndWithTheirCA goes through the three steps to a new CA, beside a connection of the old one.
 func TestTLS_ConnectionsEndWithTheirCA(t *testing.T) {
 	dir, ca := newCA(t)
-	s := secureOf(t, dir+"/n1")
+	s := openTLS(t, dir+"/n1")
 	url := "https://" + serveBehindTLS(t, s, false) + "/metrics"
 	old, stale := browser(t, dir+"/alice"), map[authority.Step]int{}
 	if got := get(old, url); got != "200 served" {

@@ -10,8 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// TransferLeadership makes another voter the leader; to "" chooses one that answers. While it is tried nothing is accepted, so a node that
-// could not take over is refused before.
+// TransferLeadership makes another voter the leader. If to is "", it picks an available one. The
+// cluster accepts no writes during a transfer, so a target that could not take over is rejected
+// beforehand.
 func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	i, err := n.leader()
 	if err != nil || to == n.cfg.NodeID {
@@ -25,7 +26,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 		}
 		heirs = []raft.Server{s}
 	} else if to != "" {
-		return noNode(servers, to)
+		return unknownNodeError(servers, to)
 	}
 	if len(heirs) == 0 {
 		return refusal(fsm.CodeConflict, "node %s is the only voter, so leadership cannot be transferred", n.cfg.NodeID)
@@ -33,7 +34,7 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	if heirs = slices.DeleteFunc(heirs, n.knownDiverged); len(heirs) == 0 {
 		return refusal(fsm.CodeConflict, "node %s remains the leader: a node whose state has diverged cannot lead, and `fanfold doctor` says how to replace it", n.cfg.NodeID)
 	}
-	able, ailments := n.examine(ctx, i, heirs)
+	able, ailments := n.checkAvailable(ctx, i, heirs)
 	if len(able) == 0 {
 		return refusal(fsm.CodeConflict, "node %s remains the leader: %s; fix that first, or choose another node", n.cfg.NodeID, strings.Join(ailments, ", "))
 	}

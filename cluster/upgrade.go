@@ -12,27 +12,28 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// FinishUpgrade raises the cluster's version to the newest that this node's program knows, and returns it. It is refused while a member
-// runs an older program, or does not say which: that one would stop at the next entry. Repeating the call is safe. Leader only.
+// FinishUpgrade raises the cluster version to the newest that this binary supports, and returns it.
+// It fails while a member runs an older binary or is unreachable, because an older binary would
+// stop at the next entry. It is idempotent, and only the leader may call it.
 func (n *Node) FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, error) {
 	i, err := n.leader()
 	if err != nil {
 		return 0, err
 	}
-	if err := n.changeMembers(ctx); err != nil { // so that nobody joins between the question and the answer
+	if err := n.lockMembership(ctx); err != nil { // no node may join between the check and the upgrade
 		return 0, err
 	}
-	defer n.changedMembers()
+	defer n.unlockMembership()
 	var old, silent []string
 	for _, s := range i.raft.GetConfiguration().Configuration().Servers {
 		if string(s.ID) == n.cfg.NodeID {
 			continue
 		}
-		one, err := n.askMember(ctx, s)
+		one, err := n.fetchMemberStatus(ctx, s)
 		switch {
 		case err != nil:
 			silent = append(silent, string(s.ID))
-		case one.newest < n.cfg.knows:
+		case one.maxVersion < n.cfg.maxVersion:
 			old = append(old, string(s.ID))
 		}
 	}
@@ -45,27 +46,28 @@ func (n *Node) FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, err
 	if _, err := e.FinishUpgrade(ctx); err != nil {
 		return 0, err
 	}
-	version := n.replica.machine().Version()
+	version := n.replica.Machine().Version()
 	n.logger.Info("cluster upgrade finished", "version", version)
 	return version, nil
 }
 
-// foundersTime is how long the leader of a new cluster waits for what the other founders know.
-const foundersTime = 500 * time.Millisecond
+// bootstrapVersionTimeout is how long a new cluster's leader waits for the other peers' versions.
+const bootstrapVersionTimeout = 500 * time.Millisecond
 
-// foundersKnow returns the newest version that all founders of a new cluster know which answer: two programs may found one together.
-func (i *instance) foundersKnow(ctx context.Context) uint32 {
-	ctx, cancel := context.WithTimeout(ctx, foundersTime)
+// bootstrapVersion returns the newest cluster version that all responding peers support. Different
+// binaries may bootstrap a cluster together.
+func (i *instance) bootstrapVersion(ctx context.Context) uint32 {
+	ctx, cancel := context.WithTimeout(ctx, bootstrapVersionTimeout)
 	defer cancel()
 	answers := make(chan uint32)
 	others := i.node.otherMembers()
 	for _, address := range others {
 		go func() {
-			one, err := i.node.ask(ctx, address)
+			one, err := i.node.fetchPeerStatus(ctx, address)
 			if err != nil {
-				one.newest = fsm.Version
+				one.maxVersion = fsm.Version
 			}
-			answers <- one.newest
+			answers <- one.maxVersion
 		}()
 	}
 	version := uint32(fsm.Version)
@@ -75,10 +77,10 @@ func (i *instance) foundersKnow(ctx context.Context) uint32 {
 	return version
 }
 
-// askMember asks a member of Raft's configuration, and makes sure that it is the one.
-func (n *Node) askMember(ctx context.Context, s raft.Server) (neighbour, error) {
+// fetchMemberStatus fetches the status of a member, and checks that the right node responded.
+func (n *Node) fetchMemberStatus(ctx context.Context, s raft.Server) (peerStatus, error) {
 	_, api := transport.SplitAddress(s.Address)
-	one, err := n.ask(ctx, api)
+	one, err := n.fetchPeerStatus(ctx, api)
 	if err == nil && one.id != string(s.ID) {
 		err = refusal(fsm.CodeConflict, "the node at %s is %s, not %s", api, one.id, s.ID)
 	}

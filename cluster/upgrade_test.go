@@ -13,7 +13,7 @@ func TestFinishUpgrade_WaitsForEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
-		newer := func(c *Config) { c.knows = fsm.Version + 1 }
+		newer := func(c *Config) { c.maxVersion = fsm.Version + 1 }
 		w.start("n1", newer)
 		w.start("n2", newer)
 		leader := w.leader("n1", "n2")
@@ -53,9 +53,9 @@ func TestNewCluster_BeginsWhereItsOldestFounderIs(t *testing.T) {
 			ids := []string{"n1", "n2", "n3"}
 			w := newWorld(t, ids...)
 			for _, id := range ids {
-				w.start(id, func(c *Config) { c.knows = knows })
+				w.start(id, func(c *Config) { c.maxVersion = knows })
 			}
-			if got := w.leader(ids...).replica.machine().Version(); got != want {
+			if got := w.leader(ids...).replica.Machine().Version(); got != want {
 				t.Errorf("founders that know version %d: the cluster is at %d, want %d", knows, got, want)
 			}
 		})

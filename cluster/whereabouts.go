@@ -9,78 +9,84 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// whereabouts are the addresses of members that are not where the cluster's list has them. After a restart of all nodes with new addresses the
-// list leads nowhere, and only a leader can change it: so Raft speaks to them where they were met, until one is elected, and they are listed anew.
-type whereabouts struct {
-	redial func(raft.ServerAddress) // closes the connections to an address
+// AddressOverrides holds the actual addresses of members whose configured addresses are stale. If
+// all nodes restart with new addresses, the configuration is useless, and only a leader can change
+// it. So Raft calls members at the addresses where they were discovered, until a leader is elected
+// and updates the configuration.
+type raftadapter_AddressOverrides struct {
+	Redial func(raft.ServerAddress) // closes the connections to an address
 
-	mu  sync.Mutex
-	met map[raft.ServerID]encounter
+	mu    sync.Mutex
+	moved map[raft.ServerID]raftadapter_Moved
 }
 
-type encounter struct{ listed, at raft.ServerAddress }
+// Moved is the configured and the actual address of a member.
+type raftadapter_Moved struct{ Configured, Actual raft.ServerAddress }
 
-// call speaks to a member where it was met last, or else where it is listed. A place where it does not answer is forgotten.
-func (w *whereabouts) call(id raft.ServerID, listed raft.ServerAddress, call func(at raft.ServerAddress) error) error {
+// Call calls a member at its discovered address, or else at the configured one. It forgets a
+// discovered address at which the call fails.
+func (w *raftadapter_AddressOverrides) Call(id raft.ServerID, listed raft.ServerAddress, call func(at raft.ServerAddress) error) error {
 	w.mu.Lock()
-	last, at := w.met[id], listed
+	last, at := w.moved[id], listed
 	w.mu.Unlock()
-	if last.listed == listed && last.at != "" {
-		at = last.at
+	if last.Configured == listed && last.Actual != "" {
+		at = last.Actual
 	}
 	err := call(at)
 	if err != nil && at != listed {
 		w.mu.Lock()
-		if w.met[id] == last {
-			delete(w.met, id)
+		if w.moved[id] == last {
+			delete(w.moved, id)
 		}
 		w.mu.Unlock()
 	}
 	return err
 }
 
-// ask is call for a question that only the member itself may answer. answer is the header of what call gets.
-func (w *whereabouts) ask(id raft.ServerID, listed raft.ServerAddress, answer *raft.RPCHeader, call func(at raft.ServerAddress) error) error {
-	return w.call(id, listed, func(at raft.ServerAddress) error {
+// CallVerified is like Call, but fails unless the member itself responded. answer is the header of
+// the response that call fills in.
+func (w *raftadapter_AddressOverrides) CallVerified(id raft.ServerID, listed raft.ServerAddress, answer *raft.RPCHeader, call func(at raft.ServerAddress) error) error {
+	return w.Call(id, listed, func(at raft.ServerAddress) error {
 		if err := call(at); err != nil {
 			return err
 		}
-		err := another(id, at, *answer)
-		if err != nil && w.who(at) != string(answer.ID) { // else the address is right for that node
-			w.redial(at)
+		err := raftadapter_CheckResponder(id, at, *answer)
+		if err != nil && w.IDAt(at) != string(answer.ID) { // otherwise the address is correct for the responder
+			w.Redial(at)
 		}
 		return err
 	})
 }
 
-// who was met at an address; "" when nobody was.
-func (w *whereabouts) who(address raft.ServerAddress) string {
+// IDAt returns the ID of the member discovered at an address, or "".
+func (w *raftadapter_AddressOverrides) IDAt(address raft.ServerAddress) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for id, last := range w.met {
-		if last.at == address {
+	for id, last := range w.moved {
+		if last.Actual == address {
 			return string(id)
 		}
 	}
 	return ""
 }
 
-// set replaces what is known, and reports whether it was something else.
-func (w *whereabouts) set(met map[raft.ServerID]encounter) (news bool) {
+// Set replaces all overrides, and reports whether they changed.
+func (w *raftadapter_AddressOverrides) Set(met map[raft.ServerID]raftadapter_Moved) (news bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	news = !maps.Equal(w.met, met)
-	w.met = met
+	news = !maps.Equal(w.moved, met)
+	w.moved = met
 	return news
 }
 
-// lookAround asks all nodes that this one has heard of who they are, and where.
-func (n *Node) lookAround(ctx context.Context, i *instance) {
-	addresses := n.acquaintances(i)
+// discoverAddresses asks all known nodes for their IDs and addresses, and overrides the configured
+// addresses that differ.
+func (n *Node) discoverAddresses(ctx context.Context, i *instance) {
+	addresses := n.knownAPIAddresses(i)
 	answers := make(chan raft.Server, len(addresses))
 	for _, address := range addresses {
 		go func() {
-			status, err := n.askBriefly(ctx, address)
+			status, err := n.quickStatusOf(ctx, address)
 			if err != nil || status.ClusterId != n.ClusterID() {
 				answers <- raft.Server{}
 				return
@@ -89,24 +95,24 @@ func (n *Node) lookAround(ctx context.Context, i *instance) {
 		}()
 	}
 	servers, _ := i.members()
-	met := map[raft.ServerID]encounter{}
+	met := map[raft.ServerID]raftadapter_Moved{}
 	for range addresses {
 		one := <-answers
 		listed, known := member(servers, string(one.ID))
 		if known && string(one.ID) != n.cfg.NodeID && one.Address != "" && one.Address != listed.Address {
-			met[one.ID] = encounter{listed.Address, one.Address}
+			met[one.ID] = raftadapter_Moved{listed.Address, one.Address}
 		}
 	}
-	if i.met.set(met) {
+	if i.addresses.Set(met) {
 		for id, last := range met {
-			n.logger.Info("member is at a different address than configured", "member", id, "listed", last.listed, "at", last.at)
+			n.logger.Info("member is at a different address than configured", "member", id, "listed", last.Configured, "at", last.Actual)
 		}
 	}
 }
 
-// another refuses the answer of a node that is not the one that was asked: it has come to use that one's address, and its vote, or what it has of
-// the log, would count twice.
-func another(asked raft.ServerID, at raft.ServerAddress, answer raft.RPCHeader) error {
+// CheckResponder rejects a response from a node other than the one that was called. That node has
+// taken over the address, and its vote or its copy of the log would count twice.
+func raftadapter_CheckResponder(asked raft.ServerID, at raft.ServerAddress, answer raft.RPCHeader) error {
 	if len(answer.ID) == 0 || string(answer.ID) == string(asked) {
 		return nil
 	}
