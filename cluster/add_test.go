@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
+	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -28,7 +30,7 @@ func TestAddNode_WhatDoesNotAnswerLeavesNothingBehind(t *testing.T) {
 		// This one answers, and dies before it has caught up.
 		dying := w.start("n2", joining("nobody:2"))
 		w.isolate("n2")
-		dying.changeIdentity(func(id *datadir_Identity) { id.Cluster, id.Joining = leader.ClusterID(), true })
+		dying.changeIdentity(func(id *datadir.Identity) { id.Cluster, id.Joining = leader.ClusterID(), true })
 		added := make(chan error, 1)
 		go func() {
 			_, err := leader.AddNode(w.ctx, "n2", "n2:1", "n2:2", leader.ClusterID())
@@ -196,7 +198,7 @@ func TestTransport_AnotherNodesVoteDoesNotCount(t *testing.T) {
 		answers string
 		counts  bool
 	}{{"n2", true}, {"", true}, {"n3", false}, {"n1", false}} {
-		if err := raftadapter_CheckResponder("n2", "here:1", raft.RPCHeader{ID: []byte(test.answers)}); (err == nil) != test.counts {
+		if err := raftadapter.CheckResponder("n2", "here:1", raft.RPCHeader{ID: []byte(test.answers)}); (err == nil) != test.counts {
 			t.Errorf("the answer of %q to a question for n2: %v", test.answers, err)
 		}
 	}

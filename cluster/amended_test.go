@@ -16,7 +16,9 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -120,17 +122,17 @@ func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 func TestApply_AnEntryIsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var end atomic.Pointer[ExitError]
-		fail := func(code int, reason string) { end.CompareAndSwap(nil, &ExitError{code, reason}) }
+		fail := func(code int, reason string) { end.CompareAndSwap(nil, &ExitError{Code: code, Reason: reason}) }
 		watch := diskguard.NewWatchdog(10*time.Second, testLogger(), fail)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go watch.Run(ctx)
-		dir, err := datadir_OpenStateDir(vfs.NewMem(), "data/state")
+		dir, err := datadir.OpenStateDir(vfs.NewMem(), "data/state")
 		if err != nil {
 			t.Fatal(err)
 		}
 		takes := 50 * time.Second
-		r, err := replica_Open(dir, fsm.Options{Logger: testLogger(), OnCommand: func(*fsmpb.Command) { time.Sleep(takes) }}, testLogger(), watch, fail)
+		r, err := replica.Open(dir, fsm.Options{Logger: testLogger(), OnCommand: func(*fsmpb.Command) { time.Sleep(takes) }}, testLogger(), watch, fail)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 )
 
 func TestCatchUps(t *testing.T) {
 	const a, b = raft.ServerID("a"), raft.ServerID("b")
 	logged := uint64(5000)
-	c := replica_NewCatchUps(func() uint64 { return logged }, func() uint64 { return 1600 })
+	c := replica.NewCatchUps(func() uint64 { return logged }, func() uint64 { return 1600 })
 	want := func(when string, index uint64) {
 		t.Helper()
 		if got, ok := c.Lowest(); got != index || ok != (index > 0) {

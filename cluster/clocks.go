@@ -39,10 +39,10 @@ func peerTimeOf(s *apiv1.ClusterStatusResponse, roundTrip time.Duration) (t peer
 }
 
 // recordPeer stores another member's status and passes its time to the cluster clock.
-func (n *Node) recordPeer(one peerStatus) {
-	n.peers.put(one)
-	if one.time.nowMS != 0 {
-		n.clock.Hear(one.time.nowMS, one.time.wallMS, one.time.leads)
+func (n *Node) recordPeer(peer peerStatus) {
+	n.peers.put(peer)
+	if peer.time.nowMS != 0 {
+		n.clock.Hear(peer.time.nowMS, peer.time.wallMS, peer.time.leads)
 	}
 }
 
@@ -50,11 +50,11 @@ func (n *Node) recordPeer(one peerStatus) {
 // count. Binaries older than cluster version 2 do not report a clock, and do not count.
 func (n *Node) otherClocks() (readings []engine.Reading, members int) {
 	members = len(n.otherMembers())
-	for _, one := range n.peers.all() {
+	for _, peer := range n.peers.all() {
 		switch {
-		case one.time.clock != engine.Reading{}:
-			readings = append(readings, one.time.clock)
-		case one.maxVersion < 2:
+		case peer.time.clock != engine.Reading{}:
+			readings = append(readings, peer.time.clock)
+		case peer.maxVersion < 2:
 			members--
 		}
 	}
@@ -73,8 +73,8 @@ func (n *Node) syncClock(ctx context.Context) {
 	defer cancel()
 	for _, address := range n.otherMembers() {
 		asking.Go(func() {
-			if one, err := n.fetchPeerStatus(ctx, address); err == nil {
-				n.recordPeer(one)
+			if peer, err := n.fetchPeerStatus(ctx, address); err == nil {
+				n.recordPeer(peer)
 			}
 		})
 	}
@@ -98,9 +98,9 @@ func (n *Node) clocksAhead() map[string]time.Duration {
 	}
 	ahead := map[string]time.Duration{n.cfg.NodeID: time.Duration(n.cfg.Now().UnixMilli()-wallMS) * time.Millisecond}
 	up := boottime.Now()
-	for _, one := range n.peers.all() {
-		if r := one.time.clock; r != (engine.Reading{}) {
-			ahead[one.id] = time.Duration(r.WallMS-wallMS)*time.Millisecond + up - r.At
+	for _, peer := range n.peers.all() {
+		if r := peer.time.clock; r != (engine.Reading{}) {
+			ahead[peer.id] = time.Duration(r.WallMS-wallMS)*time.Millisecond + up - r.At
 		}
 	}
 	return ahead
@@ -119,7 +119,8 @@ func (w skewedClocks) logChanges(logger *slog.Logger, self string, leads bool, a
 			delete(w, id)
 		case off > clockTolerance && !w[id]:
 			w[id] = true
-			logger.Warn("node clock is skewed; cluster time follows the majority: synchronize it with NTP", "member", id, "ahead", by.Round(100*time.Millisecond))
+			logger.Warn("node clock is skewed; cluster time follows the majority: synchronize it with NTP",
+				"member", id, "ahead", by.Round(100*time.Millisecond))
 		case off < clockTolerance/2 && w[id]:
 			delete(w, id)
 			logger.Info("node clock is in sync again", "member", id)

@@ -259,7 +259,8 @@ func (c *Config) problems() (all []error) {
 	if c.TimeoutMultiplier < 1 || c.TimeoutMultiplier > 20 {
 		problem("timeout multiplier %d: must be from 1 to 20", c.TimeoutMultiplier)
 	}
-	if c.HeartbeatTimeout < 10*time.Millisecond || c.ElectionTimeout < c.HeartbeatTimeout || c.LeaseTimeout > c.HeartbeatTimeout || c.LeaseTimeout < 5*time.Millisecond {
+	if c.HeartbeatTimeout < 10*time.Millisecond || c.ElectionTimeout < c.HeartbeatTimeout ||
+		c.LeaseTimeout > c.HeartbeatTimeout || c.LeaseTimeout < 5*time.Millisecond {
 		problem("invalid timeouts: heartbeat %v (at least 10ms), election %v (at least the heartbeat timeout), lease "+
 			"%v (from 5ms to the heartbeat timeout)",
 			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaseTimeout)
@@ -285,7 +286,8 @@ func (c *Config) peerProblems() (all []error) {
 		if !nodeIDPattern.MatchString(p.ID) || seen[p.ID] {
 			all = append(all, fmt.Errorf("cluster: peer %q: each peer needs a valid, unique ID", p.ID))
 		}
-		seen[p.ID], self = true, self || p.ID == c.NodeID
+		seen[p.ID] = true
+		self = self || p.ID == c.NodeID
 		for _, a := range []string{p.RaftAddress, p.APIAddress} {
 			if err := checkAddress(a); err != nil {
 				all = append(all, fmt.Errorf("cluster: peer %q: %v", p.ID, err))

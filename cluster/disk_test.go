@@ -19,8 +19,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -150,7 +152,7 @@ func TestInstall_CrashLeavesOneWholeState(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk := vfs.NewCrashableMem()
-	if _, err := datadir_OpenStateDir(disk, "state"); err != nil {
+	if _, err := datadir.OpenStateDir(disk, "state"); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(openMachine(t, disk, filepath.Join("state", "000001"), 10).Close(), durable.SyncDir(disk, "state")); err != nil {
@@ -202,7 +204,7 @@ func TestInstall_KeepsOneReplacedState(t *testing.T) {
 		for _, step := range []struct {
 			wait   time.Duration
 			states []string
-		}{{0, []string{"000005", "000006"}}, {replica_RetireAfter, []string{"000006"}}} {
+		}{{0, []string{"000005", "000006"}}, {replica.RetireAfter, []string{"000006"}}} {
 			time.Sleep(step.wait)
 			synctest.Wait()
 			names, err := disk.List("state")
@@ -221,13 +223,19 @@ func TestInstall_KeepsOneReplacedState(t *testing.T) {
 	})
 }
 
-func openTestReplica(t *testing.T, fs vfs.FS) *replica_Replica {
+func openTestReplica(t *testing.T, fs vfs.FS) *replica.Replica {
 	t.Helper()
-	dir, err := datadir_OpenStateDir(fs, "state")
+	return openFailingReplica(t, fs, nil)
+}
+
+// openFailingReplica opens a replica that reports fatal errors to fail.
+func openFailingReplica(t *testing.T, fs vfs.FS, fail func(code int, reason string)) *replica.Replica {
+	t.Helper()
+	dir, err := datadir.OpenStateDir(fs, "state")
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := replica_Open(dir, fsm.Options{Logger: testLogger()}, testLogger(), diskguard.NewWatchdog(time.Hour, testLogger(), nil), nil)
+	r, err := replica.Open(dir, fsm.Options{Logger: testLogger()}, testLogger(), diskguard.NewWatchdog(time.Hour, testLogger(), nil), fail)
 	if err != nil {
 		t.Fatal(err)
 	}

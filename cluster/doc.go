@@ -1,27 +1,34 @@
-// Package cluster makes nodes of state machines: Raft under the machine, a leader's engine on top,
-// members and snapshots.
+// Package cluster runs a Fanfold node: a replica of the state machine, kept consistent by Raft,
+// with the API on top and, while the node leads, the engine.
 //
-// Where to start reading: Node.Run in node.go lists everything that runs. From there
+// Open checks a Config and returns a Node. Node.Run in node.go lists everything that runs in it.
 //
-//	meet.go         how a node with an empty data directory begins: it founds a cluster, or joins one
-//	instance.go     one hashicorp/raft instance from start to shutdown
-//	reconcile.go    the log and the state agree: before Raft starts, and when a snapshot is installed
-//	leadership.go   what a node does while it leads: barrier, engine, the end of the term
-//	replica.go      raft.FSM over fsm.Machine: applying, flushing, installing a snapshot
-//	log.go          engine.Log over raft.Apply: which errors mean "not appended", which "unknown"
-//	snapshotstore.go, statedir.go   the state directory is the snapshot
-//	members.go, join.go   adding, removing, joining
-//	internal/logstore    Raft's log and stable stores, with checksums
-//	internal/diskguard   a stalled disk ends the process
-//	internal/transport   Raft connections, and TLS on both ports
-//	api/            the API that a node answers
+//	bootstrap.go          an empty node bootstraps a cluster or joins one
+//	raft.go               one hashicorp/raft instance, from start to shutdown
+//	election.go           fast detection of a failed leader
+//	leadership.go         one term of leadership: barrier, engine, transfer
+//	log.go                engine.Log over Raft: which errors are failures, and which unknown outcomes
+//	reconcile.go          consistency of the log with the state, at startup and after a snapshot
+//	member*.go            adding, removing and joining; members' addresses and certificates
+//	state_*.go            comparison of the replicas' state hashes
+//	disk_space.go         backpressure when disks fill up
+//	restore.go            a new cluster from a backup
+//	offline_*.go          tools for the data directory of a stopped node
+//	api                   the API that a node serves
+//	internal/replica      Raft's FSM and snapshots; the state directory is the snapshot
+//	internal/datadir      the files of the data directory
+//	internal/logstore     Raft's log and stable stores, with checksums
+//	internal/raftadapter  additions to hashicorp/raft: read index, reachability, logging
+//	internal/transport    Raft connections, and TLS on both ports
+//	internal/diskguard    detection of stalled and full disks
+//	internal/delivery     outgoing webhooks
 //
-// What is promised and by whom:
+// Invariants:
 //
-//   - An entry that Raft has committed is applied once, in order, by every replica (fsm skips what it
-//     has applied before, so a replay after a crash is exact).
-//   - The log is never cut past what the state has on disk (logstore.GuardedLog), and never contradicts the
-//     state (reconcile.go).
-//   - A disk that hangs or fails ends the process with a code that names it (exit.go): the one thing
-//     that must not happen is a leader that cannot write and keeps its leadership.
+//   - Every replica applies each committed entry once, in order. Package fsm skips entries that it
+//     has already applied, so replay after a crash is exact.
+//   - The log is never compacted past the state on disk (logstore.GuardedLog), and never conflicts
+//     with the state (reconcile.go).
+//   - A disk that hangs or fails stops the process with a specific exit code (exit.go), so that a
+//     leader that cannot write does not keep its leadership.
 package cluster

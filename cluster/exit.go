@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -13,25 +15,18 @@ import (
 // Exit codes of a node that had to stop. They are a stable interface: a supervisor may act on them,
 // and the chaos tests expect them by number.
 const (
-	ExitInvariant  = 70 // a rule of the program was broken: a bug
-	ExitLogStore   = 71 // the log or the vote could not be written, or hung
-	ExitStateStore = 72 // the state could not be written, or hung
-	ExitVersion    = 73 // written by a newer version of the program
-	ExitDivergence = 74 // this replica's state differs from the others'
-	ExitCorruption = 75 // what is on disk is damaged or incomplete
-	ExitRemoved    = 76 // the node was removed from its cluster
+	ExitInvariant  = exit.Invariant  // 70: an invariant was violated, which is a bug
+	ExitLogStore   = exit.LogStore   // 71: the log or the vote could not be written, or hung
+	ExitStateStore = exit.StateStore // 72: the state could not be written, or hung
+	ExitVersion    = exit.Version    // 73: written by a newer binary
+	ExitDivergence = exit.Divergence // 74: this replica's state differs from the others'
+	ExitCorruption = exit.Corruption // 75: data on disk is corrupt or incomplete
+	ExitRemoved    = exit.Removed    // 76: the node was removed from its cluster
 )
 
 // ExitError reports why a node stopped permanently, with the exit code in its field Code and a
 // message in Reason. Run returns it when Config.Exit returns, which happens only in tests.
-type ExitError struct {
-	Code   int
-	Reason string
-}
-
-func (e *ExitError) Error() string {
-	return fmt.Sprintf("cluster: the node stopped with code %d: %s", e.Code, e.Reason)
-}
+type ExitError = exit.Error
 
 // failStore ends the process after an error of the log store or the stable store.
 func (n *Node) failStore(operation string, err error) {
@@ -65,4 +60,17 @@ func classifyStateError(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w: %w", durable.ErrCorrupt, err)
+}
+
+// fail stops the process: it logs the reason and calls Config.Exit, once. It takes no lock, so it
+// may be called at any point and with any locks held.
+func (n *Node) fail(code int, reason string) {
+	failure := &ExitError{Code: code, Reason: reason}
+	if !n.failed.CompareAndSwap(nil, failure) {
+		return
+	}
+	// The log's reader may itself be blocked on the stalled disk.
+	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) })
+	n.cfg.Exit(code)
+	n.stop(failure) // reached only in tests, where Exit returns
 }

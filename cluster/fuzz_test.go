@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
@@ -34,10 +35,10 @@ func fuzzFile(f *testing.F, name string, write func(vfs.FS) error, read func(*te
 
 // FuzzReadIdentity: node.json is called damaged or too new, or says what was written, or is one of before there were checksums.
 func FuzzReadIdentity(f *testing.F) {
-	want := datadir_Identity{Format: datadir_IdentityFormat, Node: "n1", Cluster: strings.Repeat("ab", 16), Joining: true, Removed: true}
+	want := datadir.Identity{Format: datadir.IdentityFormat, Node: "n1", Cluster: strings.Repeat("ab", 16), Joining: true, Removed: true}
 	want.Sum = want.Checksum()
-	fuzzFile(f, datadir_IdentityFile, func(fs vfs.FS) error { return datadir_WriteIdentity(fs, "/", want) }, func(t *testing.T, fs vfs.FS, _ []byte) {
-		got, found, err := datadir_ReadIdentity(fs, "/")
+	fuzzFile(f, datadir.IdentityFile, func(fs vfs.FS) error { return datadir.WriteIdentity(fs, "/", want) }, func(t *testing.T, fs vfs.FS, _ []byte) {
+		got, found, err := datadir.ReadIdentity(fs, "/")
 		if !errors.Is(err, durable.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (!found || got != want && got.Sum != 0) {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -46,9 +47,9 @@ func FuzzReadIdentity(f *testing.F) {
 
 // FuzzCurrent: the same of CURRENT.
 func FuzzCurrent(f *testing.F) {
-	want := datadir_Current{Number: 12, Installed: 3456}
-	fuzzFile(f, datadir_CurrentFile, func(fs vfs.FS) error { return (&datadir_StateDir{fs, "/"}).SetCurrent(want) }, func(t *testing.T, fs vfs.FS, content []byte) {
-		got, err := (&datadir_StateDir{fs, "/"}).Current()
+	want := datadir.Current{Number: 12, Installed: 3456}
+	fuzzFile(f, datadir.CurrentFile, func(fs vfs.FS) error { return (&datadir.StateDir{FS: fs, Path: "/"}).SetCurrent(want) }, func(t *testing.T, fs vfs.FS, content []byte) {
+		got, err := (&datadir.StateDir{FS: fs, Path: "/"}).Current()
 		if !errors.Is(err, durable.ErrCorrupt) && got != want && (got.Number == 0 || len(bytes.Fields(content)) != 2) {
 			t.Fatalf("%+v, %v", got, err)
 		}
@@ -57,16 +58,16 @@ func FuzzCurrent(f *testing.F) {
 
 // FuzzReadAmendments: amended.json is called damaged or too new, or says what was written.
 func FuzzReadAmendments(f *testing.F) {
-	var want *datadir_Overrides
-	fuzzFile(f, datadir_OverridesFile, func(fs vfs.FS) (err error) {
+	var want *datadir.Overrides
+	fuzzFile(f, datadir.OverridesFile, func(fs vfs.FS) (err error) {
 		store := raft.NewInmemStore()
 		if err := errors.Join(store.StoreLog(&raft.Log{Index: 7, Term: 2, Data: []byte{2, 8, 1}}), overrideEntry(fs, "/", store, 7, "")); err != nil {
 			return err
 		}
-		want, err = datadir_ReadOverrides(fs, "/")
+		want, err = datadir.ReadOverrides(fs, "/")
 		return err
 	}, func(t *testing.T, fs vfs.FS, _ []byte) {
-		got, err := datadir_ReadOverrides(fs, "/")
+		got, err := datadir.ReadOverrides(fs, "/")
 		if !errors.Is(err, durable.ErrCorrupt) && !errors.As(err, new(*ExitError)) && (err != nil || !reflect.DeepEqual(got.Entries, want.Entries)) {
 			t.Fatalf("%+v, %v", got, err)
 		}

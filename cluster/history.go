@@ -66,7 +66,8 @@ func (n *Node) recordHistory(ctx context.Context) error {
 		if err == nil {
 			err = durable.WriteFile(n.cfg.FS, n.cfg.DataDir, historyFile, content)
 		}
-		if saved, unsaved = time.Now(), err != nil; unsaved {
+		saved, unsaved = time.Now(), err != nil
+		if unsaved {
 			n.logger.Warn("cannot save the metrics history; will retry", "error", err.Error())
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -39,7 +40,7 @@ func TestInstall_EndsReadsOfTheReplacedState(t *testing.T) {
 		go func() {
 			var once sync.Once
 			_, err := r.Machine().WriteSnapshot(writerFunc(func() {
-				once.Do(func() { close(reading); time.Sleep(2 * replica_RetireAfter) })
+				once.Do(func() { close(reading); time.Sleep(2 * replica.RetireAfter) })
 			}))
 			read <- err
 		}()

@@ -2,17 +2,18 @@ package cluster
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/fanfold/fanfold/cluster/internal/transport"
+	"github.com/fanfold/fanfold/cluster/internal/delivery"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
 // lead follows this node's leadership until ctx is done. Each term runs under its own context, and
@@ -32,18 +33,19 @@ func (i *instance) lead(ctx context.Context) {
 			stop()
 			stop = func() {}
 			if leading {
-				stop = i.beginTerm(ctx)
+				stop = spawn(ctx, i.runTerm)
 			}
 		}
 	}
 }
 
-func (i *instance) beginTerm(ctx context.Context) (stop func()) {
+// spawn calls run in a new goroutine. stop cancels its context and waits for it to return.
+func spawn(ctx context.Context, run func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		i.runTerm(ctx)
+		run(ctx)
 	}()
 	return func() {
 		cancel()
@@ -67,10 +69,7 @@ func (i *instance) runTerm(ctx context.Context) {
 			i.node.fail(ExitInvariant, fmt.Sprintf("the engine stopped: %v", err))
 			return
 		}
-		select { // Raft may take a moment to notice that it no longer leads
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
+		sleep(ctx.Done(), 50*time.Millisecond) // Raft may take a moment to notice that it is not the leader
 	}
 }
 
@@ -85,12 +84,14 @@ func (i *instance) runEngine(ctx context.Context) error {
 	if err := i.initClusterID(ctx); err != nil {
 		return err
 	}
-	e, err := engine.New(engine.Config{Log: i.log, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm, Intake: n.rejectNewJobs, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling})
+	e, err := engine.New(engine.Config{
+		Log: i.log, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
+		Intake: n.rejectNewJobs, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling,
+	})
 	if err != nil {
 		return err
 	}
-	stopEgress := i.startDeliveries(ctx, e)
-	defer stopEgress()
+	defer i.startDeliveries(ctx, e)()
 	defer i.startZoneUpdater(ctx, e)()
 	n.leading.Store(e)
 	defer n.leading.Store(nil)
@@ -98,29 +99,48 @@ func (i *instance) runEngine(ctx context.Context) error {
 	return e.Run(ctx)
 }
 
-// initClusterID gives a new cluster its ID, 128 random bits in the replicated state. It is the
-// first command of the log.
-func (i *instance) initClusterID(ctx context.Context) error {
-	n := i.node
-	if n.replica.Machine().ClusterID() != "" {
-		return nil
-	}
-	var id [transport.ClusterIDLen / 2]byte
-	rand.Read(id[:])
-	entry, err := fsm.EncodeEntry(0, fsm.FoundCluster(id, i.bootstrapVersion(ctx))) // cluster time starts with the engine
-	if err != nil {
+// TransferLeadership makes another voter the leader. If to is "", it picks an available one. The
+// cluster accepts no writes during a transfer, so a target that could not take over is rejected
+// beforehand.
+func (n *Node) TransferLeadership(ctx context.Context, to string) error {
+	i, err := n.leader()
+	if err != nil || to == n.cfg.NodeID {
 		return err
 	}
-	done := make(chan error, 1)
-	i.log.Propose(entry, func(_ *fsm.Result, err error) { done <- err })
-	select {
-	case err = <-done:
-	case <-ctx.Done():
-		return ctx.Err()
+	servers, _ := i.members()
+	candidates := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == n.cfg.NodeID })
+	if s, known := member(servers, to); known {
+		if s.Suffrage != raft.Voter {
+			return refusal(fsm.CodeConflict, "node %s is a non-voter until it has caught up, and cannot lead yet: try again later", to)
+		}
+		candidates = []raft.Server{s}
+	} else if to != "" {
+		return unknownNodeError(servers, to)
 	}
-	if err == nil {
-		n.logger.Info("bootstrapped a new cluster", "cluster", hex.EncodeToString(id[:]))
-		n.learnClusterID()
+	if len(candidates) == 0 {
+		return refusal(fsm.CodeConflict, "node %s is the only voter, so leadership cannot be transferred", n.cfg.NodeID)
+	}
+	candidates = slices.DeleteFunc(candidates, n.knownDiverged)
+	if len(candidates) == 0 {
+		return refusal(fsm.CodeConflict, "node %s remains the leader: a node whose state has diverged cannot lead, "+
+			"and `fanfold doctor` says how to replace it", n.cfg.NodeID)
+	}
+	available, reasons := n.checkAvailable(ctx, i, candidates)
+	if len(available) == 0 {
+		return refusal(fsm.CodeConflict, "node %s remains the leader: %s; fix that first, or choose another node",
+			n.cfg.NodeID, strings.Join(reasons, ", "))
+	}
+	err = i.log.wait(ctx, func() raft.Future { return i.raft.LeadershipTransferToServer(available[0].ID, available[0].Address) })
+	if err != nil && ctx.Err() == nil && i.raft.State() == raft.Leader {
+		return refusal(fsm.CodeConflict, "node %s remains the leader: node %s did not take over (%v); try again", n.cfg.NodeID, available[0].ID, err)
 	}
 	return err
+}
+
+// startDeliveries sends outgoing webhooks for one term. stop ends that and waits.
+func (i *instance) startDeliveries(ctx context.Context, e *engine.Engine) (stop func()) {
+	n := i.node
+	guard := &webhook.Guard{Allow: n.cfg.WebhookAllow, Resolve: n.cfg.WebhookResolve, Dial: n.cfg.WebhookDial}
+	machine, sender := n.replica.Machine(), webhook.NewSender(guard, n.now)
+	return spawn(ctx, func(ctx context.Context) { delivery.Run(ctx, e, machine, sender, n.clock, n.logger) })
 }

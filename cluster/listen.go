@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -27,7 +28,8 @@ func (n *Node) openListeners() (err error) {
 	if p, ok := c.peer(); ok {
 		c.RaftAdvertise, c.APIAdvertise = cmp.Or(c.RaftAdvertise, p.RaftAddress), cmp.Or(c.APIAdvertise, p.APIAddress)
 	}
-	if n.api = c.APIListener; n.api == nil {
+	n.api = c.APIListener
+	if n.api == nil {
 		if n.api, err = net.Listen("tcp", c.APIAddress); err != nil {
 			return fmt.Errorf("cluster: the API cannot listen: %w; choose another address", err)
 		}
@@ -101,7 +103,7 @@ func (n *Node) openTransport() (raft.Transport, error) {
 	if n.secure != nil {
 		layer.TLS, layer.IDAt, layer.IsMember = n.secure, n.idAt, n.isMember
 	}
-	return transport.NewRaft(layer, raftadapter_NewLogger(n.logger)), nil
+	return transport.NewRaft(layer, raftadapter.NewLogger(n.logger)), nil
 }
 
 // newServer creates the API server. With TLS, it identifies callers by their certificates.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -23,7 +24,7 @@ import (
 type raftLog struct {
 	raft        *raft.Raft
 	self        raft.ServerID
-	rounds      *raftadapter_Rounds
+	rounds      *raftadapter.Rounds
 	fail        func(code int, reason string)
 	lease       time.Duration // how long the leader leads without contact with a majority
 	maxTransfer time.Duration // how long a leadership transfer may block proposals
@@ -41,8 +42,12 @@ type proposal struct {
 	done func(*fsm.Result, error)
 }
 
-func newRaftLog(r *raft.Raft, conf *raft.Config, answers *raftadapter_Rounds, fail func(int, string)) *raftLog {
-	return &raftLog{raft: r, self: conf.LocalID, rounds: answers, fail: fail, lease: conf.LeaderLeaseTimeout, maxTransfer: 4*conf.ElectionTimeout + 5*time.Second, pending: map[*proposal]bool{}, ended: make(chan struct{})}
+func newRaftLog(r *raft.Raft, conf *raft.Config, rounds *raftadapter.Rounds, fail func(int, string)) *raftLog {
+	return &raftLog{
+		raft: r, self: conf.LocalID, rounds: rounds, fail: fail,
+		lease: conf.LeaderLeaseTimeout, maxTransfer: 4*conf.ElectionTimeout + 5*time.Second,
+		pending: map[*proposal]bool{}, ended: make(chan struct{}),
+	}
 }
 
 // Propose appends an entry. It does not block, because Raft's proposal channel holds many more
@@ -86,10 +91,10 @@ func endWith(future raft.Future, ended chan struct{}) {
 // close calls it instead.
 func (l *raftLog) complete(p *proposal, result *fsm.Result, err error) {
 	l.mu.Lock()
-	open := l.pending[p]
+	pending := l.pending[p]
 	delete(l.pending, p)
 	l.mu.Unlock()
-	if open {
+	if pending {
 		p.done(result, err)
 	}
 }
@@ -128,13 +133,13 @@ func (l *raftLog) noteTransfer(err error) {
 // close fails every pending proposal. It is called after Raft has shut down.
 func (l *raftLog) close() {
 	l.mu.Lock()
-	open := l.pending
+	pending := l.pending
 	if !l.closed {
 		close(l.ended)
 	}
 	l.pending, l.closed = map[*proposal]bool{}, true
 	l.mu.Unlock()
-	for p := range open {
+	for p := range pending {
 		p.done(nil, engine.ErrOutcomeUnknown)
 	}
 }
@@ -142,7 +147,7 @@ func (l *raftLog) close() {
 // VerifyLeader confirms leadership with a majority, in a heartbeat round that begins after the call
 // (see raftadapter.Rounds).
 func (l *raftLog) VerifyLeader(ctx context.Context) error {
-	since := raftadapter_Ack{Term: l.raft.CurrentTerm(), Round: l.rounds.Begin()}
+	since := raftadapter.Ack{Term: l.raft.CurrentTerm(), Round: l.rounds.Begin()}
 	if err := l.wait(ctx, l.raft.VerifyLeader); err != nil { // triggers heartbeats, but may accept older responses
 		return notLeading(ctx, err)
 	}
@@ -204,7 +209,8 @@ func (l *raftLog) change(ctx context.Context, begin func() raft.Future) error {
 
 // leadershipErrors are the errors by which Raft reports that this node is not the leader.
 var leadershipErrors = []error{
-	raft.ErrNotLeader, raft.ErrLeadershipLost, raft.ErrLeadershipTransferInProgress, raft.ErrAbortedByRestore, raft.ErrRaftShutdown, raft.ErrEnqueueTimeout,
+	raft.ErrNotLeader, raft.ErrLeadershipLost, raft.ErrLeadershipTransferInProgress,
+	raft.ErrAbortedByRestore, raft.ErrRaftShutdown, raft.ErrEnqueueTimeout,
 }
 
 // notLeading treats any Raft error as a loss of leadership. It is for operations by which a leader

@@ -6,34 +6,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
-	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
-
-// bootstrapConfiguration returns the initial configuration of a new node, or nil if the node joins
-// an existing cluster. All peers write the same first entry, so it does not matter which leads
-// first.
-func (n *Node) bootstrapConfiguration(self raft.ServerAddress) *raft.Configuration {
-	if len(n.cfg.Join) > 0 || n.ClusterID() != "" {
-		return nil
-	}
-	if len(n.cfg.Peers) == 0 {
-		return &raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.cfg.NodeID), Address: self}}}
-	}
-	conf := &raft.Configuration{}
-	for _, p := range n.cfg.Peers {
-		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(p.ID), Address: ServerAddress(p.RaftAddress, p.APIAddress)})
-	}
-	return conf
-}
 
 // leader returns the running instance if it leads.
 func (n *Node) leader() (*instance, error) {
@@ -98,7 +77,7 @@ func (n *Node) unavailableReason(ctx context.Context, i *instance, s raft.Server
 
 // checkAvailable probes members concurrently. It returns the available ones, and a reason for each
 // of the others.
-func (n *Node) checkAvailable(ctx context.Context, i *instance, servers []raft.Server) (able []raft.Server, ailments []string) {
+func (n *Node) checkAvailable(ctx context.Context, i *instance, servers []raft.Server) (available []raft.Server, reasons []string) {
 	found := make([]string, len(servers))
 	var asked sync.WaitGroup
 	for at, s := range servers {
@@ -107,12 +86,12 @@ func (n *Node) checkAvailable(ctx context.Context, i *instance, servers []raft.S
 	asked.Wait()
 	for at, s := range servers {
 		if found[at] == "" {
-			able = append(able, s)
+			available = append(available, s)
 		} else {
-			ailments = append(ailments, found[at])
+			reasons = append(reasons, found[at])
 		}
 	}
-	return able, ailments
+	return available, reasons
 }
 
 // lockMembership serializes membership changes.
@@ -129,28 +108,4 @@ func (n *Node) unlockMembership() { <-n.membershipLock }
 
 func refusal(code fsm.Code, format string, args ...any) error {
 	return &fsm.Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
-}
-
-// statusOf fetches another node's brief status.
-func (n *Node) statusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
-	if err != nil {
-		return nil, err
-	}
-	return response.Msg, nil
-}
-
-// quickStatusTimeout limits a status call that a request is waiting for.
-const quickStatusTimeout = 2 * time.Second
-
-func (n *Node) quickStatusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, quickStatusTimeout)
-	defer cancel()
-	return n.statusOf(ctx, apiAddress)
-}
-
-func (n *Node) client(apiAddress string) apiv1connect.FanfoldClient {
-	return apiv1connect.NewFanfoldClient(n.http, "http://"+apiAddress)
 }

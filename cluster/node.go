@@ -17,9 +17,11 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/metrics"
 	"github.com/fanfold/fanfold/engine"
@@ -33,7 +35,7 @@ import (
 type Node struct {
 	cfg           Config
 	logger        *slog.Logger
-	replica       *replica_Replica
+	replica       *replica.Replica
 	history       history.Recorder
 	logs          *logstore.GuardedLog
 	stable        *logstore.GuardedStable
@@ -69,7 +71,7 @@ type Node struct {
 	self         raft.ServerAddress
 
 	identityMu     sync.Mutex
-	identity       datadir_Identity
+	identity       datadir.Identity
 	clusterIDSaved atomic.Bool   // the state's cluster ID is in node.json
 	membershipLock chan struct{} // semaphore; see lockMembership
 
@@ -96,8 +98,17 @@ func Open(cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, logger: cfg.Logger.With("node", cfg.NodeID), membershipLock: make(chan struct{}, 1), bootstrapDone: make(chan struct{}), writesPending: make(chan struct{}, 1), peerClosed: make(chan struct{}, 1), ended: make(chan struct{}), process: rand.Text()}
-	n.checks = newStateChecks()
+	n := &Node{
+		cfg:            cfg,
+		logger:         cfg.Logger.With("node", cfg.NodeID),
+		process:        rand.Text(),
+		checks:         newStateChecks(),
+		membershipLock: make(chan struct{}, 1),
+		bootstrapDone:  make(chan struct{}),
+		writesPending:  make(chan struct{}, 1),
+		peerClosed:     make(chan struct{}, 1),
+		ended:          make(chan struct{}),
+	}
 	n.trackDials()
 	n.stopped, n.stop = context.WithCancelCause(context.Background())
 	n.clock = engine.NewClock(engine.ClockConfig{Wall: cfg.Now, Others: n.otherClocks, Logger: n.logger})
@@ -109,7 +120,7 @@ func Open(cfg Config) (*Node, error) {
 }
 
 func (n *Node) open() error {
-	lock, err := datadir_Lock(n.cfg.FS, n.cfg.DataDir)
+	lock, err := datadir.Lock(n.cfg.FS, n.cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -135,32 +146,43 @@ func (n *Node) open() error {
 		return err
 	}
 	if index, _ := n.replica.Machine().Applied(); index > 0 && !known {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s contains a state, but %s is missing", n.cfg.DataDir, datadir_IdentityFile)}
+		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s contains a state, but %s is missing", n.cfg.DataDir, datadir.IdentityFile)}
 	}
-	if err := n.changeIdentity(func(id *datadir_Identity) { id.Node = n.cfg.NodeID }); err != nil {
+	if err := n.changeIdentity(func(id *datadir.Identity) { id.Node = n.cfg.NodeID }); err != nil {
 		return err
 	}
 	n.openHistory()
 	n.http = newHTTPClient(n.cfg, n.secure)
 	n.http.Transport = &wire.Bearer{Token: n.ownToken, By: n.http.Transport}
 	n.closers = append(n.closers, func() error { n.http.CloseIdleConnections(); return nil })
-	n.server = n.newServer(api.New(n, api.Config{Logger: n.logger, Acknowledged: n.cfg.Acknowledged, Client: n.http, Address: n.cfg.APIAdvertise, ProxyGrace: n.cfg.ProxyGrace, Version: n.cfg.Version, Now: n.now, Zones: n.cfg.zones, Metrics: metrics.New(n), History: n.history.Store, Changes: n.changesAfter, BackedUp: n.noteBackup, Pages: dashboard.New, PagesPath: dashboard.Path, IgnoreTokens: n.cfg.IgnoreTokens, NoAudit: n.cfg.NoAudit, People: n.cfg.People}))
-	if n.learnClusterID(); n.failed.Load() != nil {
-		return n.failed.Load()
+	n.server = n.newServer(api.New(n, n.apiConfig()))
+	n.learnClusterID()
+	if failed := n.failed.Load(); failed != nil {
+		return failed
 	}
 	return nil
 }
 
-func (n *Node) openIdentity() (known bool, err error) {
-	n.identity, known, err = datadir_ReadIdentity(n.cfg.FS, n.cfg.DataDir)
-	if known && n.identity.Node != n.cfg.NodeID {
-		return known, fmt.Errorf("cluster: the data directory %s belongs to node %q, not %q: start it as %q, or give this node its own directory",
-			n.cfg.DataDir, n.identity.Node, n.cfg.NodeID, n.identity.Node)
+func (n *Node) apiConfig() api.Config {
+	return api.Config{
+		Logger:       n.logger,
+		Version:      n.cfg.Version,
+		Address:      n.cfg.APIAdvertise,
+		Client:       n.http,
+		ProxyGrace:   n.cfg.ProxyGrace,
+		Now:          n.now,
+		Zones:        n.cfg.zones,
+		Acknowledged: n.cfg.Acknowledged,
+		Metrics:      metrics.New(n),
+		History:      n.history.Store,
+		Changes:      n.changesAfter,
+		BackedUp:     n.noteBackup,
+		Pages:        dashboard.New,
+		PagesPath:    dashboard.Path,
+		IgnoreTokens: n.cfg.IgnoreTokens,
+		NoAudit:      n.cfg.NoAudit,
+		People:       n.cfg.People,
 	}
-	if known && n.identity.Removed {
-		return known, n.removedError()
-	}
-	return known, err
 }
 
 func (n *Node) openLogs() error {
@@ -173,13 +195,14 @@ func (n *Node) openLogs() error {
 	if err != nil {
 		return err
 	}
-	amended, err := datadir_ReadOverrides(n.cfg.FS, n.cfg.DataDir)
+	overrides, err := datadir.ReadOverrides(n.cfg.FS, n.cfg.DataDir)
 	if err != nil {
 		return err
 	}
 	guard := logstore.Guard{Begin: func(operation string) func() { return n.watch.Begin(operation, ExitLogStore) }, Fail: n.failStore}
 	n.stable = &logstore.GuardedStable{Store: &logstore.ChecksumStable{StableStore: stores.Stable}, Guard: guard}
-	n.logs = &logstore.GuardedLog{LogStore: datadir_OverriddenLog{cache, amended}, Guard: guard, Applied: func() uint64 {
+	log := datadir.OverriddenLog{LogStore: cache, Overrides: overrides}
+	n.logs = &logstore.GuardedLog{LogStore: log, Guard: guard, Applied: func() uint64 {
 		index, _ := n.replica.Machine().Applied()
 		return index
 	}}
@@ -187,18 +210,19 @@ func (n *Node) openLogs() error {
 }
 
 func (n *Node) openState() error {
-	dir, err := datadir_OpenStateDir(n.cfg.FS, n.cfg.stateDir())
+	dir, err := datadir.OpenStateDir(n.cfg.FS, n.cfg.stateDir())
 	if err != nil {
 		return err
 	}
-	born := time.Now()
+	started := time.Now()
 	options := fsm.Options{
-		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes, CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
+		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes,
+		CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
 		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident,
 		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.noteWritesPending,
-		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(born) }, Background: func(read func()) { go read() },
+		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(started) }, Background: func(read func()) { go read() },
 	}
-	if n.replica, err = replica_Open(dir, options, n.logger, n.watch, n.fail); err != nil {
+	if n.replica, err = replica.Open(dir, options, n.logger, n.watch, n.fail); err != nil {
 		return classifyStateError(err)
 	}
 	n.replica.AfterApply = n.learnClusterID
@@ -226,8 +250,14 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.writeBuffered(background) })
 	serving, endServing := context.WithCancel(background)
 	served := make(chan struct{})
-	back.Go(func() error { defer close(served); return n.serveAPI(serving) })
-	n.drainAPI = func() { endServing(); <-served }
+	back.Go(func() error {
+		defer close(served)
+		return n.serveAPI(serving)
+	})
+	n.drainAPI = func() {
+		endServing()
+		<-served
+	}
 	// closes connections whose certificates became invalid
 	back.Go(func() error { return n.secure.Watch(background, n.isListed, n.isRevoked) })
 	back.Go(func() error { return n.pollPeerStatuses(background) })
@@ -293,19 +323,6 @@ func (n *Node) writeBuffered(ctx context.Context) error {
 	}
 }
 
-// fail stops the process: it logs the reason and calls Config.Exit, once. It takes no lock, so it
-// may be called at any point and with any locks held.
-func (n *Node) fail(code int, reason string) {
-	failure := &ExitError{Code: code, Reason: reason}
-	if !n.failed.CompareAndSwap(nil, failure) {
-		return
-	}
-	// The log's reader may itself be blocked on the stalled disk.
-	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) })
-	n.cfg.Exit(code)
-	n.stop(failure) // reached only in tests, where Exit returns
-}
-
 // Close ends Run, waits for it, flushes the state and releases the data directory. It may be called
 // more than once, and without Run.
 func (n *Node) Close() error {
@@ -353,4 +370,27 @@ func (n *Node) LeaderAPI() (address string, known bool) {
 	leader, _ := i.raft.LeaderWithID()
 	_, address = transport.SplitAddress(leader)
 	return address, address != ""
+}
+
+// waitWhileCalm blocks while no connection can fail (see Config.Calm).
+func (n *Node) waitWhileCalm(ctx context.Context) {
+	if n.cfg.Calm == nil {
+		return
+	}
+	if calm := n.cfg.Calm(); calm != nil {
+		select {
+		case <-calm:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// sleep waits for d. It reports false if done is closed first.
+func sleep(done <-chan struct{}, d time.Duration) bool {
+	select {
+	case <-done:
+		return false
+	case <-time.After(d):
+		return true
+	}
 }

@@ -65,7 +65,7 @@ func (n *Node) reconcile() error {
 	if index == 0 {
 		return nil
 	}
-	if term, err := n.stable.GetUint64([]byte("CurrentTerm")); logstore.IsNotFound(err) || err == nil && term == 0 {
+	if term, err := n.stable.GetUint64([]byte(logstore.TermKey)); logstore.IsNotFound(err) || err == nil && term == 0 {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
 			"the state in %s is at index %d, but the node's votes are missing, so it could vote twice; empty the data "+
 				"directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
@@ -81,14 +81,15 @@ func (n *Node) reconcile() error {
 			"the state in %s is at index %d, but the log is missing, including entries that this node acknowledged; "+
 				"empty the data directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
 	}
-	if state, err := n.replica.dir.Current(); err != nil {
+	if state, err := n.replica.Current(); err != nil {
 		return err
 	} else if state.Installed != index {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
 			"the state in %s has applied entry %d of term %d, which is missing from the log: the log has lost entries "+
 				"that this node acknowledged; empty the data directory and restart the node to rejoin the cluster", n.cfg.DataDir, index, term)}
 	}
-	n.logger.Warn("discarding the log, which lacks the state's last entry: a snapshot was installed just before the node stopped", "index", index, "term", term)
+	n.logger.Warn("discarding the log, which lacks the state's last entry: a snapshot was installed just before the node stopped",
+		"index", index, "term", term)
 	return n.logs.Discard()
 }
 
@@ -100,7 +101,7 @@ func (n *Node) logAgrees(index, term uint64) (bool, error) {
 	if holds, err := n.logs.Holds(index, term); err != nil || holds {
 		return holds, err
 	}
-	state, err := n.replica.dir.Current()
+	state, err := n.replica.Current()
 	if err != nil {
 		return false, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
@@ -53,13 +54,13 @@ func TestOpen_RefusesWhatDoesNotBelongTogether(t *testing.T) {
 		{"another node's directory", func(w *world, n *testNode, c *Config) { c.NodeID = "n2" }, `belongs to node "n1", not "n2"`},
 		{"no identity", func(w *world, n *testNode, c *Config) { n.disk.Remove("/data/node.json") }, "node.json is missing"},
 		{"damaged identity", func(w *world, n *testNode, c *Config) {
-			durable.WriteFile(n.disk, "/data", datadir_IdentityFile, []byte("{"))
+			durable.WriteFile(n.disk, "/data", datadir.IdentityFile, []byte("{"))
 		}, "is corrupt"},
 		{"a newer version's directory", func(w *world, n *testNode, c *Config) {
-			durable.WriteFile(n.disk, "/data", datadir_IdentityFile, []byte(`{"format":2,"node":"n1"}`))
+			durable.WriteFile(n.disk, "/data", datadir.IdentityFile, []byte(`{"format":2,"node":"n1"}`))
 		}, "newer version"},
 		{"another cluster's state", func(w *world, n *testNode, c *Config) {
-			datadir_WriteIdentity(n.disk, "/data", datadir_Identity{Node: "n1", Cluster: strings.Repeat("0", transport.ClusterIDLen)})
+			datadir.WriteIdentity(n.disk, "/data", datadir.Identity{Node: "n1", Cluster: strings.Repeat("0", transport.ClusterIDLen)})
 		}, "is from cluster"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -126,9 +127,8 @@ func TestRun_ALostStateIsReplayed(t *testing.T) {
 
 // An entry that this version cannot read ends the node; it is never skipped.
 func TestReplica_ANewerVersionsEntryEndsTheProcess(t *testing.T) {
-	r := openTestReplica(t, vfs.NewMem())
 	var codes []int
-	r.fail = func(code int, _ string) { codes = append(codes, code) }
+	r := openFailingReplica(t, vfs.NewMem(), func(code int, _ string) { codes = append(codes, code) })
 	answer := r.ApplyBatch([]*raft.Log{{Index: 1, Term: 1, Type: raft.LogCommand, Data: []byte{250, 1, 2, 3}}})[0]
 	if err, ok := answer.(error); !ok || !errors.Is(err, fsm.ErrFormat) || !slices.Equal(codes, []int{ExitVersion}) {
 		t.Errorf("answer %v, exit codes %v", answer, codes)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/engine"
 )
 
@@ -167,21 +168,21 @@ func TestVerifyLeader_AsksTheOthersAndWritesNothing(t *testing.T) {
 }
 
 func TestRounds_OnlyVotersCount(t *testing.T) {
-	r := raftadapter_NewRounds()
+	r := raftadapter.NewRounds()
 	servers := []raft.Server{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4", Suffrage: raft.Nonvoter}}
-	since := raftadapter_Ack{Term: 3, Round: r.Begin()}
+	since := raftadapter.Ack{Term: 3, Round: r.Begin()}
 	confirmed := func() bool { yes, _ := r.Confirm("n1", servers, since); return yes }
-	r.Record("n4", raftadapter_Ack{3, since.Round})
-	r.Record("n2", raftadapter_Ack{3, since.Round - 1})
-	r.Record("n3", raftadapter_Ack{2, since.Round + 1})
+	r.Record("n4", raftadapter.Ack{Term: 3, Round: since.Round})
+	r.Record("n2", raftadapter.Ack{Term: 3, Round: since.Round - 1})
+	r.Record("n3", raftadapter.Ack{Term: 2, Round: since.Round + 1})
 	if confirmed() {
 		t.Error("confirmed by one that has no vote, an older answer, and one of an older term")
 	}
-	r.Record("n2", raftadapter_Ack{3, since.Round})
+	r.Record("n2", raftadapter.Ack{Term: 3, Round: since.Round})
 	if !confirmed() {
 		t.Error("two of three voters do not confirm")
 	}
-	if yes, _ := r.Confirm("n1", servers[:1], raftadapter_Ack{3, r.Begin()}); !yes {
+	if yes, _ := r.Confirm("n1", servers[:1], raftadapter.Ack{Term: 3, Round: r.Begin()}); !yes {
 		t.Error("the only voter does not confirm itself")
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -322,7 +323,7 @@ func (w *world) flipTo(stopped string, from *testNode) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := (&datadir_StateDir{FS: fs, Path: "/data/state"}).SetCurrent(datadir_Current{Number: 2, Installed: restored.Index}); err != nil {
+	if err := (&datadir.StateDir{FS: fs, Path: "/data/state"}).SetCurrent(datadir.Current{Number: 2, Installed: restored.Index}); err != nil {
 		w.t.Fatal(err)
 	}
 }

@@ -1,0 +1,235 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+// A node that cannot write its log stops. If the disks of a majority filled up, the cluster could
+// neither record results nor purge jobs to free space. So it rejects new jobs while there is still
+// room for both. The rejection is retryable rather than final, because a repeated submission may
+// already be in the log.
+
+// intakeRetryMS is the retry delay suggested to clients. It is long because freeing space takes an
+// operator.
+const intakeRetryMS = 2000
+
+// checkIntake measures this node's disk, and decides whether a majority has room for new jobs. It
+// runs once a second.
+func (n *Node) checkIntake() {
+	if n.watch.Stalled() != "" {
+		return // querying a stalled disk would hang too
+	}
+	n.measureDisk()
+	var refusal *fsm.Refusal
+	if i := n.instance.Load(); i != nil {
+		servers, _ := i.members()
+		refusal = n.intakeRefusal(servers)
+		n.intakeLimit.Store(n.intakeLimitOf(servers))
+	}
+	if before := n.intake.Swap(refusal); (before == nil) != (refusal == nil) {
+		if refusal != nil {
+			n.logger.Warn(refusal.Message)
+		} else {
+			n.logger.Info("a majority of the nodes have disk space again; accepting new jobs")
+		}
+	}
+}
+
+func (n *Node) measureDisk() {
+	var sample *diskSample
+	logged := n.logged()
+	if disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir); err == nil {
+		sample = &diskSample{free: disk.AvailBytes, reserve: reserveOf(disk), logged: logged}
+	}
+	n.disk.Store(sample)
+	n.diskLow.Store(sample != nil && sample.free < sample.reserve)
+}
+
+// intakeRefusal returns the reason to reject new jobs, or nil. Unreachable voters do not count as
+// having room, because the quorum depends on the others.
+func (n *Node) intakeRefusal(servers []raft.Server) *fsm.Refusal {
+	var full []string
+	voters, withRoom := 0, 0
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		low, fresh := n.diskLow.Load(), true
+		if id := string(s.ID); id != n.cfg.NodeID {
+			var peer peerStatus
+			peer, fresh = n.peers.get(id)
+			low = peer.diskLow
+		}
+		switch {
+		case fresh && low:
+			full = append(full, string(s.ID))
+		case fresh:
+			withRoom++
+		}
+	}
+	if len(full) == 0 || withRoom > voters/2 {
+		return nil
+	}
+	return lowOnSpace(full)
+}
+
+func lowOnSpace(full []string) *fsm.Refusal {
+	r := fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: intakeRetryMS}
+	r.Message = "new jobs are rejected because too many nodes are low on disk space (" + strings.Join(full, ", ") +
+		"): make room on their disks; existing jobs keep running"
+	return &r
+}
+
+// rejectNewJobs returns the reason to reject a submission and counts it, or returns nil.
+func (n *Node) rejectNewJobs() *fsm.Refusal {
+	r := n.intake.Load()
+	if l := n.intakeLimit.Load(); r == nil && l != nil && n.logged() > l.logged {
+		r = l.refusal
+	}
+	if r != nil {
+		n.rejected.Add(1)
+	}
+	return r
+}
+
+// Nodes measure their disks and poll each other once a second, but a small disk can fill faster. So
+// the leader also counts the bytes that it appends, and rejects new jobs as soon as they could have
+// used up the headroom that was last reported.
+
+// diskBytesPerLogByte is what an entry can take on disk: once in the log and once in the state.
+const diskBytesPerLogByte = 2
+
+// reserveOf is the free space below which a node has no room for new jobs. It is for the log, the
+// memtables, compactions and the results of running jobs, so a small disk needs a larger share.
+func reserveOf(disk vfs.DiskUsage) uint64 {
+	return max(min(1<<30, disk.TotalBytes/10), min(512<<20, disk.TotalBytes/4))
+}
+
+// diskSample is one measurement of a node's disk.
+type diskSample struct {
+	free, reserve uint64
+	logged        uint64 // bytes that this node had appended to its log at that time
+}
+
+// fullAt is the count of appended bytes at which the disk may have reached its reserve.
+func (d *diskSample) fullAt() uint64 {
+	if d == nil {
+		return math.MaxUint64
+	}
+	return d.logged + (d.free-min(d.reserve, d.free))/diskBytesPerLogByte
+}
+
+// logged counts the bytes appended since this process started.
+func (n *Node) logged() uint64 {
+	if n.instance.Load() == nil { // the counter is created with the first instance
+		return 0
+	}
+	return n.logs.Size.Appended()
+}
+
+// intakeLimit rejects new jobs once the count of appended bytes is past logged.
+type intakeLimit struct {
+	logged  uint64
+	refusal *fsm.Refusal
+}
+
+// intakeLimitOf finds the point at which fewer than a majority of the voters are sure to have room.
+func (n *Node) intakeLimitOf(servers []raft.Server) *intakeLimit {
+	type voter struct {
+		id     string
+		fullAt uint64
+	}
+	var responding []voter
+	voters := 0
+	for _, s := range servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if id := string(s.ID); id == n.cfg.NodeID {
+			responding = append(responding, voter{id, n.disk.Load().fullAt()})
+		} else if peer, fresh := n.peers.get(id); fresh {
+			responding = append(responding, voter{id, peer.disk.fullAt()})
+		}
+	}
+	if len(responding) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(responding, func(a, b voter) int { return cmp.Compare(b.fullAt, a.fullAt) })
+	losing := responding[min(voters/2, len(responding)-1):]
+	var ids []string
+	for _, v := range losing {
+		ids = append(ids, v.id)
+	}
+	slices.Sort(ids)
+	return &intakeLimit{logged: losing[0].fullAt, refusal: lowOnSpace(ids)}
+}
+
+// diskStatus reports the last measurement, less what may have been written since.
+func (n *Node) diskStatus() api.DiskStatus {
+	s := api.DiskStatus{Rejected: n.rejected.Load()}
+	s.StateBytes, s.KeptBytes = n.replica.Machine().Usage()
+	if r := n.intake.Load(); r != nil {
+		s.Rejecting = r.Message
+	}
+	if d := n.disk.Load(); d != nil {
+		since := diskBytesPerLogByte * (max(n.logged(), d.logged) - d.logged)
+		s.FreeBytes, s.ReservedBytes = d.free-min(since, d.free), d.reserve
+	}
+	return s
+}
+
+// DiskFree returns the free bytes on the data directory's disk, if known.
+func (n *Node) DiskFree() (free uint64, known bool) {
+	if n.watch.Stalled() != "" {
+		return 0, false // querying a stalled disk would hang too
+	}
+	disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir)
+	return disk.AvailBytes, err == nil
+}
+
+const (
+	reclaimInterval = 5 * time.Second
+	// reclaimWarnInterval limits the warnings of a node that stays too full to compact.
+	reclaimWarnInterval = time.Minute
+)
+
+// reclaimSpace returns the disk space of deleted jobs, until ctx is done. Each node does so by itself.
+func (n *Node) reclaimSpace(ctx context.Context) error {
+	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
+		return nil
+	}
+	ticker := time.NewTicker(reclaimInterval)
+	defer ticker.Stop()
+	var warned time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+		free, urgent := uint64(math.MaxUint64), false
+		if d := n.disk.Load(); d != nil {
+			free, urgent = d.free, d.free < 2*d.reserve // before submissions are rejected
+		}
+		err := n.replica.Machine().Reclaim(ctx, free, urgent)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, pebble.ErrClosed) && time.Since(warned) > reclaimWarnInterval {
+			warned = time.Now()
+			n.logger.Warn("cannot reclaim all disk space of deleted jobs; will retry", "error", err.Error())
+		}
+	}
+}

@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/transport"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+const (
+	// peerPollInterval is how often a node polls the other members. A response is valid for
+	// peerStatusTTL.
+	peerPollInterval = time.Second
+	peerStatusTTL    = 5 * time.Second
+)
+
+// peerStatus is what another member recently reported about itself.
+type peerStatus struct {
+	id         string
+	applied    uint64
+	lead       int64       // its applied index minus this node's
+	diskLow    bool        // its disk has no room for new jobs
+	disk       *diskSample // nil: unknown. logged is this node's count when it asked
+	maxVersion uint32      // newest cluster version that its binary supports; 1 if it reports none
+	// diverged says that its state differs from the majority's.
+	diverged bool
+	// ahead is how far its wall clock is ahead of this node's, with an error of up to half of
+	// roundTrip.
+	ahead, roundTrip time.Duration
+	at               time.Time // when it responded; has a monotonic reading
+	time             peerTime
+}
+
+// peerStatuses holds the latest status of each other member. Raft tells only the leader whether a
+// follower responds, and tells no node about another's applied index, clock or version.
+type peerStatuses struct {
+	mu    sync.Mutex
+	known map[string]peerStatus
+}
+
+// get returns a member's status, and whether it is recent.
+func (n *peerStatuses) get(id string) (peerStatus, bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	peer, ok := n.known[id]
+	return peer, ok && time.Since(peer.at) < peerStatusTTL
+}
+
+// all returns the recent statuses.
+func (n *peerStatuses) all() (fresh []peerStatus) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, peer := range n.known {
+		if time.Since(peer.at) < peerStatusTTL {
+			fresh = append(fresh, peer)
+		}
+	}
+	return fresh
+}
+
+// maxLead returns how many entries the most advanced member was ahead of this node.
+func (n *peerStatuses) maxLead() (entries int64) {
+	for _, peer := range n.all() {
+		entries = max(entries, peer.lead)
+	}
+	return entries
+}
+
+func (n *peerStatuses) put(peer peerStatus) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.known == nil {
+		n.known = map[string]peerStatus{}
+	}
+	for id, old := range n.known { // members that are gone
+		if time.Since(old.at) > time.Minute {
+			delete(n.known, id)
+		}
+	}
+	n.known[peer.id] = peer
+}
+
+// pollPeerStatuses polls the other members until ctx is done. Each tick also runs the checks that
+// depend on their statuses.
+func (n *Node) pollPeerStatuses(ctx context.Context) error {
+	skewed := skewedClocks{}
+	ticker := time.NewTicker(peerPollInterval)
+	defer ticker.Stop()
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	busy := map[string]chan struct{}{} // by address; closed when the last call has ended
+	for {
+		for _, address := range n.otherMembers() {
+			if done := busy[address]; done != nil {
+				select {
+				case <-done:
+				default:
+					continue // at most one call at a time
+				}
+			}
+			done := make(chan struct{})
+			busy[address] = done
+			calls.Go(func() {
+				defer close(done)
+				if peer, err := n.fetchPeerStatus(ctx, address); err == nil {
+					n.recordPeer(peer)
+				}
+			})
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+			n.checkApplyProgress()
+			n.checkIntake()
+			_, leads := n.Leading()
+			skewed.logChanges(n.logger, n.cfg.NodeID, leads, n.clocksAhead())
+		}
+		n.waitWhileCalm(ctx)
+	}
+}
+
+func (n *Node) otherMembers() (addresses []string) {
+	i := n.instance.Load()
+	if i == nil {
+		return nil
+	}
+	for _, s := range i.raft.GetConfiguration().Configuration().Servers {
+		if _, api := transport.SplitAddress(s.Address); string(s.ID) != n.cfg.NodeID {
+			addresses = append(addresses, api)
+		}
+	}
+	return addresses
+}
+
+// fetchPeerStatus asks the node at an address for its status. It fails if the wrong node responds.
+func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, peerStatusTTL)
+	defer cancel()
+	asked, wall := time.Now(), n.cfg.Now()
+	logged := n.logged()
+	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	if connect.CodeOf(err) == connect.CodeUnauthenticated { // possibly a node of another cluster
+		n.http.CloseIdleConnections()
+	}
+	if err != nil {
+		return peerStatus{}, err
+	}
+	s := response.Msg
+	id := n.memberAtAPI(apiAddress)
+	ours, theirs := n.ClusterID(), s.GetClusterId()
+	if id != "" && id != s.GetNodeId() || ours != "" && theirs != "" && ours != theirs {
+		n.dialed.Disconnect(apiAddress) // forwarded calls use the same connection
+		return peerStatus{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
+	}
+	peer := peerStatus{
+		id: s.GetNodeId(), applied: s.GetAppliedIndex(), maxVersion: max(1, s.GetNewestVersion()),
+		diskLow: s.GetDiskFull(), at: time.Now(),
+	}
+	applied, _ := n.replica.Machine().Applied()
+	peer.lead = int64(peer.applied) - int64(applied)
+	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
+		peer.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), logged: logged}
+	}
+	peer.diverged = s.GetDivergedIndex() != 0
+	peer.roundTrip = peer.at.Sub(asked)
+	peer.time = peerTimeOf(s, peer.roundTrip)
+	if s.GetNowMs() != 0 {
+		peer.ahead = time.UnixMilli(s.GetNowMs()).Sub(wall.Round(0).Add(peer.roundTrip / 2))
+	}
+	return peer, nil
+}
+
+// fetchMemberStatus fetches the status of a member, and checks that the right node responded.
+func (n *Node) fetchMemberStatus(ctx context.Context, s raft.Server) (peerStatus, error) {
+	_, api := transport.SplitAddress(s.Address)
+	peer, err := n.fetchPeerStatus(ctx, api)
+	if err == nil && peer.id != string(s.ID) {
+		err = refusal(fsm.CodeConflict, "the node at %s is %s, not %s", api, peer.id, s.ID)
+	}
+	return peer, err
+}
+
+// statusOf fetches another node's brief status.
+func (n *Node) statusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	if err != nil {
+		return nil, err
+	}
+	return response.Msg, nil
+}
+
+// quickStatusTimeout limits a status call that a request is waiting for.
+const quickStatusTimeout = 2 * time.Second
+
+func (n *Node) quickStatusOf(ctx context.Context, apiAddress string) (*apiv1.ClusterStatusResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, quickStatusTimeout)
+	defer cancel()
+	return n.statusOf(ctx, apiAddress)
+}
+
+func (n *Node) client(apiAddress string) apiv1connect.FanfoldClient {
+	return apiv1connect.NewFanfoldClient(n.http, "http://"+apiAddress)
+}

@@ -1,0 +1,278 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
+)
+
+// instance is one hashicorp/raft instance, from start to shutdown. A node has one at a time, and
+// usually one for its lifetime. It starts a new one when an installed snapshot conflicts with the
+// log.
+type instance struct {
+	node      *Node
+	raft      *raft.Raft
+	conf      *raft.Config // as of the start
+	configMu  sync.Mutex   // serializes reloadConfig
+	log       *raftLog
+	store     *logstore.LeaderLog
+	started   atomic.Bool // set once raft is set; Raft calls the store, FSM and transport earlier
+	snapshots *replica.SnapshotStore
+	catchUps  *replica.CatchUps
+	rounds    *raftadapter.Rounds
+	addresses raftadapter.AddressOverrides
+	transport raft.Transport
+	gate      transport.HeartbeatGate
+	followers *raftadapter.Reachability
+
+	conflict chan struct{} // signaled when Raft must restart
+	down     chan struct{} // closed when the shutdown has begun
+}
+
+// errRestartRaft ends an instance whose log conflicts with the installed state.
+var errRestartRaft = errors.New("cluster: the log conflicts with the installed state; restarting Raft")
+
+const shutdownTimeout = 15 * time.Second
+
+// startInstance reconciles the log with the state and starts Raft.
+func (n *Node) startInstance() (*instance, error) {
+	catchUps := replica.NewCatchUps(func() uint64 { return n.logs.Size.Appended() }, n.catchUpLogLimit)
+	down := make(chan struct{})
+	i := &instance{
+		node: n, conf: n.raftConfig(),
+		snapshots: replica.NewSnapshotStore(n.replica, catchUps, down), catchUps: catchUps,
+		rounds: raftadapter.NewRounds(), conflict: make(chan struct{}, 1), down: down,
+	}
+	n.logs.Floor = i.logFloor
+	i.addresses.Redial = n.redialRaft
+	i.store = logstore.NewLeaderLog(n.logs, i.leadsOthers, i.down)
+	if err := n.reconcile(); err != nil {
+		return nil, err
+	}
+	network, err := n.openTransport()
+	if err != nil {
+		return nil, err
+	}
+	i.gate.Follows = i.follows
+	network = i.gate.Guard(network)
+	if i.transport, err = i.wrapTransport(network); err == nil {
+		err = i.start()
+	}
+	if err != nil {
+		return nil, errors.Join(err, transport.Close(network))
+	}
+	return i, nil
+}
+
+func (i *instance) start() error {
+	n, conf := i.node, i.conf
+	exists, err := n.hasRaftState(i.snapshots)
+	if err != nil {
+		return err
+	}
+	if who := n.currentIdentity(); !exists && who.Cluster != "" && !who.Joining {
+		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
+			"node %s was a member of cluster %s, but its log and votes in %s are missing; empty the data directory, "+
+				"remove the node from the cluster and add it under a new ID", who.Node, who.Cluster, n.cfg.DataDir)}
+	}
+	if initial := n.bootstrapConfiguration(i.transport.LocalAddr()); !exists && initial != nil {
+		if err := n.bootstrapRaft(conf, i.snapshots, i.transport, *initial); err != nil {
+			return err
+		}
+	}
+	if n.logs.Size == nil && n.cfg.TrailingLogs < unlimitedTrailingLogs {
+		n.logs.Size = logstore.NewSizeTracker(n.cfg.LogBytes)
+	}
+	stable := i.gate.Stable(i.store.Stable(timedTerms{n.stable, i.adaptElectionTimeout}))
+	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, stable, i.snapshots, i.transport); err != nil {
+		return fmt.Errorf("cluster: start Raft: %w", err)
+	}
+	i.followers = raftadapter.ObservePeers(i.raft)
+	i.started.Store(true)
+	i.log = newRaftLog(i.raft, conf, i.rounds, n.fail)
+	return nil
+}
+
+func (n *Node) raftConfig() *raft.Config {
+	c, scale := n.cfg, time.Duration(n.cfg.TimeoutMultiplier)
+	conf := raft.DefaultConfig()
+	conf.LocalID = raft.ServerID(c.NodeID)
+	conf.Logger = raftadapter.NewLogger(n.logger)
+	conf.HeartbeatTimeout = c.HeartbeatTimeout * scale
+	conf.ElectionTimeout = c.ElectionTimeout * scale
+	conf.LeaderLeaseTimeout = c.LeaseTimeout * scale
+	conf.MaxAppendEntries = 64
+	conf.BatchApplyCh = true
+	conf.SnapshotThreshold = c.SnapshotThreshold
+	conf.SnapshotInterval = c.SnapshotInterval
+	conf.TrailingLogs = c.TrailingLogs
+	conf.NoSnapshotRestoreOnStart = true // the state is the snapshot
+	conf.ShutdownOnRemove = false
+	conf.NoLegacyTelemetry = true
+	return conf
+}
+
+// reloadConfig changes the reloadable part of Raft's configuration.
+func (i *instance) reloadConfig(change func(*raft.ReloadableConfig)) {
+	i.configMu.Lock()
+	defer i.configMu.Unlock()
+	c := i.raft.ReloadableConfig()
+	change(&c)
+	if err := i.raft.ReloadConfig(c); err != nil {
+		i.node.logger.Warn("cannot change the Raft configuration", "error", err)
+	}
+}
+
+// run serves until ctx is done or Raft must restart, and then shuts Raft down.
+func (i *instance) run(ctx context.Context) error {
+	terms, stop := context.WithCancel(ctx)
+	defer stop()
+	led := make(chan struct{})
+	go func() { i.lead(terms); close(led) }()
+	go i.watchLeaderExit(terms)
+	go i.watchHeartbeats(terms)
+	if i.node.logs.Size != nil {
+		go i.compactLog(terms)
+	}
+	var err error
+	select {
+	case <-ctx.Done():
+	case <-i.conflict:
+		err = errRestartRaft
+	}
+	stop()
+	<-led
+	if err == nil {
+		i.transferOnShutdown()
+		i.node.drainAPI()      // takes a second, during which this node is still a working member
+		i.transferOnShutdown() // this node may have been elected meanwhile
+	}
+	return errors.Join(err, i.shutdown())
+}
+
+// transferOnShutdown transfers leadership before this node stops, so that the cluster does not have
+// to wait for a heartbeat timeout.
+func (i *instance) transferOnShutdown() {
+	if !i.leadsOthers() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	if err := i.log.wait(ctx, i.raft.LeadershipTransfer); err != nil && ctx.Err() == nil {
+		i.node.logger.Warn("leadership transfer failed; the other nodes will elect a leader after the heartbeat timeout", "error", err)
+	}
+}
+
+// leadsOthers reports whether this node leads a cluster with other voters. It may be called while
+// Raft starts.
+func (i *instance) leadsOthers() bool {
+	return i.started.Load() && i.raft.State() == raft.Leader && i.otherVoters() > 0
+}
+
+// follows implements transport.HeartbeatGate.Follows.
+func (i *instance) follows(term uint64) bool {
+	return i.started.Load() && i.raft.State() == raft.Follower && i.raft.CurrentTerm() == term
+}
+
+func (i *instance) otherVoters() (count int) {
+	for _, s := range i.raft.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter && s.ID != raft.ServerID(i.node.cfg.NodeID) {
+			count++
+		}
+	}
+	return count
+}
+
+// shutdown stops Raft and its transport. Raft waits for its goroutines, one of which may hang on
+// the disk, so after shutdownTimeout the node gives up without closing the files under it.
+func (i *instance) shutdown() error {
+	future := i.raft.Shutdown()
+	close(i.down)
+	err := transport.Close(i.transport) // ends calls in flight without waiting for their timeouts
+	done := make(chan error, 1)
+	go func() { done <- errors.Join(future.Error(), i.store.WaitAll()) }() // the log's files are closed next
+	select {
+	case waited := <-done:
+		i.log.close()
+		return errors.Join(err, waited)
+	case <-time.After(shutdownTimeout):
+		return fmt.Errorf("%w in %v", errShutdownHangs, shutdownTimeout)
+	}
+}
+
+var errShutdownHangs = errors.New("cluster: Raft did not shut down")
+
+// logFloor returns the first log index that must be kept.
+func (i *instance) logFloor() uint64 {
+	floor := i.node.replica.Machine().Flushed().Index
+	if !i.started.Load() || i.raft.State() != raft.Leader {
+		i.catchUps.Clear()
+	}
+	if needed, ok := i.catchUps.Lowest(); ok {
+		floor = min(floor, needed)
+	}
+	return floor
+}
+
+// raftFSM is the raft.FSM of an instance. It delegates to the replica, except for Restore, which
+// also concerns the log.
+type raftFSM instance
+
+func (f *raftFSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }
+
+// ApplyBatch applies entries once they are on this node's disk. If that write failed, it responds
+// with the error, and the node stops.
+func (f *raftFSM) ApplyBatch(logs []*raft.Log) []any {
+	if err := f.store.Wait(logs[len(logs)-1].Index); err != nil {
+		return slices.Repeat([]any{err}, len(logs))
+	}
+	return f.node.replica.ApplyBatch(logs)
+}
+
+func (f *raftFSM) Snapshot() (raft.FSMSnapshot, error)      { return f.node.replica.Snapshot() }
+func (f *raftFSM) Restore(source io.ReadCloser) (err error) { return (*instance)(f).restore(source) }
+
+// unlimitedTrailingLogs is the value of TrailingLogs at or above which the log is never compacted.
+const unlimitedTrailingLogs = 1 << 30
+
+// compactLog flushes the state and compacts the log whenever the log has grown by its size limit,
+// until ctx is done.
+func (i *instance) compactLog(ctx context.Context) {
+	bytes := i.node.logs.Size
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-bytes.Full():
+		}
+		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = min(c.TrailingLogs, bytes.Trailing()) })
+		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
+			i.node.logger.Warn("cannot compact the log by size; will retry when it has grown further", "error", err)
+		}
+		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = i.conf.TrailingLogs })
+	}
+}
+
+// catchUpLogLimit is how many bytes of log are retained for a follower that is catching up, so that
+// a stalled one cannot fill the disk. It is the size of the state, beyond which a new snapshot is
+// cheaper, but at least catchUpLogFactor times the usual limit.
+func (n *Node) catchUpLogLimit() uint64 {
+	if n.diskLow.Load() { // the leader needs the remaining space
+		return n.cfg.LogBytes
+	}
+	return max(catchUpLogFactor*n.cfg.LogBytes, n.replica.Machine().DiskBytes())
+}
+
+const catchUpLogFactor = 16

@@ -1,0 +1,281 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
+	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+// Refound restores a backup: it creates the data directories of a new cluster from a snapshot.
+type Refound struct {
+	NodeID  string // as Config.NodeID
+	DataDir string // must be empty or not exist
+	// RaftAddress and APIAddress are the node's advertised addresses, with the defaults of Config.
+	// A node that is started with other addresses updates them itself.
+	RaftAddress, APIAddress string
+	OpenLogs                func(dir string) (LogStores, error) // default: WALLogs
+	Logger                  *slog.Logger
+	// Peers lists all members, instead of NodeID and the addresses. Each gets a subdirectory of
+	// DataDir named after its ID.
+	Peers []Peer
+	// Advance may apply entries that follow the snapshot, and returns the point in time that the
+	// state then represents. By default nothing is applied, and the time is unknown.
+	Advance func(*fsm.Machine) (time.Time, error)
+}
+
+// Refounded is the result of a restore.
+type Refounded struct {
+	Before  string    `json:"before"`      // ID of the cluster that was backed up
+	Cluster string    `json:"cluster"`     // ID of the new cluster
+	Until   uint64    `json:"until"`       // last index of the old log that the state contains
+	At      time.Time `json:"at,omitzero"` // as returned by Advance
+}
+
+// A fencing token is the log index at which a task was dispatched. So a restored cluster's log
+// indexes and worker session numbers start far above those in its state: above all that were issued
+// since by the old cluster, or by one restored earlier from the same backup.
+const (
+	fenceGap = 1 << 32
+	// gapPerMS exceeds the entries that a cluster can write in a millisecond. The gap grows with
+	// the age of the state.
+	gapPerMS = 10
+	// gapAgeMax keeps a wrong clock from using up the 44 bits that sdk.Fence has for an index.
+	gapAgeMax = 5 * 365 * 24 * time.Hour
+)
+
+func gapSince(at time.Time) uint64 {
+	if at.IsZero() {
+		return fenceGap
+	}
+	return fenceGap + gapPerMS*uint64(min(max(time.Since(at), 0), gapAgeMax).Milliseconds())
+}
+
+// Run creates the members' data directories from a snapshot. The cluster gets a new ID, so that
+// surviving members of the old one cannot mix with it. On error it removes what it created.
+func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
+	if f.OpenLogs == nil {
+		f.OpenLogs = WALLogs
+	}
+	f.Logger = cmp.Or(f.Logger, slog.Default())
+	dirOf := func(p Peer) string { return filepath.Join(f.DataDir, p.ID) }
+	if len(f.Peers) == 0 {
+		f.Peers = []Peer{{f.NodeID, cmp.Or(f.RaftAddress, DefaultRaftAddress), cmp.Or(f.APIAddress, DefaultAPIAddress)}}
+		dirOf = func(Peer) string { return f.DataDir }
+	}
+	for _, p := range f.Peers {
+		if !nodeIDPattern.MatchString(p.ID) || p.ID == "." || p.ID == ".." {
+			return done, fmt.Errorf("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", p.ID)
+		}
+	}
+	if err := errors.Join((&Config{NodeID: f.Peers[0].ID, Peers: f.Peers}).peerProblems()...); err != nil {
+		return done, err
+	}
+	if names, err := os.ReadDir(f.DataDir); err == nil && len(names) > 0 {
+		return done, fmt.Errorf("%s is not empty: restore needs an empty directory", f.DataDir)
+	}
+	lock, err := datadir.Lock(vfs.Default, dirOf(f.Peers[0]))
+	if err != nil {
+		return done, err
+	}
+	defer func() {
+		err = errors.Join(err, lock.Close())
+		if err != nil {
+			names, _ := os.ReadDir(f.DataDir)
+			for _, name := range names {
+				err = errors.Join(err, os.RemoveAll(filepath.Join(f.DataDir, name.Name())))
+			}
+		}
+	}()
+	var first string // path of the first member's state
+	var at fsm.Witness
+	for _, p := range f.Peers {
+		dir, err := datadir.OpenStateDir(vfs.Default, filepath.Join(dirOf(p), "state"))
+		if err != nil {
+			return done, err
+		}
+		current, err := dir.Current()
+		if err != nil {
+			return done, err
+		}
+		if path := dir.Join(current.Name()); first == "" {
+			first = path
+			done, at, err = f.buildState(path, snapshot)
+		} else {
+			err = cloneState(first, path)
+		}
+		if err == nil {
+			err = dir.SetCurrent(datadir.Current{Number: current.Number, Installed: at.Index})
+		}
+		if err == nil {
+			err = f.writeMember(dirOf(p), at.Term, datadir.Identity{Node: p.ID, Cluster: done.Cluster})
+		}
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+// buildState builds the state that all members start with. w is the position at which their logs
+// begin.
+func (f Refound) buildState(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
+	options := fsm.Options{Logger: f.Logger, Background: func(hash func()) { go hash() }}
+	machine, _, err := fsm.Restore(vfs.Default, path, snapshot, options)
+	if err != nil {
+		return done, w, err
+	}
+	if f.Advance != nil {
+		done.At, err = f.Advance(machine)
+	}
+	if err == nil {
+		w, err = machine.Flush()
+	}
+	done.Until, done.Before = w.Index, machine.ClusterID()
+	hasTokens := machine.Tokens() != nil
+	if err := errors.Join(err, machine.Close()); err != nil {
+		return done, w, err
+	}
+	gap := gapSince(done.At)
+	if done.Cluster, err = assignClusterID(vfs.Default, path, done.Before, hasTokens, gap); err != nil {
+		return done, w, err
+	}
+	if machine, err = fsm.Open(vfs.Default, path, options); err != nil {
+		return done, w, err
+	}
+	var members raft.Configuration
+	for _, p := range f.Peers {
+		members.Servers = append(members.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(p.ID), Address: ServerAddress(p.RaftAddress, p.APIAddress)})
+	}
+	begin, term := w.Index+gap, w.Term+1
+	if err = machine.SetConfiguration(begin, term, raft.EncodeConfiguration(members)); err == nil {
+		w, err = machine.Flush()
+	}
+	return done, w, errors.Join(err, machine.Close())
+}
+
+// cloneState copies a closed state. Its tables are immutable, so they are hard-linked where
+// possible.
+func cloneState(from, to string) error {
+	names, err := vfs.Default.List(from)
+	if err = errors.Join(err, os.MkdirAll(to, 0o700)); err != nil {
+		return err
+	}
+	for _, name := range names {
+		clone := vfs.Copy
+		if filepath.Ext(name) == ".sst" {
+			clone = vfs.LinkOrCopy
+		}
+		if err := clone(vfs.Default, filepath.Join(from, name), filepath.Join(to, name)); err != nil {
+			return err
+		}
+	}
+	return durable.SyncDir(vfs.Default, to)
+}
+
+// writeMember writes a member's term and identity.
+func (f Refound) writeMember(dir string, term uint64, who datadir.Identity) error {
+	logs, err := f.OpenLogs(filepath.Join(dir, "raft"))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join((&logstore.ChecksumStable{StableStore: logs.Stable}).SetUint64([]byte(logstore.TermKey), term), logs.Close()); err != nil {
+		return err
+	}
+	return datadir.WriteIdentity(vfs.Default, dir, who)
+}
+
+// machineRecord is the key of the state machine's metadata record, which contains the cluster ID
+// (docs/internals/records.md).
+var machineRecord = []byte("\x01state")
+
+// assignClusterID gives a closed state a new cluster ID. It writes to the store directly, because
+// no log entry can change the ID. If the cluster requires tokens, it also replaces the node secret.
+func assignClusterID(fs vfs.FS, path, before string, hasTokens bool, gap uint64) (after string, err error) {
+	old, err := hex.DecodeString(before)
+	if err != nil || len(old) != transport.ClusterIDLen/2 {
+		return "", fmt.Errorf("the state is from cluster %q, which was never initialized", before)
+	}
+	db, err := pebble.Open(path, &pebble.Options{FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: silentPebbleLogger{}})
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	found, closer, err := db.Get(machineRecord)
+	if err != nil {
+		return "", err
+	}
+	record := bytes.Clone(found)
+	if err := closer.Close(); err != nil {
+		return "", err
+	}
+	id := make([]byte, len(old))
+	rand.Read(id)
+	renamed, err := rewriteMachineRecord(record, old, id, gap)
+	if err != nil {
+		return "", err
+	}
+	if err := db.Set(machineRecord, renamed, pebble.NoSync); err != nil {
+		return "", err
+	}
+	if hasTokens {
+		random := make([]byte, 32)
+		rand.Read(random)
+		key, value := fsm.NodesRecord(random)
+		if err := db.Set(key, value, pebble.NoSync); err != nil {
+			return "", err
+		}
+	}
+	return hex.EncodeToString(id), db.Flush()
+}
+
+// rewriteMachineRecord changes the two adjacent fields of the metadata record that a new cluster
+// must not share: the last worker session number and the cluster ID. A worker that outlived the old
+// cluster reconnects with its session number, which must not have been reissued.
+func rewriteMachineRecord(record, old, id []byte, gap uint64) ([]byte, error) {
+	at := 1 // after the version, skip four varints: index, term, time, last lane position
+	for range 4 {
+		for at < len(record) && record[at] >= 0x80 {
+			at++
+		}
+		at++
+	}
+	if at >= len(record) {
+		return nil, errRecord
+	}
+	session, size := binary.Uvarint(record[at:])
+	if size <= 0 || !bytes.HasPrefix(record[at+size:], old) {
+		return nil, errRecord
+	}
+	renamed := binary.AppendUvarint(bytes.Clone(record[:at]), session+gap)
+	return append(append(renamed, id...), record[at+size+len(old):]...), nil
+}
+
+var errRecord = errors.New("the state's metadata record has an unknown format")
+
+// silentPebbleLogger discards Pebble's messages about the files that it opens.
+type silentPebbleLogger struct{}
+
+func (silentPebbleLogger) Infof(string, ...any)  {}
+func (silentPebbleLogger) Errorf(string, ...any) {}
+func (silentPebbleLogger) Fatalf(format string, args ...any) {
+	panic(fmt.Sprintf("cluster: the state's store: "+format, args...))
+}
