@@ -6,8 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// jobsKey stands for the job's own fairness key in a class. Keys have no control characters.
-const jobsKey = "\x01"
+// ownKey stands for the job's own fairness key in a class. Keys have no control characters.
+const ownKey = "\x01"
 
 // class is a summary without the job's ID, times and fairness key.
 type class struct {
@@ -19,7 +19,7 @@ type class struct {
 func (c *class) with(key string, to *fsm.Summary) *fsm.Summary {
 	doing := append(to.Doing[:0], c.Doing...)
 	for i := range doing {
-		if doing[i].Partition == jobsKey {
+		if doing[i].Partition == ownKey {
 			doing[i].Partition = key
 		}
 	}
@@ -62,8 +62,9 @@ func (cs *classes) of(s *fsm.Summary) int {
 	cs.doing = cs.doing[:0]
 	clear(cs.seen)
 	for _, d := range s.Doing {
-		if d.Step = 0; d.Partition == s.Partition {
-			d.Partition = jobsKey
+		d.Step = 0
+		if d.Partition == s.Partition {
+			d.Partition = ownKey
 		}
 		if len(s.Doing) > 1 {
 			if cs.seen[d] {
@@ -81,7 +82,7 @@ func (cs *classes) of(s *fsm.Summary) int {
 	}
 	c := &class{Summary: *s}
 	c.Doing = slices.Clone(cs.doing)
-	c.otherKeys = slices.ContainsFunc(c.Doing, func(d fsm.StepActivity) bool { return d.Partition != jobsKey })
+	c.otherKeys = slices.ContainsFunc(c.Doing, func(d fsm.StepActivity) bool { return d.Partition != ownKey })
 	cs.places[string(name)], cs.all = len(cs.all), append(cs.all, c)
 	cs.bytes += 256 + 2*len(name) + 80*(len(c.Routes)+len(c.Doing))
 	return len(cs.all) - 1

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// countTime is how long a count may spend on building the index. The next one goes on from there.
+	// countTime is how long a count may spend on building the index. The next one continues it.
 	countTime = 500 * time.Millisecond
 	// maxGroups limits the groups of a count, and maxTracked those that it keeps while it runs.
 	maxGroups  = 500
@@ -44,7 +44,7 @@ type Counts struct {
 	Partial bool     // older jobs are missing
 }
 
-// cell is a place in which a job counts.
+// cell is one counter that a job adds to.
 type cell struct {
 	count    *Count
 	activity fsm.Activity
@@ -64,7 +64,8 @@ func (x *Index) Count(f Filter, by GroupBy) (*Counts, error) {
 	if err = cmp.Or(err, v.Close()); err != nil {
 		return nil, err
 	}
-	q, counts, groups := NewMatcher(t.m, f), &Counts{Partial: !t.whole}, map[string]*Count{}
+	q := NewMatcher(t.m, f)
+	counts, groups := &Counts{Partial: !t.whole}, map[string]*Count{}
 	cells := verdicts[[]cell]{t: t, q: q, byKey: by == ByPartition, judge: func(s *fsm.Summary) []cell {
 		if !q.selectsTimeless(s) {
 			return nil

@@ -94,7 +94,8 @@ func (q *Matcher) selectsTimeless(s *fsm.Summary) bool {
 		return false
 	case (q.Queue != "" || q.Task != "") && !slices.ContainsFunc(s.Routes, q.selectsRoute):
 		return false
-	case q.Partition != "" && s.Partition != q.Partition && !slices.ContainsFunc(s.Doing, func(d fsm.StepActivity) bool { return d.Partition == q.Partition }):
+	case q.Partition != "" && s.Partition != q.Partition &&
+		!slices.ContainsFunc(s.Doing, func(d fsm.StepActivity) bool { return d.Partition == q.Partition }):
 		return false
 	case q.Activity == 0:
 		return true

@@ -40,7 +40,8 @@ func (x *Index) List(v *fsm.View, f Filter, after fsm.JobID, limit int) (ids []f
 				return nil, next, err
 			}
 		}
-		if done = len(ids) > limit || end && after.IsZero(); !done && end {
+		done = len(ids) > limit || end && after.IsZero()
+		if !done && end {
 			done, err = scan(-1)
 		}
 	}
@@ -64,7 +65,8 @@ func (x *Index) Retrying(namespace, queue, task string, limit int) (ids []fsm.Jo
 
 // candidates returns up to n matching jobs below after, and the last ID that it looked at. With end,
 // the index has no more: last is then zero if it holds every job.
-func (x *Index) candidates(q *Matcher, after fsm.JobID, n int, selects func(*Matcher, *fsm.Summary) bool) (ids []fsm.JobID, last fsm.JobID, end bool, err error) {
+func (x *Index) candidates(q *Matcher, after fsm.JobID, n int,
+	selects func(*Matcher, *fsm.Summary) bool) (ids []fsm.JobID, last fsm.JobID, end bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t, v, err := x.open()
@@ -75,7 +77,8 @@ func (x *Index) candidates(q *Matcher, after fsm.JobID, n int, selects func(*Mat
 	verdicts := verdicts[bool]{t: t, q: q, judge: func(s *fsm.Summary) bool { return selects(q, s) }}
 	for last = after; ; {
 		t.descend(last, func(e entry) bool {
-			if last = e.id; q.inTime(e.createdMS, e.finishedMS) && verdicts.of(&e) {
+			last = e.id
+			if q.inTime(e.createdMS, e.finishedMS) && verdicts.of(&e) {
 				ids = append(ids, e.id)
 			}
 			return len(ids) < n

@@ -1,4 +1,4 @@
-package find
+package jobindex
 
 import (
 	"fmt"
@@ -14,15 +14,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 )
 
-// state is a machine with jobs in it.
-type state struct {
+// textWorld is a machine with jobs to search.
+type textWorld struct {
 	*fsmtest.Harness
 	t    *testing.T
 	jobs []fsm.JobID
 }
 
-func newState(t *testing.T) *state {
-	s := &state{Harness: fsmtest.NewHarness(t), t: t}
+func newTextWorld(t *testing.T) *textWorld {
+	s := &textWorld{Harness: fsmtest.NewHarness(t), t: t}
 	s.M.Opts.CheckInvariants = false
 	s.Apply(fsmtest.OpenWorker("w", 1000, "t"))
 	return s
@@ -37,7 +37,7 @@ func idOf(i int) (id fsm.JobID) {
 }
 
 // add submits a job of a workflow, and returns what was granted.
-func (s *state) add(workflow, key, input string) []fsm.Grant {
+func (s *textWorld) add(workflow, key, input string) []fsm.Grant {
 	s.t.Helper()
 	name, id := fmt.Sprint(len(s.jobs)), idOf(len(s.jobs))
 	g := fsmtest.Build(s.t, workflow, func(b *dag.Builder) { b.Output(b.Task("s", dag.Step{Task: "t", Input: dag.Input()})) })
@@ -47,14 +47,14 @@ func (s *state) add(workflow, key, input string) []fsm.Grant {
 	return s.Apply(c).Grants
 }
 
-// search finds all jobs page by page, the oldest last, as their places in jobs.
-func (s *state) search(f *Finder, text string, limit int) (found []int) {
+// search finds all jobs page by page, and returns their positions in jobs.
+func (s *textWorld) search(f *TextIndex, text string, limit int) (found []int) {
 	s.t.Helper()
 	v := s.M.View()
 	defer v.Close()
 	var last fsm.JobID
 	for after := (fsm.JobID{}); ; {
-		page, err := f.Find(v, Query{JobFilter: fsm.JobFilter{Namespace: "default"}, Text: text, After: after, Limit: limit})
+		page, err := f.Find(v, TextQuery{JobFilter: fsm.JobFilter{Namespace: "default"}, Text: text, After: after, Limit: limit})
 		if err != nil {
 			s.t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func (s *state) search(f *Finder, text string, limit int) (found []int) {
 
 // A search finds the same whether the index has all jobs, some or none, and however long its pages are.
 func TestFind_IsTheSameWithAndWithoutAnIndex(t *testing.T) {
-	s := newState(t)
+	s := newTextWorld(t)
 	const n = 300
 	var later []fsm.Grant
 	add := func(i int) {
@@ -90,18 +90,18 @@ func TestFind_IsTheSameWithAndWithoutAnIndex(t *testing.T) {
 	for i := range n {
 		add(i)
 	}
-	indexed := func(room int, whole bool) *index {
+	indexed := func(room int, whole bool) *textTable {
 		t.Helper()
 		v := s.M.View()
 		defer v.Close()
-		x, err := build(v, room)
+		x, err := buildTextTable(v, room)
 		if err != nil || x.whole != whole || (x.jobs == n) != whole || x.jobs == 0 {
 			t.Fatalf("with room for %d bytes the index has %d of %d jobs, %v", room, x.jobs, n, err)
 		}
 		return x
 	}
 	half, whole := indexed(10_000, false), indexed(1<<20, true)
-	half.taken, whole.taken = 0, 0 // the machine's clock is not ours
+	half.takenMS, whole.takenMS = 0, 0 // the machine has its own clock
 	for _, grant := range later {
 		s.Apply(fsmtest.Failure(grant, "Too late", true))
 	}
@@ -125,26 +125,27 @@ func TestFind_IsTheSameWithAndWithoutAnIndex(t *testing.T) {
 				all = append(all, i)
 			}
 		}
-		for name, x := range map[string]*index{"half": half, "whole": whole} {
+		for name, x := range map[string]*textTable{"half": half, "whole": whole} {
 			for _, limit := range []int{1000, 7} {
-				f := &Finder{open: s.M.View, now: x}
+				f := &TextIndex{open: s.M.View}
+				f.current = x
 				if diff := cmp.Diff(all, s.search(f, text, limit)); diff != "" {
 					t.Errorf("%q with the %s index, %d on a page (-want +got):\n%s", text, name, limit, diff)
 				}
 			}
 		}
-		if diff := cmp.Diff(all, s.search(New(s.M.View), text, 10)); diff != "" {
+		if diff := cmp.Diff(all, s.search(NewText(s.M.View), text, 10)); diff != "" {
 			t.Errorf("%q with an index that is made meanwhile (-want +got):\n%s", text, diff)
 		}
 	}
 }
 
-// Ids come from the clocks of those who submit, and of one moment they have no order.
+// IDs come from the submitters' clocks, and IDs of the same millisecond have no order.
 func TestFind_ANewJobMayHaveAnOlderID(t *testing.T) {
-	s := newState(t)
+	s := newTextWorld(t)
 	s.add("mails", "first", `1`)
-	f := New(s.M.View)
-	for len(s.search(f, "first", 9)) != 1 || f.index() == nil {
+	f := NewText(s.M.View)
+	for len(s.search(f, "first", 9)) != 1 || f.table() == nil {
 	}
 	late := before(s.jobs[0], 300*time.Millisecond)
 	g := fsmtest.Build(t, "late", func(b *dag.Builder) { b.Output(b.Task("s", dag.Step{Task: "t", Input: dag.Input()})) })

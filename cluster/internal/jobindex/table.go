@@ -1,18 +1,8 @@
-// Package jobindex lists and counts jobs by state, activity, queue, task, fairness key and time.
-//
-// The replicated state has no such index, because every job would pay for it. The node that is
-// asked builds one in memory, newest job first, as far back as queries need. A feed of changed jobs
-// keeps it exact: each query first rereads what has changed since the previous one. After ten
-// minutes without a query the index and its feed are dropped, and jobs cost nothing again.
 package jobindex
 
 import (
-	"bytes"
 	"encoding/binary"
-	"runtime/debug"
 	"slices"
-	"sync"
-	"time"
 	"unique"
 
 	"github.com/google/btree"
@@ -21,28 +11,26 @@ import (
 )
 
 const (
-	// maxBytes limits the index. It is lowered to an eighth of the Go memory limit.
-	maxBytes = 192 << 20
 	// entryBytes is an entry and its share of the tree.
 	entryBytes = 72
-	// growBy is how many jobs are added between looks at the clock or at the page.
-	growBy   = 4096
-	idleTime = 10 * time.Minute
+	// growBy is how many jobs are added between checks of the deadline or of the page.
+	growBy = 4096
 )
 
 // Index answers queries about the jobs of one node. It is safe for concurrent use.
 type Index struct {
+	onDemand[table]
 	machine   func() *fsm.Machine
 	room      int // bytes; 0: the default
 	scanFirst int
-
-	mu   sync.Mutex
-	t    *table // nil: there is none
-	idle *time.Timer
 }
 
 // New returns an empty index. machine returns the node's current state machine.
-func New(machine func() *fsm.Machine) *Index { return &Index{machine: machine, scanFirst: scanFirst} }
+func New(machine func() *fsm.Machine) *Index {
+	x := &Index{machine: machine, scanFirst: scanFirst}
+	x.release = func(t *table) { t.feed.Close() }
+	return x
+}
 
 // entry is a job. What many jobs have in common is in their class, so a filter is evaluated once
 // for each class and a million entries take milliseconds.
@@ -72,8 +60,6 @@ type table struct {
 	room    int
 }
 
-func compare(a, b fsm.JobID) int { return bytes.Compare(a[:], b[:]) }
-
 // less compares IDs as numbers, because a scan from an ID calls it for every entry.
 func less(a, b entry) bool {
 	if x, y := binary.BigEndian.Uint64(a.id[:]), binary.BigEndian.Uint64(b.id[:]); x != y {
@@ -87,13 +73,10 @@ func (t *table) bytes() int { return t.entries.Len()*entryBytes + t.keyed + t.cl
 // open returns a table that is up to date, and a view that is at least as new. The caller holds mu
 // and closes the view.
 func (x *Index) open() (*table, *fsm.View, error) {
-	if x.idle == nil {
-		x.idle = time.AfterFunc(idleTime, x.expire)
-	}
-	x.idle.Reset(idleTime)
+	x.touch()
 	m := x.machine()
 	var changed []fsm.JobID
-	if t := x.t; t != nil {
+	if t := x.current; t != nil {
 		var ok bool
 		// New jobs make a full table grow; starting over drops the oldest.
 		if changed, ok = t.feed.Take(); !ok || t.m != m || t.bytes() > t.room+t.room/4 {
@@ -101,32 +84,19 @@ func (x *Index) open() (*table, *fsm.View, error) {
 			changed = nil
 		}
 	}
-	if x.t == nil {
-		x.t = &table{m: m, feed: m.NewFeed(), room: x.room, entries: btree.NewG(64, less)}
+	if x.current == nil {
+		x.current = &table{m: m, feed: m.NewFeed(), room: x.room, entries: btree.NewG(64, less)}
 		if x.room == 0 {
-			x.t.room = int(min(maxBytes, debug.SetMemoryLimit(-1)/8))
+			x.current.room = sizeLimit(8)
 		}
 	}
 	v := m.View()
-	if err := x.t.update(v, changed); err != nil {
+	if err := x.current.update(v, changed); err != nil {
 		x.drop()
 		_ = v.Close()
 		return nil, nil, err
 	}
-	return x.t, v, nil
-}
-
-func (x *Index) drop() {
-	if x.t != nil {
-		x.t.feed.Close()
-		x.t = nil
-	}
-}
-
-func (x *Index) expire() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.drop()
+	return x.current, v, nil
 }
 
 // update rereads jobs that have changed. Those below the floor are read when the table gets there.
@@ -162,7 +132,8 @@ func (t *table) grow(v *fsm.View) (grew bool, err error) {
 	left, stopped := growBy, false
 	err = v.Summarizer().Each(t.floor, func(s *fsm.Summary) bool {
 		t.put(s.ID, s)
-		t.floor, left = s.ID, left-1
+		t.floor = s.ID
+		left--
 		stopped = left == 0 || t.bytes() >= t.room
 		return !stopped
 	})
