@@ -14,17 +14,18 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// formMax bounds what a button sends.
-const formMax = 1 << 20 // an input of a task has 256 KiB, and forms write three bytes for a quote
+// maxFormBytes limits the body of a form.
+const maxFormBytes = 1 << 20 // a task's input may have 256 KiB, and form encoding can triple it
 
-// why is told with each change that has a reason.
-const why = "manually, from the dashboard"
+// actionReason is the reason recorded for changes made in the dashboard.
+const actionReason = "manually, from the dashboard"
 
-// action is what a button does, and the page to go to after it; "": the one that the button is on. The form has a name (a job's id, a
-// queue, a schedule, a group of dead jobs) and its namespace.
+// action handles a submitted form. It returns the page to redirect to, or "" for the page that has
+// the form. The form carries a name (of a job, queue, schedule, or group of dead jobs) and a
+// namespace.
 type action func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (to string, err error)
 
-// on makes an action of a call of the API: each is one that the command line makes too.
+// on builds an action from one API call, the same that the command line makes.
 func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *connect.Request[Q]) (*connect.Response[R], error), q func(ns, name string) *Q) action {
 	return func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 		_, err := f(api, ctx, connect.NewRequest(q(form.Get("namespace"), form.Get("name"))))
@@ -32,18 +33,11 @@ func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *connect.
 	}
 }
 
-// withoutAPI makes an action of a method of the dashboard, which has its own API.
-func withoutAPI(f func(context.Context, url.Values) (string, error)) action {
-	return func(ctx context.Context, _ apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-		return f(ctx, form)
-	}
-}
-
-// actions by the value that the button sends.
+// actions maps the value of a form's "do" field to its handler.
 var actions = map[string]action{
 	"task.run": runTask,
 	"job.cancel": on(apiv1connect.FanfoldHandler.CancelJob, func(ns, name string) *apiv1.CancelJobRequest {
-		return &apiv1.CancelJobRequest{Id: name, Namespace: ns, Reason: why}
+		return &apiv1.CancelJobRequest{Id: name, Namespace: ns, Reason: actionReason}
 	}),
 	"job.retry": on(apiv1connect.FanfoldHandler.RetryJob, func(ns, name string) *apiv1.RetryJobRequest {
 		return &apiv1.RetryJobRequest{Id: name, Namespace: ns}
@@ -55,13 +49,15 @@ var actions = map[string]action{
 		return &apiv1.StartJobRequest{Id: name, Namespace: ns}
 	}),
 	"job.pause": on(apiv1connect.FanfoldHandler.PauseJob, func(ns, name string) *apiv1.PauseJobRequest {
-		return &apiv1.PauseJobRequest{Id: name, Namespace: ns, Reason: why}
+		return &apiv1.PauseJobRequest{Id: name, Namespace: ns, Reason: actionReason}
 	}),
 	"job.resume": on(apiv1connect.FanfoldHandler.ResumeJob, func(ns, name string) *apiv1.ResumeJobRequest {
 		return &apiv1.ResumeJobRequest{Id: name, Namespace: ns}
 	}),
 	"job.hold": func(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-		_, err := call(ctx, api.PauseJob, &apiv1.PauseJobRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), Before: form.Get("before"), Reason: why})
+		_, err := call(ctx, api.PauseJob, &apiv1.PauseJobRequest{
+			Id: form.Get("name"), Namespace: form.Get("namespace"), Before: form.Get("before"), Reason: actionReason,
+		})
 		return "", err
 	},
 	"job.bind":   bindJob,
@@ -78,10 +74,10 @@ var actions = map[string]action{
 		return &apiv1.StopRedriveRequest{Id: name, Namespace: ns}
 	}),
 	"dead.retry": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
-		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: why}
+		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason}
 	}),
 	"dead.discard": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
-		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: why, Discard: true}
+		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason, Discard: true}
 	}),
 	"queue.pause": on(apiv1connect.FanfoldHandler.PauseQueue, func(ns, name string) *apiv1.PauseQueueRequest {
 		return &apiv1.PauseQueueRequest{Name: &apiv1.QueueName{Namespace: ns, Queue: name}}
@@ -107,7 +103,7 @@ var actions = map[string]action{
 		return &apiv1.DeleteScheduleRequest{Namespace: ns, Name: name}
 	}),
 	"schedule.pause": on(apiv1connect.FanfoldHandler.PauseSchedule, func(ns, name string) *apiv1.PauseScheduleRequest {
-		return &apiv1.PauseScheduleRequest{Namespace: ns, Name: name, Note: why}
+		return &apiv1.PauseScheduleRequest{Namespace: ns, Name: name, Note: actionReason}
 	}),
 	"schedule.resume": on(apiv1connect.FanfoldHandler.ResumeSchedule, func(ns, name string) *apiv1.ResumeScheduleRequest {
 		return &apiv1.ResumeScheduleRequest{Namespace: ns, Name: name}
@@ -116,7 +112,7 @@ var actions = map[string]action{
 		return &apiv1.TriggerScheduleRequest{Namespace: ns, Name: name}
 	}),
 	"batch.cancel": on(apiv1connect.FanfoldHandler.CancelBatch, func(ns, name string) *apiv1.CancelBatchRequest {
-		return &apiv1.CancelBatchRequest{Id: name, Namespace: ns, Reason: why}
+		return &apiv1.CancelBatchRequest{Id: name, Namespace: ns, Reason: actionReason}
 	}),
 	"batch.create": createBatch,
 	"batch.close": on(apiv1connect.FanfoldHandler.CloseBatch, func(ns, name string) *apiv1.CloseBatchRequest {
@@ -144,7 +140,7 @@ var actions = map[string]action{
 	"delivery.again": on(apiv1connect.FanfoldHandler.ReplayDelivery, func(ns, name string) *apiv1.ReplayDeliveryRequest {
 		return &apiv1.ReplayDeliveryRequest{Namespace: ns, Id: name}
 	}),
-	"delivery.failed": deliverFailed,
+	"delivery.failed": replayFailed,
 	"endpoint.pause": on(apiv1connect.FanfoldHandler.ChangeWebhook, func(ns, name string) *apiv1.ChangeWebhookRequest {
 		return &apiv1.ChangeWebhookRequest{Name: endpoint(ns, name), Change: "pause"}
 	}),
@@ -163,8 +159,8 @@ var actions = map[string]action{
 	}),
 }
 
-// gone are the actions after which there is no such page any more, with the list to go to.
-var gone = map[string]string{"job.delete": "jobs", "schedule.delete": "schedules", "batch.delete": "batches", "endpoint.delete": "webhooks"}
+// pageAfterDelete maps the actions that delete a page's subject to the list to redirect to.
+var pageAfterDelete = map[string]string{"job.delete": "jobs", "schedule.delete": "schedules", "batch.delete": "batches", "endpoint.delete": "webhooks"}
 
 func source(ns, name string) *apiv1.WebhookName {
 	return &apiv1.WebhookName{Namespace: ns, Kind: &apiv1.WebhookName_Source{Source: name}}
@@ -174,38 +170,15 @@ func endpoint(ns, name string) *apiv1.WebhookName {
 	return &apiv1.WebhookName{Namespace: ns, Kind: &apiv1.WebhookName_Endpoint{Endpoint: name}}
 }
 
-// sendSignal gives a job what it waits for.
-func sendSignal(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	value, err := document(form)
-	if err != nil {
-		return "", err
-	}
-	_, err = call(ctx, api.SendSignal, &apiv1.SendSignalRequest{Namespace: form.Get("namespace"), Id: form.Get("name"), Name: form.Get("signal"), Value: value, By: why})
-	return "", err
-}
-
-// runTask submits a job of one task.
-func runTask(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	graph, err := oneTask(form.Get("name"), form.Get("queue"))
-	if err != nil {
-		return "", err
-	}
-	input, err := document(form)
-	if err != nil {
-		return "", err
-	}
-	return newJob(ctx, api, form.Get("namespace"), graph, input)
-}
-
-// do is where every form goes. After it the browser is sent back to the page.
+// do handles every form, and then redirects the browser.
 func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, formMax)
+	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	if err := r.ParseForm(); err != nil {
 		d.refuse(w, r, http.StatusBadRequest, "invalid form: "+err.Error())
 		return
 	}
 	form := r.PostForm
-	if subtle.ConstantTimeCompare([]byte(form.Get("token")), []byte(tokenOf(w, r))) != 1 {
+	if subtle.ConstantTimeCompare([]byte(form.Get("token")), []byte(csrfToken(w, r))) != 1 {
 		d.refuse(w, r, http.StatusForbidden, "the page has expired, or cookies are disabled: go back and try again")
 		return
 	}
@@ -226,11 +199,11 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 	act := actions[form.Get("do")]
 	switch form.Get("do") {
 	case "jobs.all":
-		act = withoutAPI(d.all)
+		act = withoutAPI(d.applyBulk)
 	case "retries.now":
 		act = withoutAPI(d.retryGroup)
 	case "job.again":
-		act = d.again
+		act = d.runAgain
 	}
 	if act == nil || form.Get("name") == "" {
 		d.refuse(w, r, http.StatusBadRequest, "unknown action")
@@ -238,16 +211,17 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 	}
 	to, err := act(r.Context(), d.api, form)
 	if err != nil {
-		d.refuse(w, r, http.StatusConflict, told(err))
+		d.refuse(w, r, http.StatusConflict, errorText(err))
 		return
 	}
-	if list := gone[form.Get("do")]; list != "" {
+	if list := pageAfterDelete[form.Get("do")]; list != "" {
 		to = address(list, "namespace", form.Get("namespace"))
 	}
-	goTo(w, cmp.Or(to, d.back(form.Get("back"))), http.StatusSeeOther)
+	redirect(w, cmp.Or(to, d.back(form.Get("back"))), http.StatusSeeOther)
 }
 
-// back is a page of this folder, whatever a form says.
+// back returns text if it is the relative address of a dashboard page, and otherwise the overview,
+// so that a form cannot cause an open redirect.
 func (d *dashboard) back(text string) string {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "" || u.Host != "" {
@@ -259,9 +233,9 @@ func (d *dashboard) back(text string) string {
 	return (&url.URL{Path: u.Path, RawQuery: u.Query().Encode()}).String()
 }
 
-// refuse says why nothing was done. What was typed stays.
+// refuse renders the reason why an action failed. It keeps the input of a form that submits a job.
 func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
-	f := &frame{Title: "Action failed", Error: why, Back: d.back(r.PostForm.Get("back")), Token: tokenOf(w, r), Namespace: r.PostForm.Get("namespace")}
+	f := &frame{Title: "Action failed", Error: why, Back: d.back(r.PostForm.Get("back")), Token: csrfToken(w, r), Namespace: r.PostForm.Get("namespace")}
 	if do := r.PostForm.Get("do"); do == "task.run" || do == "job.again" {
 		f.Typed = r.PostForm
 	}
@@ -270,21 +244,30 @@ func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, w
 	d.render(w, "refused", f)
 }
 
-// elsewhere answers a form that seems to come from another website.
-func (d *dashboard) elsewhere(w http.ResponseWriter, r *http.Request) {
+// rejectCrossSite responds to a form that appears to come from another site.
+func (d *dashboard) rejectCrossSite(w http.ResponseWriter, r *http.Request) {
 	d.refuse(w, r, http.StatusForbidden, "cross-site request rejected. If the dashboard is behind a proxy, "+
 		"configure the proxy to forward the Host header")
 }
 
-// tokenOf is in a page's forms and in a cookie, so that another website cannot send one. A node keeps none of them: behind a proxy a form
-// may come to another node than its page did.
-func tokenOf(w http.ResponseWriter, r *http.Request) string {
+// csrfToken returns the request's CSRF token, and sets the cookie if there is none. The token is in
+// both the cookie and the page's forms (double submit). Nodes store no tokens, because a proxy may
+// send a form to another node than the one that served the page.
+func csrfToken(w http.ResponseWriter, r *http.Request) string {
 	const name = "fanfold-form"
 	if c, err := r.Cookie(name); err == nil && c.Value != "" {
 		return c.Value
 	}
-	c := &http.Cookie{Name: name, Value: rand.Text(), HttpOnly: true, SameSite: http.SameSiteLaxMode} // without a path: a proxy may have one before it
+	// The cookie has no path, because a proxy may add a prefix.
+	c := &http.Cookie{Name: name, Value: rand.Text(), HttpOnly: true, SameSite: http.SameSiteLaxMode}
 	http.SetCookie(w, c)
 	r.AddCookie(c)
 	return c.Value
+}
+
+// withoutAPI adapts a method of the dashboard, which already has the API, to an action.
+func withoutAPI(f func(context.Context, url.Values) (string, error)) action {
+	return func(ctx context.Context, _ apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+		return f(ctx, form)
+	}
 }

@@ -5,23 +5,25 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
 	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// When the overview asks for attention. docs/reference/monitoring.md lists these.
+// Thresholds of the overview's alerts, as listed in docs/reference/monitoring.md.
 const (
 	maxAlerts = 8
-	// Limits hold tasks back for moments all day, and queues have bursts.
+	// Shorter waits are normal: limits throttle briefly all day, and queues have bursts.
 	throttledAlertMS = 5_000
 	backlogAlertMS   = 60_000
-	// A task is failing with at least this many failed attempts in ten minutes, and this share.
+	// A task is failing if it has at least this many failed attempts in ten minutes, and this
+	// percentage.
 	failingAttempts, failingPercent = 5, 10
-	// An attempt is slow after this long, and this many times its task's p99.
+	// An attempt is slow if it has run both this long and this many times its task's p99.
 	slowAlertMS, slowFactor = 60_000, 5
 )
 
-// alert is a problem, with the page that tells more.
+// alert is a problem, with a link to the details.
 type alert struct {
 	Severe      bool
 	Title, Text string
@@ -29,7 +31,8 @@ type alert struct {
 }
 
 // alertsOf lists the problems of a namespace, the severe ones first.
-func alertsOf(ns string, s *apiv1.ClusterStatusResponse, queues []*apiv1.Queue, workers []*apiv1.Worker, tasks []*apiv1.JobCounts, totals []*apiv1.HistoryTotal) []alert {
+func alertsOf(ns string, s *apiv1.ClusterStatusResponse, queues []*apiv1.Queue, workers []*apiv1.Worker,
+	tasks []*apiv1.JobCounts, totals []*apiv1.HistoryTotal) []alert {
 	var all []alert
 	for _, n := range s.GetNodes() {
 		if !n.GetReachable() {
@@ -47,7 +50,10 @@ func alertsOf(ns string, s *apiv1.ClusterStatusResponse, queues []*apiv1.Queue, 
 		n := t.GetStates()["PENDING"]
 		// A queue without workers is the better explanation for its tasks.
 		if n > 0 && !unserved && !slices.ContainsFunc(workers, func(w *apiv1.Worker) bool { return runs(w, t.GetName()) }) {
-			all = append(all, alert{true, "No worker runs task " + t.GetName(), plural(n, "job") + " waiting.", address("tasktype", "namespace", ns, "name", t.GetName())})
+			all = append(all, alert{
+				true, "No worker runs task " + t.GetName(), format.Plural(n, "job") + " waiting.",
+				address("tasktype", "namespace", ns, "name", t.GetName()),
+			})
 		}
 	}
 	for _, t := range totals {
@@ -62,7 +68,7 @@ func alertsOf(ns string, s *apiv1.ClusterStatusResponse, queues []*apiv1.Queue, 
 
 func queueAlerts(ns string, q *apiv1.Queue) []alert {
 	a := alert{Title: "Queue " + q.GetName(), Href: address("queue", "namespace", ns, "name", q.GetName())}
-	a.Text = fmt.Sprintf("%s waiting, the oldest for %s.", plural(q.GetPending(), "task"), millis(q.GetOldestWaitMs()))
+	a.Text = fmt.Sprintf("%s waiting, the oldest for %s.", format.Plural(q.GetPending(), "task"), format.Millis(q.GetOldestWaitMs()))
 	switch {
 	case q.GetPending() == 0:
 		return nil
@@ -87,23 +93,23 @@ func failureAlerts(ns string, t *apiv1.HistoryTotal) []alert {
 	}
 	text := fmt.Sprintf("%d of %d attempts failed in the last 10 minutes.", failed, ended)
 	if age := time.Since(time.UnixMilli(t.GetVersion().GetAtMs())); age < time.Hour {
-		text += fmt.Sprintf(" Worker version %s arrived %s ago.", t.GetVersion().GetName(), span(age))
+		text += fmt.Sprintf(" Worker version %s arrived %s ago.", t.GetVersion().GetName(), format.Duration(age))
 	}
 	return []alert{{true, "Task " + t.GetTask() + " is failing", text, address("tasktype", "namespace", ns, "name", t.GetTask())}}
 }
 
 func workerAlerts(ns string, w *apiv1.Worker, totals []*apiv1.HistoryTotal) []alert {
 	if n := uint64(w.GetStuck()); n > 0 {
-		text := fmt.Sprintf("%s of %d held by handlers that ignore their timeout.", plural(n, "slot"), slotsOf(w))
+		text := fmt.Sprintf("%s of %d held by handlers that ignore their timeout.", format.Plural(n, "slot"), slotsOf(w))
 		return []alert{{true, "Worker " + w.GetName() + " is stuck", text, address("workers", "namespace", ns)}}
 	}
 	for _, r := range w.GetRunning() {
 		took := time.Since(time.UnixMilli(r.GetSinceMs())).Milliseconds()
 		if took < slowAlertMS {
-			break // the others are younger
+			break // the remaining ones started later
 		}
 		if usual := totalOf(totals, "", r.GetTask()).GetTotal(); usual.GetSucceeded() > 0 && took > slowFactor*usual.GetRunP99Ms() {
-			text := fmt.Sprintf("It has run for %s on %s; the p99 is %s.", millis(took), w.GetName(), millis(usual.GetRunP99Ms()))
+			text := fmt.Sprintf("It has run for %s on %s; the p99 is %s.", format.Millis(took), w.GetName(), format.Millis(usual.GetRunP99Ms()))
 			return []alert{{false, "An attempt of " + r.GetTask() + " is slow", text, address("job", "namespace", ns, "id", r.GetJob())}}
 		}
 	}

@@ -15,14 +15,15 @@ import (
 )
 
 const (
-	// bulkMax is how many jobs one button hits; the next press goes on with the rest.
-	bulkMax = 10_000
-	// bulkAtOnce is how many are on their way at a time.
-	bulkAtOnce = 32
-	bulkCount  = 3 * time.Second
+	// maxBulkJobs is how many jobs one bulk action affects. Repeating the action handles the rest.
+	maxBulkJobs = 10_000
+	// bulkConcurrency is how many API calls of a bulk action run at once.
+	bulkConcurrency = 32
+	bulkListTimeout = 3 * time.Second
 )
 
-// bulkAction is something to do to many jobs: what becomes of them, and the states in which it can.
+// bulkAction is an action on many jobs, with a description of its effect and the states to which it
+// applies.
 type bulkAction struct {
 	Button, Becomes string
 	States          []string
@@ -42,7 +43,10 @@ var (
 		"resume": {"Resume", "resumed.", []string{"PAUSED"}, actions["job.resume"]},
 		"cancel": {"Cancel", "canceled. Waiting tasks will not start. This cannot be undone.", append(slices.Clip(running), "PAUSED"), actions["job.cancel"]},
 		"retry":  {"Retry", "retried from the failed steps.", []string{"FAILURE", "CANCELED"}, actions["job.retry"]},
-		"delete": {"Delete", "deleted, with all inputs, results and logs. This cannot be undone.", []string{"SUCCESS", "FAILURE", "CANCELED"}, actions["job.delete"]},
+		"delete": {
+			"Delete", "deleted, with all inputs, results and logs. This cannot be undone.",
+			[]string{"SUCCESS", "FAILURE", "CANCELED"}, actions["job.delete"],
+		},
 	}
 )
 
@@ -50,33 +54,35 @@ type bulkView struct {
 	filter
 	Do, Button, Becomes string
 	Jobs                uint64
-	Newest              string // jobs that come later are not hit
-	Partial             bool   // there are more
+	Newest              string // jobs submitted after this one are not affected
+	Partial             bool   // more jobs match
 
-	Selection bool     // it is about selected rows, not the whole filter
-	IDs       []string // of those to which the action applies
+	Selection bool     // the action is for the selected rows, not the whole filter
+	IDs       []string // the selected jobs to which the action applies
 	Skipped   int
 }
 
-// bulk asks before an action on selected rows or a whole filter, and names the number that it hits.
-func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *memory) (any, error) {
+// bulk shows the confirmation for an action on selected rows or on a whole filter, with the number
+// of jobs affected.
+func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	v := &bulkView{filter: filterOf(q), Do: q.Get("do"), Selection: q.Has("selected")}
 	b, ok := bulks[v.Do]
-	if !ok || len(q["job"]) > rowsMax {
-		return nil, noSuch("unknown action")
+	if !ok || len(q["job"]) > maxRows {
+		return nil, notFound("unknown action")
 	}
 	v.Button, v.Becomes = b.Button, b.Becomes
 	if v.Selection {
 		return v, d.selected(ctx, v, q["job"])
 	}
 	if !slices.Contains(b.States, v.State) {
-		return nil, noSuch(fmt.Sprintf("first filter the jobs by one of these states: %v", b.States))
+		return nil, notFound(fmt.Sprintf("first filter the jobs by one of these states: %v", b.States))
 	}
-	jobs, err := d.find(ctx, v.filter, "", bulkMax, bulkCount)
+	jobs, err := d.find(ctx, v.filter, "", maxBulkJobs, bulkListTimeout)
 	if err != nil {
 		return nil, err
 	}
-	if v.Jobs, v.Partial = uint64(len(jobs.Jobs)), jobs.Next != ""; v.Jobs > 0 {
+	v.Jobs, v.Partial = uint64(len(jobs.Jobs)), jobs.Next != ""
+	if v.Jobs > 0 {
 		v.Newest = jobs.Jobs[0].GetId()
 	}
 	return v, nil
@@ -84,7 +90,7 @@ func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *memory) (any, err
 
 func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) error {
 	for _, id := range ids {
-		res, err := d.jobNow(ctx, id, v.Namespace, false)
+		res, err := d.getJob(ctx, id, v.Namespace, false)
 		switch {
 		case err != nil && connect.CodeOf(err) != connect.CodeNotFound:
 			return err
@@ -98,21 +104,21 @@ func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) err
 	return nil
 }
 
-// all does one thing to each job that was selected or counted when the page asked.
-func (d *dashboard) all(ctx context.Context, form url.Values) (string, error) {
+// applyBulk applies an action to each job that was selected or counted on the confirmation page.
+func (d *dashboard) applyBulk(ctx context.Context, form url.Values) (string, error) {
 	f, ids := filterOf(form), form["job"]
 	b, ok := bulks[form.Get("act")]
-	most, err := strconv.Atoi(form.Get("jobs"))
-	if !ok || err != nil || most < 1 || most > bulkMax || len(ids) > rowsMax || len(ids) == 0 && !slices.Contains(b.States, f.State) {
-		return "", noSuch("unknown action")
+	limit, err := strconv.Atoi(form.Get("jobs"))
+	if !ok || err != nil || limit < 1 || limit > maxBulkJobs || len(ids) > maxRows || len(ids) == 0 && !slices.Contains(b.States, f.State) {
+		return "", notFound("unknown action")
 	}
 	if len(ids) == 0 {
-		jobs, err := d.find(ctx, f, "", bulkMax, bulkCount)
+		jobs, err := d.find(ctx, f, "", maxBulkJobs, bulkListTimeout)
 		if err != nil {
 			return "", err
 		}
 		for _, j := range jobs.Jobs {
-			if j.GetId() <= form.Get("name") && len(ids) < most { // ids grow with time: what was submitted since the page asked stays
+			if j.GetId() <= form.Get("name") && len(ids) < limit { // IDs grow with time, so this skips jobs submitted since
 				ids = append(ids, j.GetId())
 			}
 		}
@@ -126,15 +132,16 @@ func (d *dashboard) each(ctx context.Context, act action, namespace string, ids 
 	var mu sync.Mutex
 	var failed int
 	var first error
-	places := make(chan struct{}, bulkAtOnce)
+	slots := make(chan struct{}, bulkConcurrency)
 	for _, id := range ids {
-		places <- struct{}{}
+		slots <- struct{}{}
 		wg.Go(func() {
-			defer func() { <-places }()
+			defer func() { <-slots }()
 			if _, err := act(ctx, d.api, url.Values{"name": {id}, "namespace": {namespace}}); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
-				if failed++; first == nil {
+				failed++
+				if first == nil {
 					first = err
 				}
 			}
@@ -142,7 +149,7 @@ func (d *dashboard) each(ctx context.Context, act action, namespace string, ids 
 	}
 	wg.Wait()
 	if failed > 0 {
-		return fmt.Errorf("the action succeeded for only %d of %d jobs: %s", len(ids)-failed, len(ids), told(first))
+		return fmt.Errorf("the action succeeded for only %d of %d jobs: %s", len(ids)-failed, len(ids), errorText(first))
 	}
 	return nil
 }

@@ -25,57 +25,62 @@ var assets embed.FS
 //go:embed pages/*.html
 var templates embed.FS
 
-// Path is the folder of the pages.
+// Path is the URL prefix of the dashboard.
 const Path = "/ui/"
 
-// policy lets a page load its own style and script, and nothing else: what users have stored can run nowhere.
-const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+// contentSecurityPolicy lets a page load only the dashboard's own assets, so that stored user data
+// can never run as a script.
+const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// view is what a page shows. seen is what earlier looks at the same page have left.
-type view func(ctx context.Context, q url.Values, seen *memory) (any, error)
+// view loads the data that a page shows. state carries over between refreshes of the same page.
+type view func(ctx context.Context, q url.Values, state *pageState) (any, error)
 
-// memory is what a page that is kept up to date has seen so far. The zero value is a page that was just opened.
-type memory struct {
-	alone bool // the page's stream brings what takes long
-	rates glance.Meter
-	logs  logTail
-	input struct {
+// pageState is what a live page keeps between refreshes. The zero value is a page that was just
+// opened.
+type pageState struct {
+	initial bool // this is the initial load, so slow parts are left to the live stream
+	rates   glance.Meter
+	logs    logTail
+	input   struct {
 		value
 		read bool
 	}
 	results map[string]stepResults // of map-reduce steps, by name
-	picture *items.Picture         // of a map
-	changed *cells                 // in it, since the look before; nil: the page has none
-	rest    time.Duration          // the least until the next look
-	cost    time.Duration          // of the last one
+	picture *items.Picture         // of the map page
+	changed *cells                 // changes to picture since the last refresh; nil on other pages
+	delay   time.Duration          // minimum delay until the next refresh
+	cost    time.Duration          // duration of the last refresh
 
-	cluster *apiv1.ClusterStatusResponse // at this look
-	unknown error                        // why there is none
+	cluster    *apiv1.ClusterStatusResponse // as of this refresh
+	clusterErr error                        // why cluster is nil
 }
 
-// share is the part of a core that one page may take: a look that took long is followed by a long pause.
-const share = 50
+// refreshCostFactor is the ratio of the delay after a refresh to its duration, so that one page
+// uses about 2% of a core.
+const refreshCostFactor = 50
 
-// paid tells how long a look took. Of two the shorter one counts: on a busy machine the other says little.
-func (m *memory) paid(cost time.Duration) {
+// recordCost records the duration of a refresh. It uses the shorter of the last two, because one
+// slow refresh on a busy host says little.
+func (m *pageState) recordCost(cost time.Duration) {
 	least := cost
 	if m.cost != 0 {
 		least = min(cost, m.cost)
 	}
-	m.rest, m.cost = share*least, cost
+	m.delay, m.cost = refreshCostFactor*least, cost
 }
 
-// timed returns a function that calls paid with the time since.
-func (m *memory) timed() func() {
+// timed returns a function that calls recordCost with the time elapsed since timed was called.
+func (m *pageState) timed() func() {
 	began := time.Now()
-	return func() { m.paid(time.Since(began)) }
+	return func() { m.recordCost(time.Since(began)) }
 }
 
-// page is one of the folder.
+// page describes one page of the dashboard.
 type page struct {
 	title string
 	view  view
-	menu  string // the page of the menu that it belongs to
+	menu  string // the menu entry under which it appears
 }
 
 // dashboard serves the pages of one node.
@@ -84,15 +89,15 @@ type dashboard struct {
 	pages map[string]page // by file name
 	order []string
 	tmpl  *template.Template
-	live  chan struct{} // a place for each stream
+	live  chan struct{} // semaphore that limits the live streams
 
 	streams apiv1connect.FanfoldClient
 	clocks  clocks
 }
 
-// New returns what answers below Path. api is the node's own.
+// New returns the handler for the URLs under Path. api is the node's own API.
 func New(api apiv1connect.FanfoldHandler) http.Handler {
-	d := &dashboard{api: api, streams: streams(api), live: make(chan struct{}, liveMax), pages: map[string]page{}}
+	d := &dashboard{api: api, streams: streams(api), live: make(chan struct{}, maxLiveStreams), pages: map[string]page{}}
 	for _, p := range []struct {
 		name string
 		page page
@@ -133,20 +138,20 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 	d.tmpl = template.Must(template.New("").Funcs(functions).ParseFS(templates, "pages/*.html"))
 	files, err := fs.Sub(assets, "assets")
 	if err != nil {
-		panic(err) // the folder is in the binary
+		panic(err) // the directory is embedded
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET "+Path+"assets/", http.StripPrefix(Path+"assets/", http.FileServerFS(files)))
-	mux.HandleFunc("GET "+Path+"{$}", func(w http.ResponseWriter, _ *http.Request) { goTo(w, "overview", http.StatusFound) })
+	mux.HandleFunc("GET "+Path+"{$}", func(w http.ResponseWriter, _ *http.Request) { redirect(w, "overview", http.StatusFound) })
 	mux.HandleFunc("GET "+Path+"{page}", d.get)
 	own := http.NewCrossOriginProtection()
-	own.SetDenyHandler(http.HandlerFunc(d.elsewhere))
+	own.SetDenyHandler(http.HandlerFunc(d.rejectCrossSite))
 	mux.Handle("POST "+Path+"do", own.Handler(http.HandlerFunc(d.do)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
-		allowed := policy
+		allowed := contentSecurityPolicy
 		if _, decoder := decoderOf(r); decoder != "" {
-			allowed = strings.Replace(policy, "connect-src 'self'", "connect-src 'self' "+decoder, 1)
+			allowed = strings.Replace(contentSecurityPolicy, "connect-src 'self'", "connect-src 'self' "+decoder, 1)
 		}
 		h.Set("Content-Security-Policy", allowed)
 		h.Set("X-Content-Type-Options", "nosniff")
@@ -155,30 +160,31 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 	})
 }
 
-// goTo sends the browser to a page of this folder. http.Redirect would make the address absolute, and lose what a proxy has before it.
-func goTo(w http.ResponseWriter, page string, status int) {
+// redirect sends the browser to a relative address. http.Redirect would make it absolute, and lose
+// a proxy's path prefix.
+func redirect(w http.ResponseWriter, page string, status int) {
 	w.Header().Set("Location", page)
 	w.WriteHeader(status)
 }
 
-// frame is what every page has around what it shows.
+// frame is the data of the layout around every page.
 type frame struct {
 	Name, Title string
-	Heading     string // names the thing that the page is about; "": Title does
-	Section     link   // of the menu
+	Heading     string // names the page's subject; if empty, Title does
+	Section     link   // the menu entry
 	Menu        []link
 	Token       string
-	Back        string // this page with all that it shows
+	Back        string // this page's relative address, with its query
 	Namespace   string
-	Typed       url.Values // what a form is filled with
-	Asked       string     // the address that the node was asked by
-	Nodes       []string   // pages of the other nodes, when this one was asked by its own address
-	Decoder     string     // of encoded values, by the browser's user
-	NoLeader    string     // why nothing can be changed; "": it can
+	Typed       url.Values // values with which to fill in a form
+	Asked       string     // the request's Host
+	Nodes       []string   // other nodes' dashboards, if this node was reached at its own address
+	Decoder     string     // URL of the user's decoder for encoded values
+	NoLeader    string     // why changes are impossible; "" if they are possible
 	Error       string
 	View        any
 
-	status int // of HTTP; 0: 200
+	status int // HTTP status; 0 means 200
 }
 
 type link struct {
@@ -195,12 +201,12 @@ func (d *dashboard) get(w http.ResponseWriter, r *http.Request) {
 		d.render(w, "refused", &frame{Title: "Page not found", Error: "The overview links to all pages.", Back: "overview"})
 		return
 	}
-	tokenOf(w, r) // from now on the request has one
+	csrfToken(w, r) // adds the cookie to the request if it is missing
 	if r.URL.Query().Has("live") {
 		d.stream(w, r, name, p)
 		return
 	}
-	f := d.look(r, name, p, &memory{alone: true})
+	f := d.load(r, name, p, &pageState{initial: true})
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	if f.status != 0 {
@@ -209,11 +215,11 @@ func (d *dashboard) get(w http.ResponseWriter, r *http.Request) {
 	d.render(w, "frame", f)
 }
 
-// look asks for all that a page shows. Without an answer the page says why.
-func (d *dashboard) look(r *http.Request, name string, p page, seen *memory) *frame {
+// load fetches everything that a page shows. On failure the frame has the error.
+func (d *dashboard) load(r *http.Request, name string, p page, state *pageState) *frame {
 	q := r.URL.Query()
 	q.Del("live")
-	f := &frame{Name: name, Title: p.title, Token: tokenOf(nil, r), Back: name, Namespace: q.Get("namespace"), Asked: r.Host}
+	f := &frame{Name: name, Title: p.title, Token: csrfToken(nil, r), Back: name, Namespace: q.Get("namespace"), Asked: r.Host}
 	if len(q) > 0 {
 		f.Back += "?" + q.Encode()
 	}
@@ -226,18 +232,18 @@ func (d *dashboard) look(r *http.Request, name string, p page, seen *memory) *fr
 	f.Decoder, _ = decoderOf(r)
 	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
 	defer cancel()
-	seen.cluster, seen.unknown = call(ctx, d.api.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: name != "overview"})
-	if seen.unknown != nil {
-		f.NoLeader = told(seen.unknown)
+	state.cluster, state.clusterErr = call(ctx, d.api.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: name != "overview"})
+	if state.clusterErr != nil {
+		f.NoLeader = errorText(state.clusterErr)
 	} else {
-		f.Nodes, f.NoLeader = neighbours(seen.cluster, r.Host, r.TLS != nil)
+		f.Nodes, f.NoLeader = otherNodes(state.cluster, r.Host, r.TLS != nil)
 	}
-	v, err := p.view(ctx, q, seen)
+	v, err := p.view(ctx, q, state)
 	if filled, ok := v.(interface{ typed() url.Values }); ok && err == nil {
 		f.Typed = filled.typed()
 	}
 	if err != nil {
-		f.Error, f.status = told(err), http.StatusBadGateway
+		f.Error, f.status = errorText(err), http.StatusBadGateway
 		switch connect.CodeOf(err) {
 		case connect.CodeNotFound, connect.CodeInvalidArgument:
 			f.status = http.StatusNotFound
@@ -254,7 +260,7 @@ func (d *dashboard) look(r *http.Request, name string, p page, seen *memory) *fr
 }
 
 func (d *dashboard) render(w interface{ Write([]byte) (int, error) }, name string, f *frame) {
-	var out bytes.Buffer // a template that fails leaves no half page
+	var out bytes.Buffer // so that a failing template sends no partial page
 	if err := d.tmpl.ExecuteTemplate(&out, name, f); err != nil {
 		out.Reset()
 		out.WriteString("cannot render this page: " + template.HTMLEscapeString(err.Error()))

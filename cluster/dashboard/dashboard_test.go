@@ -42,7 +42,10 @@ func answer[R any](r *R) (*connect.Response[R], error) { return connect.NewRespo
 
 func (n *node) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
 	return answer(&apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: n.leader, Counters: &apiv1.Counters{},
-		Nodes: []*apiv1.Node{{Id: "n1", ApiAddress: n.address, Reachable: true}, {Id: "n2", ApiAddress: "n2:7400"}, {Id: "n3", ApiAddress: "n3:7400", Reachable: true}}})
+		Nodes: []*apiv1.Node{
+			{Id: "n1", ApiAddress: n.address, Reachable: true}, {Id: "n2", ApiAddress: "n2:7400"},
+			{Id: "n3", ApiAddress: "n3:7400", Reachable: true},
+		}})
 }
 
 func (n *node) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRequest]) (*connect.Response[apiv1.ListQueuesResponse], error) {
@@ -55,7 +58,9 @@ func (n *node) ListWorkers(context.Context, *connect.Request[apiv1.ListWorkersRe
 }
 
 func (n *node) ListVersions(context.Context, *connect.Request[apiv1.ListVersionsRequest]) (*connect.Response[apiv1.ListVersionsResponse], error) {
-	return answer(&apiv1.ListVersionsResponse{Versions: []*apiv1.VersionStatus{{Workflow: evil, Graph: "5e0c1f7a", Jobs: 3, Missing: []string{evil}}, {Version: "v0", Workers: 2}}})
+	return answer(&apiv1.ListVersionsResponse{Versions: []*apiv1.VersionStatus{
+		{Workflow: evil, Graph: "5e0c1f7a", Jobs: 3, Missing: []string{evil}}, {Version: "v0", Workers: 2},
+	}})
 }
 
 func (n *node) dead() *apiv1.DeadJob {
@@ -67,18 +72,25 @@ func (n *node) ListDead(context.Context, *connect.Request[apiv1.ListDeadRequest]
 }
 
 func (n *node) ListDeadGroups(context.Context, *connect.Request[apiv1.ListDeadGroupsRequest]) (*connect.Response[apiv1.ListDeadGroupsResponse], error) {
-	return answer(&apiv1.ListDeadGroupsResponse{Groups: []*apiv1.DeadGroup{{Jobs: 12, Fingerprint: "00000000000000ff", Newest: n.dead(), Workflows: []string{evil}}}})
+	return answer(&apiv1.ListDeadGroupsResponse{Groups: []*apiv1.DeadGroup{{
+		Jobs: 12, Fingerprint: "00000000000000ff", Newest: n.dead(), Workflows: []string{evil},
+	}}})
 }
 
 func (n *node) one() *apiv1.JobStatus {
-	return &apiv1.JobStatus{Id: id, Workflow: evil, State: "FAILURE", Key: evil, Queue: evil, Partition: evil, InputPreview: evil, Undo: &apiv1.UndoStatus{State: "STUCK", Id: id, Reason: evil}, UndoOf: id, PartOf: id, PartStep: evil, CreatedMs: 1, FinishedMs: 2, Error: &apiv1.TaskError{Type: evil, Message: evil},
-		Steps: []*apiv1.StepStatus{{Name: "plan", Kind: "task", State: "SUCCESS", Total: 1}, {Name: evil, Kind: "map", State: "DEAD", Total: 9, Succeeded: 4, After: []string{"plan"}}}}
+	return &apiv1.JobStatus{Id: id, Workflow: evil, State: "FAILURE", Key: evil, Queue: evil, Partition: evil,
+		InputPreview: evil, Undo: &apiv1.UndoStatus{State: "STUCK", Id: id, Reason: evil}, UndoOf: id, PartOf: id,
+		PartStep: evil, CreatedMs: 1, FinishedMs: 2, Error: &apiv1.TaskError{Type: evil, Message: evil},
+		Steps: []*apiv1.StepStatus{
+			{Name: "plan", Kind: "task", State: "SUCCESS", Total: 1},
+			{Name: evil, Kind: "map", State: "DEAD", Total: 9, Succeeded: 4, After: []string{"plan"}},
+		}}
 }
 
 func (n *node) ListJobs(_ context.Context, r *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
 	switch r.Msg.GetText() {
 	case "part":
-		time.Sleep(findFor) // as long as a page goes on asking
+		time.Sleep(listTimeout) // as long as a page goes on asking
 		return answer(&apiv1.ListJobsResponse{NextPageToken: id, Searched: 12_500})
 	case "gone":
 		return answer(&apiv1.ListJobsResponse{Searched: 1_000_000})
@@ -115,11 +127,16 @@ func (n *node) ListRedrives(context.Context, *connect.Request[apiv1.ListRedrives
 
 func (n *node) GetQueue(context.Context, *connect.Request[apiv1.GetQueueRequest]) (*connect.Response[apiv1.GetQueueResponse], error) {
 	jobs := &apiv1.QueueJobs{Unfinished: &apiv1.JobTally{Jobs: 7}, Success: &apiv1.JobTally{}, Failure: &apiv1.JobTally{}, Canceled: &apiv1.JobTally{}}
-	return answer(&apiv1.GetQueueResponse{Queue: &apiv1.Queue{Name: evil, Jobs: jobs, Settings: &apiv1.QueueSettings{AgeingMs: new(int64), Weights: map[string]uint32{evil: 2}}}})
+	return answer(&apiv1.GetQueueResponse{Queue: &apiv1.Queue{
+		Name: evil, Jobs: jobs, Settings: &apiv1.QueueSettings{AgeingMs: new(int64), Weights: map[string]uint32{evil: 2}},
+	}})
 }
 
 func (n *node) GetSchedule(context.Context, *connect.Request[apiv1.GetScheduleRequest]) (*connect.Response[apiv1.GetScheduleResponse], error) {
-	return answer(&apiv1.GetScheduleResponse{Schedule: &apiv1.ScheduleStatus{Schedule: &apiv1.Schedule{Name: "nightly", Cron: evil, Graph: []byte("kept"), Input: &apiv1.Value{Inline: []byte(evil)}}, Recent: []*apiv1.Tick{{Outcome: "REFUSED", Reason: evil}}}})
+	return answer(&apiv1.GetScheduleResponse{Schedule: &apiv1.ScheduleStatus{
+		Schedule: &apiv1.Schedule{Name: "nightly", Cron: evil, Graph: []byte("kept"),
+			Input: &apiv1.Value{Inline: []byte(evil)}}, Recent: []*apiv1.Tick{{Outcome: "REFUSED", Reason: evil}},
+	}})
 }
 
 func (n *node) SetSchedule(_ context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
@@ -157,11 +174,15 @@ func (n *node) SetLimit(_ context.Context, r *connect.Request[apiv1.SetLimitRequ
 }
 
 func (n *node) ExplainTask(context.Context, *connect.Request[apiv1.ExplainTaskRequest]) (*connect.Response[apiv1.ExplainTaskResponse], error) {
-	return answer(&apiv1.ExplainTaskResponse{State: "STARTED", Reasons: []*apiv1.Reason{{Text: evil, Progress: &apiv1.Progress{Done: 3, Total: 4, Note: evil}}}})
+	return answer(&apiv1.ExplainTaskResponse{
+		State: "STARTED", Reasons: []*apiv1.Reason{{Text: evil, Progress: &apiv1.Progress{Done: 3, Total: 4, Note: evil}}},
+	})
 }
 
 func (n *node) ListAttempts(_ context.Context, r *connect.Request[apiv1.ListAttemptsRequest]) (*connect.Response[apiv1.ListAttemptsResponse], error) {
-	return answer(&apiv1.ListAttemptsResponse{Attempts: []*apiv1.Attempt{{Step: evil, Shard: r.Msg.GetShard(), Number: 2, State: "ERROR", Worker: evil, ErrorMessage: evil, ErrorStack: evil}}})
+	return answer(&apiv1.ListAttemptsResponse{Attempts: []*apiv1.Attempt{{
+		Step: evil, Shard: r.Msg.GetShard(), Number: 2, State: "ERROR", Worker: evil, ErrorMessage: evil, ErrorStack: evil,
+	}}})
 }
 
 func (n *node) ListSaved(context.Context, *connect.Request[apiv1.ListSavedRequest]) (*connect.Response[apiv1.ListSavedResponse], error) {
@@ -188,15 +209,20 @@ func (n *node) ListWebhooks(context.Context, *connect.Request[apiv1.ListWebhooks
 }
 
 func (n *node) ListDeliveries(context.Context, *connect.Request[apiv1.ListDeliveriesRequest]) (*connect.Response[apiv1.ListDeliveriesResponse], error) {
-	return answer(&apiv1.ListDeliveriesResponse{Deliveries: []*apiv1.Delivery{{Id: "d1", Endpoint: evil, Event: "job.failure", Job: id, State: "FAILED", LastStatus: 500, LastError: evil, Body: []byte(evil)}}})
+	return answer(&apiv1.ListDeliveriesResponse{Deliveries: []*apiv1.Delivery{{
+		Id: "d1", Endpoint: evil, Event: "job.failure", Job: id, State: "FAILED", LastStatus: 500, LastError: evil,
+		Body: []byte(evil),
+	}}})
 }
 
 func (n *node) SetWebhook(_ context.Context, r *connect.Request[apiv1.SetWebhookRequest]) (*connect.Response[apiv1.SetWebhookResponse], error) {
 	m := r.Msg
 	if m.GetSource() != nil {
-		n.done = append(n.done, fmt.Sprintf("%s runs %s, signed as %s by %q, of %q", m.GetName().GetSource(), m.GetSource().GetGraph(), m.GetSource().GetScheme(), m.GetSecrets(), m.GetSource().GetEvents()))
+		n.done = append(n.done, fmt.Sprintf("%s runs %s, signed as %s by %q, of %q", m.GetName().GetSource(),
+			m.GetSource().GetGraph(), m.GetSource().GetScheme(), m.GetSecrets(), m.GetSource().GetEvents()))
 	} else {
-		n.done = append(n.done, fmt.Sprintf("%s at %s gets %q of %q, %d secrets, rotate %v", m.GetName().GetEndpoint(), m.GetEndpoint().GetUrl(), m.GetEndpoint().GetEvents(), m.GetEndpoint().GetWorkflows(), len(m.GetSecrets()), m.GetRotate()))
+		n.done = append(n.done, fmt.Sprintf("%s at %s gets %q of %q, %d secrets, rotate %v", m.GetName().GetEndpoint(),
+			m.GetEndpoint().GetUrl(), m.GetEndpoint().GetEvents(), m.GetEndpoint().GetWorkflows(), len(m.GetSecrets()), m.GetRotate()))
 	}
 	return answer(&apiv1.SetWebhookResponse{})
 }
@@ -211,12 +237,16 @@ func (n *node) ListTokens(context.Context, *connect.Request[apiv1.ListTokensRequ
 
 func (n *node) ListNamespaces(context.Context, *connect.Request[apiv1.ListNamespacesRequest]) (*connect.Response[apiv1.ListNamespacesResponse], error) {
 	jobs := uint64(70)
-	return answer(&apiv1.ListNamespacesResponse{Namespaces: []*apiv1.Namespace{{Name: evil, UnfinishedJobs: 12, EndedJobs: 34, Quota: &apiv1.Quota{Jobs: &jobs}}, {Name: "plain"}, {Name: "old", Deleting: true}}})
+	return answer(&apiv1.ListNamespacesResponse{Namespaces: []*apiv1.Namespace{
+		{Name: evil, UnfinishedJobs: 12, EndedJobs: 34, Quota: &apiv1.Quota{Jobs: &jobs}}, {Name: "plain"},
+		{Name: "old", Deleting: true},
+	}})
 }
 
 func (n *node) SetNamespace(_ context.Context, r *connect.Request[apiv1.SetNamespaceRequest]) (*connect.Response[apiv1.SetNamespaceResponse], error) {
 	q := r.Msg.GetQuota()
-	n.done = append(n.done, fmt.Sprintf("%s %d jobs %d bytes %d/%d %d slots", r.Msg.GetName(), q.GetJobs(), q.GetBytes(), q.GetRate().GetN(), q.GetRate().GetPeriodMs(), q.GetSlots()))
+	n.done = append(n.done, fmt.Sprintf("%s %d jobs %d bytes %d/%d %d slots", r.Msg.GetName(), q.GetJobs(),
+		q.GetBytes(), q.GetRate().GetN(), q.GetRate().GetPeriodMs(), q.GetSlots()))
 	return answer(&apiv1.SetNamespaceResponse{})
 }
 
@@ -293,7 +323,15 @@ var token = regexp.MustCompile(`name="token" value="(\w+)"`)
 
 func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 	_, at := serve(t)
-	for _, page := range []string{"overview", "jobs", "job?id=" + id, "task?step=plan&id=" + id, "map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil), "dead", "queues", "workers", "retries", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E", "versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x", "limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id, "deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start", "bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil)} {
+	for _, page := range []string{
+		"overview", "jobs", "job?id=" + id, "task?step=plan&id=" + id,
+		"map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil),
+		"dead", "queues", "workers", "retries", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
+		"versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x",
+		"limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id,
+		"deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start",
+		"bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil),
+	} {
 		status, body := get(t, at+page)
 		if status != http.StatusOK || strings.Contains(body, "cannot render this page") || strings.Contains(body, "<script>") {
 			t.Errorf("%s: %d\n%s", page, status, body)
@@ -321,7 +359,8 @@ func TestPages_SayWhyTheyShowNothing(t *testing.T) {
 	}
 }
 
-// A page goes on at a node that can be reached, and only when the browser uses the addresses of the nodes.
+// A page goes on at a node that can be reached, and only when the browser uses the addresses of the
+// nodes.
 func TestPages_KnowWhereToGoOn(t *testing.T) {
 	n, at := serve(t)
 	if _, body := get(t, at+"jobs"); !strings.Contains(body, `data-asked="`+n.address+`" data-nodes="http://n3:7400/ui/ "`) {
@@ -368,10 +407,15 @@ func TestActions_TakeTheTokenOfThePage(t *testing.T) {
 			t.Errorf("%s: %d, %v", name, status, n.done)
 		}
 	}
-	if status, to := post(func(url.Values, http.Header) {}); status != http.StatusSeeOther || to != "queues?namespace=eu" || len(n.done) != 1 || n.done[0] != "pause eu/mail" {
+	if status, to := post(func(url.Values, http.Header) {}); status != http.StatusSeeOther ||
+		to != "queues?namespace=eu" || len(n.done) != 1 || n.done[0] != "pause eu/mail" {
 		t.Errorf("the page's own form: %d to %s, %v", status, to, n.done)
 	}
-	if status, to := post(func(f url.Values, _ http.Header) { f.Set("do", "task.run"); f.Set("input", ` {"n":1} `) }); status != http.StatusSeeOther || to != "job?id="+id+"&namespace=eu" || n.done[1] != `{"n":1}` {
+	if status, to := post(func(f url.Values, _ http.Header) {
+		f.Set("do", "task.run")
+		f.Set("input",
+			` {"n":1} `)
+	}); status != http.StatusSeeOther || to != "job?id="+id+"&namespace=eu" || n.done[1] != `{"n":1}` {
 		t.Errorf("a task is run: %d to %s, %v", status, to, n.done)
 	}
 	for _, back := range []string{"http://elsewhere.example/", "//elsewhere.example", "/etc", "javascript:alert(1)", "nothing"} {
@@ -381,11 +425,15 @@ func TestActions_TakeTheTokenOfThePage(t *testing.T) {
 	}
 }
 
-// The secret of a new token is in the answer to the form and nowhere else: no address, and no page that is asked for again, has it.
+// The secret of a new token is in the answer to the form and nowhere else: no address, and no page
+// that is asked for again, has it.
 func TestActions_ATokenIsShownOnce(t *testing.T) {
 	n, at := serve(t)
 	_, body := get(t, at+"tokens")
-	res, err := client.PostForm(at+"do", url.Values{"token": {token.FindStringSubmatch(body)[1]}, "do": {"token.create"}, "name": {"mailer"}, "role": {"work"}, "namespaces": {"eu, us"}, "queues": {"mail"}, "back": {"tokens"}})
+	res, err := client.PostForm(at+"do", url.Values{
+		"token": {token.FindStringSubmatch(body)[1]}, "do": {"token.create"}, "name": {"mailer"}, "role": {"work"},
+		"namespaces": {"eu, us"}, "queues": {"mail"}, "back": {"tokens"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -408,11 +456,23 @@ func TestWebhooks_AreSetByForms(t *testing.T) {
 		want   string
 		secret bool
 	}{
-		{url.Values{"do": {"endpoint.set"}, "name": {"crm"}, "url": {"https://crm.example/"}, "event": {"job.failure", "task.dead"}, "workflows": {"mail, report"}},
+		{url.Values{
+			"do": {"endpoint.set"}, "name": {"crm"}, "url": {"https://crm.example/"},
+			"event": {"job.failure", "task.dead"}, "workflows": {"mail, report"},
+		},
 			`crm at https://crm.example/ gets ["job.failure" "task.dead"] of ["mail" "report"], 1 secrets, rotate false`, true},
-		{url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}}, evil + ` at https://crm.example/ gets [] of [], 0 secrets, rotate false`, false},
-		{url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}, "rotate": {"true"}}, evil + ` at https://crm.example/ gets [] of [], 1 secrets, rotate true`, true},
-		{url.Values{"do": {"source.set"}, "name": {"shop"}, "task": {"paid"}, "scheme": {"stripe"}, "secret": {"whsec_x"}, "events": {"charge.paid"}}, `"task":"paid"`, false},
+		{
+			url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}},
+			evil + ` at https://crm.example/ gets [] of [], 0 secrets, rotate false`, false,
+		},
+		{
+			url.Values{"do": {"endpoint.set"}, "name": {evil}, "url": {"https://crm.example/"}, "rotate": {"true"}},
+			evil + ` at https://crm.example/ gets [] of [], 1 secrets, rotate true`, true,
+		},
+		{
+			url.Values{"do": {"source.set"}, "name": {"shop"}, "task": {"paid"}, "scheme": {"stripe"},
+				"secret": {"whsec_x"}, "events": {"charge.paid"}}, `"task":"paid"`, false,
+		},
 	} {
 		n.done = nil
 		status, _, body := submit(t, at, "webhooks", c.form)
@@ -469,7 +529,8 @@ func TestActions_HaveTheirControls(t *testing.T) {
 		for _, found := range control.FindAllSubmatch(text, -1) {
 			do := string(found[1])
 			seen[do] = true
-			if actions[do] == nil && do != "jobs.all" && do != "retries.now" && do != "job.again" && do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
+			if actions[do] == nil && do != "jobs.all" && do != "retries.now" && do != "job.again" &&
+				do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
 				t.Errorf("%s has a button for %s, and there is no such action", name, do)
 			}
 		}
@@ -496,7 +557,8 @@ func TestBulk_HitsWhatItHasNamed(t *testing.T) {
 	if status, _, _ := submit(t, at, "bulk?do=retry&state=FAILURE", form("00000000000000000000000000")); status != http.StatusSeeOther || len(n.done) > 0 {
 		t.Errorf("a job that came later: %d, %v", status, n.done)
 	}
-	if status, to, _ := submit(t, at, "bulk?do=retry&state=FAILURE", form(id)); status != http.StatusSeeOther || to != "jobs?state=FAILURE" || len(n.done) != 1 || n.done[0] != "retry "+id {
+	if status, to, _ := submit(t, at, "bulk?do=retry&state=FAILURE", form(id)); status != http.StatusSeeOther ||
+		to != "jobs?state=FAILURE" || len(n.done) != 1 || n.done[0] != "retry "+id {
 		t.Errorf("%d to %s, %v", status, to, n.done)
 	}
 }
@@ -516,13 +578,24 @@ func TestForms_SayWhatTheyCannotRead(t *testing.T) {
 		page, want string
 		form       url.Values
 	}{
-		{"limits", "QUEUE mail RATE 5 in 60000", url.Values{"do": {"limit.set"}, "scope": {"QUEUE"}, "name": {"mail"}, "kind": {"RATE"}, "n": {"5"}, "period": {"1m"}}},
-		{"limits", "TASK mail WINDOW 1 in 1299600000", url.Values{"do": {"limit.set"}, "scope": {"TASK"}, "name": {"mail"}, "kind": {"WINDOW"}, "n": {"1"}, "period": {"2w1d1h"}}},
+		{
+			"limits", "QUEUE mail RATE 5 in 60000",
+			url.Values{"do": {"limit.set"}, "scope": {"QUEUE"}, "name": {"mail"}, "kind": {"RATE"}, "n": {"5"},
+				"period": {"1m"}},
+		},
+		{
+			"limits", "TASK mail WINDOW 1 in 1299600000",
+			url.Values{"do": {"limit.set"}, "scope": {"TASK"}, "name": {"mail"}, "kind": {"WINDOW"}, "n": {"1"},
+				"period": {"2w1d1h"}},
+		},
 		{"limits", "“a” is not a number", url.Values{"do": {"limit.set"}, "name": {"mail"}, "n": {"a"}}},
 		{"schedule?name=nightly", "nightly every 7200000 cron  graph kept", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"2h"}}},
 		{"schedule?name=nightly", "“soon” is not a duration", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"soon"}}},
 		{"schedule?name=nightly", "“soon” is not a valid time", url.Values{"do": {"schedule.backfill"}, "name": {"nightly"}, "from": {"soon"}}},
-		{"namespaces", "eu 5 jobs 2000000 bytes 0/1000 7 slots", url.Values{"do": {"namespace.set"}, "name": {"eu"}, "jobs": {"5"}, "megabytes": {"2"}, "slots": {"7"}}},
+		{
+			"namespaces", "eu 5 jobs 2000000 bytes 0/1000 7 slots",
+			url.Values{"do": {"namespace.set"}, "name": {"eu"}, "jobs": {"5"}, "megabytes": {"2"}, "slots": {"7"}},
+		},
 		{"job?id=" + id, "decided to " + id + ": [1]", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {" [1] "}}},
 		{"job?id=" + id, "the input is not JSON", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {"yes"}}},
 		{"queue?name=mail", "“3x” is not a duration", url.Values{"do": {"queue.set"}, "name": {"mail"}, "ageing": {"3x"}}},
@@ -532,13 +605,15 @@ func TestForms_SayWhatTheyCannotRead(t *testing.T) {
 		if status == http.StatusSeeOther {
 			body = strings.Join(n.done, "\n")
 		}
-		if body = strings.ReplaceAll(strings.ReplaceAll(body, "&#34;", `"`), `\"`, ""); !strings.Contains(body, strings.NewReplacer("“", `"`, "”", `"`).Replace(c.want)) {
+		if body = strings.ReplaceAll(strings.ReplaceAll(body, "&#34;", `"`), `\"`, ""); !strings.Contains(body,
+			strings.NewReplacer("“", `"`, "”", `"`).Replace(c.want)) {
 			t.Errorf("%v: %d %s", c.form, status, body)
 		}
 	}
 }
 
-// The policy allows the decoder that the browser's user has named, and nothing that a wrong address could smuggle in.
+// The policy allows the decoder that the browser's user has named, and nothing that a wrong address
+// could smuggle in.
 func TestDecoder_IsAllowedByThePolicy(t *testing.T) {
 	_, at := serve(t)
 	defer submit(t, at, "jobs", url.Values{"do": {"decoder.set"}}) // the other tests share the browser
@@ -586,7 +661,10 @@ func TestActions_AreTakenByEachNode(t *testing.T) {
 func TestRunTask_WhatWasTypedStaysWhenItIsRefused(t *testing.T) {
 	n, at := serve(t)
 	_, body := get(t, at+"jobs")
-	form := url.Values{"token": token.FindStringSubmatch(body)[1:], "do": {"task.run"}, "name": {"mail"}, "queue": {"slow"}, "namespace": {"eu"}, "input": {`{"to": "you",}`}}
+	form := url.Values{
+		"token": token.FindStringSubmatch(body)[1:], "do": {"task.run"}, "name": {"mail"}, "queue": {"slow"},
+		"namespace": {"eu"}, "input": {`{"to": "you",}`},
+	}
 	run := func() (int, string) {
 		res, err := client.PostForm(at+"do", form)
 		if err != nil {
@@ -603,7 +681,10 @@ func TestRunTask_WhatWasTypedStaysWhenItIsRefused(t *testing.T) {
 	if status != http.StatusConflict || len(n.done) > 0 {
 		t.Errorf("%d, %v", status, n.done)
 	}
-	for _, typed := range []string{`name="name" value="mail"`, `name="queue" value="slow"`, `name="namespace" value="eu"`, "{&#34;to&#34;: &#34;you&#34;,}</textarea>"} {
+	for _, typed := range []string{
+		`name="name" value="mail"`, `name="queue" value="slow"`, `name="namespace" value="eu"`,
+		"{&#34;to&#34;: &#34;you&#34;,}</textarea>",
+	} {
 		if !strings.Contains(body, typed) {
 			t.Errorf("%s is gone:\n%s", typed, body)
 		}
@@ -658,7 +739,8 @@ func TestLive_SendsWhatHasChanged(t *testing.T) {
 
 func TestJob_ShowsTheBeginningOfALargeInput(t *testing.T) {
 	d := &dashboard{api: &node{}, streams: streams(&node{})}
-	if v, err := d.read(t.Context(), &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Input{Input: true}}, valueMax); err != nil || !v.Cut || len(v.Text) != valueMax || !strings.HasPrefix(v.Text, evil) {
+	if v, err := d.read(t.Context(), &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Input{Input: true}},
+		maxValueBytes); err != nil || !v.Cut || len(v.Text) != maxValueBytes || !strings.HasPrefix(v.Text, evil) {
 		t.Errorf("%d bytes, cut %t, %v", len(v.Text), v.Cut, err)
 	}
 }
@@ -706,7 +788,7 @@ func TestMap_SendsItsPicture(t *testing.T) {
 // A log is read on from where the last look has ended, and the page has its last lines.
 func TestTask_ShowsTheEndOfItsLog(t *testing.T) {
 	d := &dashboard{api: &node{}}
-	seen := new(memory)
+	seen := new(pageState)
 	for range logLines + 3 {
 		if _, err := d.task(t.Context(), url.Values{"id": {id}, "step": {"plan"}}, seen); err != nil {
 			t.Fatal(err)
@@ -727,7 +809,7 @@ func TestTask_SaysWhatThereIsNot(t *testing.T) {
 }
 
 func TestLines_SayHowManyAreMissing(t *testing.T) {
-	if l := first(make([]int, linesMax+3)); len(l.Rows) != linesMax || l.More != 3 {
+	if l := first(make([]int, maxLines+3)); len(l.Rows) != maxLines || l.More != 3 {
 		t.Errorf("%d, and %d more", len(l.Rows), l.More)
 	}
 	if l := first([]int{1}); len(l.Rows) != 1 || l.More != 0 {
@@ -740,7 +822,7 @@ func TestGraph_AStepStandsAfterThoseThatItWaitsFor(t *testing.T) {
 	if g.Boxes[2].X <= g.Boxes[0].X || g.Boxes[3].X <= g.Boxes[2].X || g.Boxes[0].Y == g.Boxes[1].Y || len(g.Edges) != 3 {
 		t.Errorf("%+v", g)
 	}
-	if layOut(make([]*apiv1.StepStatus, drawnMax+1)) != nil {
+	if layOut(make([]*apiv1.StepStatus, maxDrawnSteps+1)) != nil {
 		t.Error("a graph that is too large is drawn")
 	}
 }
@@ -757,20 +839,26 @@ func TestWaits_AreThoseForSignals(t *testing.T) {
 	}
 }
 
-// What ran before can be started again, as it was or with another input. What was typed stays when it is refused.
+// What ran before can be started again, as it was or with another input. What was typed stays when
+// it is refused.
 func TestStart_IsFilledAsTheLastJobWas(t *testing.T) {
 	n, at := serve(t)
 	for page, want := range map[string]string{
-		"start": `href="start?name=%3Cscript`, "start?name=mail": `name="name" value="` + id, "start?like=" + id: `name="name" value="` + id, "job?id=" + id: "start?like=" + id,
+		"start": `href="start?name=%3Cscript`, "start?name=mail": `name="name" value="` + id,
+		"start?like=" + id: `name="name" value="` + id, "job?id=" + id: "start?like=" + id,
 	} {
 		if _, body := get(t, at+page); !strings.Contains(body, want) {
 			t.Errorf("%s has no %s:\n%s", page, want, body)
 		}
 	}
-	if status, _, body := submit(t, at, "start?like="+id, url.Values{"do": {"job.again"}, "name": {id}, "input": {`{"a":`}}); status != http.StatusConflict || !strings.Contains(body, "{&#34;a&#34;:</textarea>") {
+	if status, _, body := submit(t, at, "start?like="+id,
+		url.Values{"do": {"job.again"}, "name": {id}, "input": {`{"a":`}}); status != http.StatusConflict ||
+		!strings.Contains(body, "{&#34;a&#34;:</textarea>") {
 		t.Errorf("%d %s", status, body)
 	}
-	if status, to, body := submit(t, at, "start?like="+id, url.Values{"do": {"job.again"}, "name": {id}, "input": {`{"a":1}`}}); status != http.StatusSeeOther || !strings.HasPrefix(to, "job?id=") {
+	if status, to, body := submit(t, at, "start?like="+id,
+		url.Values{"do": {"job.again"}, "name": {id}, "input": {`{"a":1}`}}); status != http.StatusSeeOther ||
+		!strings.HasPrefix(to, "job?id=") {
 		t.Errorf("%d %s %s, %v", status, to, body, n.done)
 	}
 }
@@ -782,19 +870,20 @@ func TestLinks_AreOfThePlaceWhereTheBrowserIs(t *testing.T) {
 	} {
 		r := httptest.NewRequest("POST", "/ui/do", nil)
 		r.Header.Set("Referer", c.referer)
-		if got := reached(r); got != c.want {
+		if got := externalURL(r); got != c.want {
 			t.Errorf("%s: %s, want %s", c.referer, got, c.want)
 		}
 	}
 }
 
 func TestLinks_SayWhatCanBeAnswered(t *testing.T) {
-	got, err := answers(url.Values{"answers": {"Yes={\"by\":\"a=b\"}\r\n\r\n No \n"}})
-	if err != nil || len(got) != 2 || got[0].GetLabel() != "Yes" || string(got[0].GetValue()) != `{"by":"a=b"}` || got[1].GetLabel() != "No" || string(got[1].GetValue()) != "null" {
+	got, err := answersField(url.Values{"answers": {"Yes={\"by\":\"a=b\"}\r\n\r\n No \n"}})
+	if err != nil || len(got) != 2 || got[0].GetLabel() != "Yes" || string(got[0].GetValue()) != `{"by":"a=b"}` ||
+		got[1].GetLabel() != "No" || string(got[1].GetValue()) != "null" {
 		t.Errorf("%v %v", got, err)
 	}
 	for _, text := range []string{"", " \n", "Yes=maybe"} {
-		if got, err := answers(url.Values{"answers": {text}}); err == nil {
+		if got, err := answersField(url.Values{"answers": {text}}); err == nil {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
@@ -809,11 +898,12 @@ func (b *busy) GetJob(context.Context, *connect.Request[apiv1.GetJobRequest]) (*
 	return answer(&apiv1.GetJobResponse{Job: j})
 }
 
-// The first answer of a large map that runs has what costs nothing to know; the stream brings the rest.
+// The first answer of a large map that runs has what costs nothing to know; the stream brings the
+// rest.
 func TestMap_ALargeOneIsThereAtOnce(t *testing.T) {
 	d := &dashboard{api: new(busy)}
 	for alone, want := range map[bool]int{true: 0, false: 1} {
-		v, err := d.items(t.Context(), url.Values{"id": {id}, "step": {evil}}, &memory{alone: alone})
+		v, err := d.items(t.Context(), url.Values{"id": {id}, "step": {evil}}, &pageState{initial: alone})
 		if err != nil || len(v.(*mapView).Groups) != want {
 			t.Errorf("alone %t: %+v, %v", alone, v, err)
 		}

@@ -8,14 +8,15 @@ import (
 	"strings"
 )
 
-// A browser can have values that programs have encoded decoded by a server that its user runs. Its address is in a cookie, since the page's
-// policy has to allow it; the node neither asks it nor sees what it answers.
+// The browser can decode values that applications have encoded, by calling a decoder service that
+// the user runs. Its URL is in a cookie, because the content security policy must allow it. The
+// node never calls the decoder or sees its responses.
 
 const decoderCookie = "fanfold-decoder"
 
 var decoderHost = regexp.MustCompile(`^([A-Za-z0-9.-]+|\[[0-9a-fA-F:]+\])(:[0-9]{1,5})?$`)
 
-// decoderOf is the address of the request's decoder, with the origin that the policy allows; "": none.
+// decoderOf returns the URL and the origin of the request's decoder, or "" if it has none.
 func decoderOf(r *http.Request) (address, origin string) {
 	c, err := r.Cookie(decoderCookie)
 	if err != nil {
@@ -40,7 +41,7 @@ func decoderURL(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// setDecoder keeps a decoder's address in the browser, or forgets it when the field is empty.
+// setDecoder stores the decoder's URL in the cookie, or deletes the cookie if the field is empty.
 func (d *dashboard) setDecoder(w http.ResponseWriter, r *http.Request) {
 	text := r.PostForm.Get("decoder")
 	c := &http.Cookie{Name: decoderCookie, MaxAge: 365 * 24 * 3600, HttpOnly: true, SameSite: http.SameSiteLaxMode}
@@ -53,5 +54,5 @@ func (d *dashboard) setDecoder(w http.ResponseWriter, r *http.Request) {
 		c.Value = url.QueryEscape(u.String())
 	}
 	http.SetCookie(w, c)
-	goTo(w, d.back(r.PostForm.Get("back")), http.StatusSeeOther)
+	redirect(w, d.back(r.PostForm.Get("back")), http.StatusSeeOther)
 }

@@ -1,9 +1,10 @@
-// Package dashboard shows what a cluster does, and steers it, in a browser.
+// Package dashboard serves the web UI for monitoring and managing a cluster.
 //
-// Pages are made here, from the answers of the API that everybody uses; a small script only puts newer ones in their place. All pages
-// are files of one folder and link to each other by relative addresses, with all that they show in the query: a link shows somebody
-// else the same, and a proxy may put the folder anywhere.
+// Pages are rendered on the server from responses of the public API, and a small script swaps in
+// updates from a server-sent event stream. Pages link to each other with relative URLs and keep all
+// their state in the query, so a link can be shared, and a proxy may serve them under any prefix.
 //
-// Where to start reading: dashboard.go lists the pages and what is served; overview.go, jobs.go, queue.go and views.go ask for what they show, actions.go is what their
-// buttons do, live.go sends what has changed. To add a page: a view, a template in pages/, a line in dashboard.go.
+// dashboard.go lists the pages and routes, actions.go lists what their buttons do, and live.go
+// streams the updates. Most other files load the data of one page or a group of pages. A new page
+// needs a view function, a template in pages/, and a line in dashboard.go.
 package dashboard

@@ -11,14 +11,14 @@ import (
 // timeField is the layout of a datetime-local input, here in UTC. Browsers leave out zero seconds.
 const timeField = "2006-01-02T15:04:05"
 
-// filter selects jobs, as the address of the jobs page has it.
+// filter selects jobs. It is the query of the jobs page.
 type filter struct {
 	Namespace, State, Workflow string
 	Queue, Task, Partition     string
-	Text                       string // that they mention
-	Part                       string // the job of which they are steps
+	Text                       string // substring to search for
+	Part                       string // ID of the parent job
 	Since, Until               string // as timeField
-	Time                       string // what they refer to; see apiv1.JobTime
+	Time                       string // which of a job's times Since and Until apply to; see apiv1.JobTime
 	Errors                     bool
 }
 
@@ -77,7 +77,7 @@ func (f filter) times() (*apiv1.JobTime, error) {
 			at, err = time.Parse(timeField, text+":00")
 		}
 		if err != nil || at.UnixMilli() <= 0 {
-			return nil, noSuch("invalid time " + text + ": use a form such as 2026-01-02T15:04:05, in UTC")
+			return nil, notFound("invalid time " + text + ": use a form such as 2026-01-02T15:04:05, in UTC")
 		}
 		ms[i] = at.UnixMilli()
 	}

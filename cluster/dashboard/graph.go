@@ -6,18 +6,19 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// A job's steps are drawn from left to right, each in the column after the last that it waits for. A map is one box.
+// A job's steps are drawn from left to right, each in the column after its last dependency. A map
+// is one box.
 const (
 	boxWidth, boxHeight = 170, 46
 	gapX, gapY          = 56, 16
-	// drawnMax bounds the picture: larger graphs are a list.
-	drawnMax = 120
+	// maxDrawnSteps limits the drawing. Larger graphs are only listed.
+	maxDrawnSteps = 120
 )
 
 type graph struct {
 	Width, Height int
 	Boxes         []box
-	Edges         []string // paths
+	Edges         []string // SVG paths
 }
 
 type box struct {
@@ -27,7 +28,7 @@ type box struct {
 	Step        *apiv1.StepStatus
 }
 
-// stepAddress is the page of a step: its task, or for a map the picture of its items.
+// stepAddress returns the page of a step: the task page, or the map page for a map.
 func stepAddress(id, ns string, s *apiv1.StepStatus) string {
 	page := "task"
 	if s.GetKind() == "map" {
@@ -36,15 +37,15 @@ func stepAddress(id, ns string, s *apiv1.StepStatus) string {
 	return address(page, "id", id, "namespace", ns, "step", s.GetName())
 }
 
-// layOut draws the steps; nil: one step alone, or too many.
+// layOut positions the steps. It returns nil for a single step, or for too many.
 func layOut(steps []*apiv1.StepStatus) *graph {
-	if len(steps) < 2 || len(steps) > drawnMax {
+	if len(steps) < 2 || len(steps) > maxDrawnSteps {
 		return nil
 	}
 	at := map[string]int{}
-	columns := map[int]int{} // how many boxes each has
+	columns := map[int]int{} // number of boxes in each column
 	g := &graph{}
-	for i, s := range steps { // a step comes after those that it waits for
+	for i, s := range steps { // steps are in topological order
 		column := 0
 		for _, name := range s.GetAfter() {
 			if before, ok := at[name]; ok {
@@ -65,7 +66,7 @@ func layOut(steps []*apiv1.StepStatus) *graph {
 			if before, ok := at[name]; ok && before != i {
 				from := g.Boxes[before]
 				x1, y1, x2, y2 := from.X+boxWidth, from.Y+boxHeight/2, b.X, b.Y+boxHeight/2
-				bend := x2 - gapX // in the gap before the box: on its way an edge stays in its row
+				bend := x2 - gapX // an edge stays in its row until the gap before the box
 				g.Edges = append(g.Edges, fmt.Sprintf("M%d %d H%d C%d %d %d %d %d %d", x1, y1, bend, bend+gapX/2, y1, bend+gapX/2, y2, x2, y2))
 			}
 		}

@@ -29,7 +29,7 @@ type historyView struct {
 	*chart.Set
 	Ranges []tab
 	Totals []*apiv1.HistoryTotal
-	jobs   filter // of the charts
+	jobs   filter // selects the jobs that the charts cover
 }
 
 // history reads the charts of a page whose address has the query q.
@@ -44,7 +44,10 @@ func (d *dashboard) history(ctx context.Context, q url.Values, request *apiv1.Ge
 	if err != nil {
 		return nil, err
 	}
-	v := &historyView{Set: chart.New(res), Totals: res.GetTotals(), jobs: filter{Namespace: request.GetNamespace(), Queue: request.GetQueue(), Task: request.GetTask(), Time: "ACTIVE"}}
+	v := &historyView{
+		Set: chart.New(res), Totals: res.GetTotals(),
+		jobs: filter{Namespace: request.GetNamespace(), Queue: request.GetQueue(), Task: request.GetTask(), Time: "ACTIVE"},
+	}
 	for _, r := range ranges {
 		href := address("", "namespace", q.Get("namespace"), "name", q.Get("name"), "range", r.name)
 		v.Ranges = append(v.Ranges, tab{Title: r.title, Href: href, Here: r.span.Milliseconds() == v.StepMS*int64(v.Points)})
@@ -52,8 +55,8 @@ func (d *dashboard) history(ctx context.Context, q url.Values, request *apiv1.Ge
 	return v, nil
 }
 
-// Jobs returns the address of the jobs behind a chart, at the point that starts at a time. With time
-// 0 it lacks the times, which the chart's script adds.
+// Jobs returns the address of the jobs behind a chart, at the point that starts at a time. With
+// time 0 it lacks the times, which the chart's script adds.
 func (v *historyView) Jobs(c chart.Chart, atMS int64) string {
 	f := v.jobs
 	f.Errors = c.Errors

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -22,7 +24,7 @@ var jobStates = []struct {
 // countsView is a row of links to the jobs of a filter, by state.
 type countsView struct {
 	Tabs    []tab
-	Counted bool // searches and child jobs are not
+	Counted bool // false for searches and child jobs, which cannot be counted
 	Partial bool
 	Groups  []*apiv1.JobCounts
 	total   *apiv1.JobCounts
@@ -58,17 +60,17 @@ func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsVie
 
 type jobsView struct {
 	filter
-	found
+	jobList
 	Counts   *countsView
-	Bulks    []string // what can be done to all jobs of the filter
-	Selected []string // and to some of those on this page
+	Bulks    []string // actions that apply to all jobs of the filter
+	Selected []string // actions that apply to some job on this page
 }
 
-func (d *dashboard) jobs(ctx context.Context, q url.Values, seen *memory) (any, error) {
+func (d *dashboard) jobs(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	began := time.Now()
 	v := &jobsView{filter: filterOf(q)}
 	var err error
-	if v.found, err = d.find(ctx, v.filter, q.Get("after"), rowsMax, findFor); err != nil {
+	if v.jobList, err = d.find(ctx, v.filter, q.Get("after"), maxRows, listTimeout); err != nil {
 		return nil, err
 	}
 	if v.Counts, err = d.counts(ctx, v.filter, ""); err != nil {
@@ -82,7 +84,7 @@ func (d *dashboard) jobs(ctx context.Context, q url.Values, seen *memory) (any, 
 			v.Selected = append(v.Selected, do)
 		}
 	}
-	seen.paid(time.Since(began))
+	state.recordCost(time.Since(began))
 	return v, nil
 }
 
@@ -102,7 +104,8 @@ func lastError(j *apiv1.JobStatus) string {
 	return ""
 }
 
-// attempt is the attempt that a job is at, or the most that a step of a finished job took.
+// attempt returns a job's current attempt or, for a finished job, the most attempts that any step
+// took.
 func attempt(j *apiv1.JobStatus) (n uint32) {
 	if j.GetActivity() != nil {
 		return j.GetActivity().GetAttempt()
@@ -119,12 +122,14 @@ type retriesView struct {
 }
 
 func (d *dashboard) retryGroups(ctx context.Context, f filter, fingerprint string) (*retriesView, error) {
-	res, err := call(ctx, d.api.ListRetries, &apiv1.ListRetriesRequest{Namespace: f.Namespace, Queue: f.Queue, Task: f.Task, Fingerprint: fingerprint, Consistency: stale})
+	res, err := call(ctx, d.api.ListRetries, &apiv1.ListRetriesRequest{
+		Namespace: f.Namespace, Queue: f.Queue, Task: f.Task, Fingerprint: fingerprint, Consistency: stale,
+	})
 	return &retriesView{res, f}, err
 }
 
-func (d *dashboard) retries(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	defer seen.timed()()
+func (d *dashboard) retries(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
 	return d.retryGroups(ctx, filterOf(q), "")
 }
 
@@ -136,4 +141,61 @@ func (d *dashboard) retryGroup(ctx context.Context, form url.Values) (string, er
 		return "", err
 	}
 	return "", d.each(ctx, actions["job.now"], f.Namespace, v.GetGroups()[0].GetJobs())
+}
+
+const (
+	listPageSize = 500 // jobs per API call
+	listTimeout  = 100 * time.Millisecond
+)
+
+// jobList is a page of jobs.
+type jobList struct {
+	Jobs     []*apiv1.JobStatus
+	Next     string // token of the next page; "" if there is none
+	Searched uint64 // number of jobs examined
+}
+
+// Back returns the creation time of the oldest job that an unfinished search reached, or 0 if the
+// search is complete.
+func (f jobList) Back() int64 {
+	id, err := ulid.ParseStrict(f.Next)
+	if err != nil {
+		return 0
+	}
+	return int64(id.Time())
+}
+
+// find lists up to limit jobs after a page token ("" starts at the newest). It returns a partial
+// list after timeout.
+func (d *dashboard) find(ctx context.Context, f filter, after string, limit int, timeout time.Duration) (jobList, error) {
+	times, err := f.times()
+	if err != nil {
+		return jobList{}, err
+	}
+	q := &apiv1.ListJobsRequest{
+		Namespace: f.Namespace, State: f.State, Workflow: f.Workflow, Text: f.Text, PartOf: f.Part, PageToken: after, Consistency: stale,
+		Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: times, WithErrors: f.Errors, WithInput: limit <= maxRows,
+	}
+	var all jobList
+	for end := time.Now().Add(timeout); ; {
+		q.PageSize = uint32(min(limit-len(all.Jobs), listPageSize))
+		res, err := call(ctx, d.api.ListJobs, q)
+		if err != nil {
+			return all, err
+		}
+		all.Jobs = append(all.Jobs, res.GetJobs()...)
+		all.Searched += res.GetSearched()
+		all.Next = res.GetNextPageToken()
+		q.PageToken = all.Next
+		if all.Next == "" || len(all.Jobs) == limit || time.Now().After(end) {
+			return all, nil
+		}
+	}
+}
+
+func (d *dashboard) versions(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	began := time.Now()
+	res, err := call(ctx, d.api.ListVersions, &apiv1.ListVersionsRequest{Namespace: q.Get("namespace"), Workflow: q.Get("workflow"), Consistency: stale})
+	state.recordCost(time.Since(began))
+	return res, err
 }

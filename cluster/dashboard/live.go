@@ -9,15 +9,17 @@ import (
 )
 
 const (
-	liveEvery = time.Second
-	restMax   = 5 * time.Second
-	// liveMax bounds the pages that are kept up to date at a time; others show what was when they were opened.
-	liveMax = 200
-	// liveFor is how long a stream lasts. The browser opens another, so that a proxy's limit is nobody's problem.
-	liveFor = 10 * time.Minute
+	minRefreshDelay = time.Second
+	maxRefreshDelay = 5 * time.Second
+	// maxLiveStreams limits the pages that are updated live. Further pages stay as they were
+	// loaded.
+	maxLiveStreams = 200
+	// streamLifetime is how long a stream lasts. The browser then opens another, which avoids the
+	// timeouts of proxies.
+	streamLifetime = 10 * time.Minute
 )
 
-// stream sends the inside of a page whenever it has changed.
+// stream sends a page's content as a server-sent event whenever it changes.
 func (d *dashboard) stream(w http.ResponseWriter, r *http.Request, name string, p page) {
 	select {
 	case d.live <- struct{}{}:
@@ -28,27 +30,27 @@ func (d *dashboard) stream(w http.ResponseWriter, r *http.Request, name string, 
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Accel-Buffering", "no") // nginx would keep it
+	w.Header().Set("X-Accel-Buffering", "no") // otherwise nginx buffers the stream
 	flush := http.NewResponseController(w)
-	end := time.After(liveFor)
-	seen, last := new(memory), []byte(nil)
+	end := time.After(streamLifetime)
+	state, last := new(pageState), []byte(nil)
 	for {
 		var out bytes.Buffer
-		seen.changed = nil
-		d.render(&out, "main", d.look(r, name, p, seen))
+		state.changed = nil
+		d.render(&out, "main", d.load(r, name, p, state))
 		if !bytes.Equal(out.Bytes(), last) {
 			last = out.Bytes()
-			text, err := json.Marshal(string(last)) // in one line
+			text, err := json.Marshal(string(last)) // escapes newlines
 			if err != nil {
 				return
 			}
 			if _, err := fmt.Fprintf(w, "data: %s\n\n", text); err != nil {
 				return
 			}
-		} else if _, err := fmt.Fprint(w, ":\n\n"); err != nil { // who has gone is noticed
+		} else if _, err := fmt.Fprint(w, ":\n\n"); err != nil { // detects a client that has left
 			return
 		}
-		if c := seen.changed; c != nil && (c.Fresh || len(c.Runs) > 0) {
+		if c := state.changed; c != nil && (c.Fresh || len(c.Runs) > 0) {
 			text, err := json.Marshal(c)
 			if err != nil {
 				return
@@ -61,7 +63,7 @@ func (d *dashboard) stream(w http.ResponseWriter, r *http.Request, name string, 
 			return
 		}
 		select {
-		case <-time.After(max(liveEvery, min(seen.rest, restMax))):
+		case <-time.After(max(minRefreshDelay, min(state.delay, maxRefreshDelay))):
 		case <-end:
 			return
 		case <-r.Context().Done():

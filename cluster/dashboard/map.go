@@ -12,10 +12,11 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// clocksMax bounds the maps whose items' run times are kept, some kilobytes each.
-const clocksMax = 100
+// maxClocks limits the maps whose run times are cached, at a few kilobytes each.
+const maxClocks = 100
 
-// largeMap is from how many items on a map that runs is shown at once, without what its records have to be read for.
+// largeMap is the number of items above which a running map is first shown without the parts that
+// need its records.
 const largeMap = 50_000
 
 type mapView struct {
@@ -27,11 +28,11 @@ type mapView struct {
 	Cut    bool
 }
 
-// items shows a map as a picture of its items. The picture itself goes over the page's stream, as what has changed.
-func (d *dashboard) items(ctx context.Context, q url.Values, seen *memory) (any, error) {
+// items shows a map as a grid of its items. The grid is sent over the live stream, as changes.
+func (d *dashboard) items(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	began := time.Now()
 	id, ns := strings.TrimSpace(q.Get("id")), q.Get("namespace")
-	job, err := d.jobNow(ctx, id, ns, false)
+	job, err := d.getJob(ctx, id, ns, false)
 	if err != nil {
 		return nil, err
 	}
@@ -40,47 +41,47 @@ func (d *dashboard) items(ctx context.Context, q url.Values, seen *memory) (any,
 		return nil, err
 	}
 	if v.Step.GetKind() != "map" {
-		return nil, noSuch("the step " + v.Step.GetName() + " has no items")
+		return nil, notFound("the step " + v.Step.GetName() + " has no items")
 	}
-	if seen.alone && v.Job.GetFinishedMs() == 0 && v.Step.GetTotal() > largeMap {
+	if state.initial && v.Job.GetFinishedMs() == 0 && v.Step.GetTotal() > largeMap {
 		return v, nil
 	}
 	var before *items.Picture
-	if v.Job.GetFinishedMs() == 0 { // else it may be run again
-		before = seen.picture
+	if v.Job.GetFinishedMs() == 0 { // a finished job may be retried
+		before = state.picture
 	}
 	now, err := items.Look(ctx, d.api, id, ns, slices.Index(v.Job.GetSteps(), v.Step), v.Step, before)
 	if err != nil {
 		return nil, err
 	}
-	seen.changed = &cells{Total: now.Total, Fresh: seen.picture == nil || seen.picture.Total != now.Total}
-	if seen.changed.Fresh {
-		seen.picture = nil
+	state.changed = &cells{Total: now.Total, Fresh: state.picture == nil || state.picture.Total != now.Total}
+	if state.changed.Fresh {
+		state.picture = nil
 	}
-	seen.changed.Runs = now.Changes(seen.picture)
-	seen.picture = now
+	state.changed.Runs = now.Changes(state.picture)
+	state.picture = now
 	v.Groups, v.Cut = now.Groups, now.Cut
 	for _, g := range now.Groups {
 		v.Failed += g.Dead
 	}
 	ended := v.Job.GetFinishedMs() != 0 || v.Step.GetState() == "SUCCESS" || v.Step.GetState() == "DEAD"
 	v.Times, err = d.clocks.of(ns+"/"+id+"/"+v.Step.GetName()).Look(ctx, d.api, id, ns, v.Step.GetName(), ended)
-	seen.paid(time.Since(began))
+	state.recordCost(time.Since(began))
 	return v, err
 }
 
-// cells is what the page's script is told of a picture.
+// cells is an update of the grid, for the page's script.
 type cells struct {
 	Total uint64   `json:"total"`
-	Fresh bool     `json:"fresh,omitempty"` // all items waited before
-	Runs  []uint64 `json:"runs"`            // items.Changes
+	Fresh bool     `json:"fresh,omitempty"` // the changes are relative to a grid of waiting items
+	Runs  []uint64 `json:"runs"`            // see items.Picture.Changes
 }
 
-// clocks are of the maps that were looked at last.
+// clocks caches the run times of recently viewed maps.
 type clocks struct {
 	mu    sync.Mutex
 	all   map[string]*items.Clock
-	order []string // of their first look
+	order []string // keys, oldest first
 }
 
 func (c *clocks) of(key string) *items.Clock {
@@ -92,7 +93,7 @@ func (c *clocks) of(key string) *items.Clock {
 	if c.all == nil {
 		c.all = map[string]*items.Clock{}
 	}
-	if len(c.order) == clocksMax {
+	if len(c.order) == maxClocks {
 		delete(c.all, c.order[0])
 		c.order = c.order[1:]
 	}

@@ -14,7 +14,7 @@ const (
 	maxMapReduces      = 4
 	maxPartitionsShown = 8
 	maxStatsBytes      = 16 << 20
-	// skewWarning is from how many times the mean a partition is pointed out.
+	// skewWarning is the multiple of the mean size from which a partition is flagged.
 	skewWarning = 2
 )
 
@@ -26,26 +26,30 @@ type mapReduceView struct {
 	Skewed     bool
 }
 
-// mapReduces reports on those of a job. A step's results are read again only when they have grown.
-func (d *dashboard) mapReduces(ctx context.Context, job *apiv1.JobStatus, seen *memory) (all []*mapReduceView) {
-	if seen.results == nil {
-		seen.results = map[string]stepResults{}
+// mapReduces reports on a job's map-reduces. A step's results are read again only when more of its
+// tasks have succeeded.
+func (d *dashboard) mapReduces(ctx context.Context, job *apiv1.JobStatus, state *pageState) (all []*mapReduceView) {
+	if state.results == nil {
+		state.results = map[string]stepResults{}
 	}
 	results := func(s *apiv1.StepStatus) ([]byte, error) {
-		if known, ok := seen.results[s.GetName()]; ok && known.succeeded == s.GetSucceeded() {
+		if known, ok := state.results[s.GetName()]; ok && known.succeeded == s.GetSucceeded() {
 			return known.doc, nil
 		}
-		q := &apiv1.ReadValueRequest{Id: job.GetId(), Namespace: job.GetNamespace(), What: &apiv1.ReadValueRequest_Step{Step: s.GetName()}, Partial: s.GetKind() == "map"}
+		q := &apiv1.ReadValueRequest{
+			Id: job.GetId(), Namespace: job.GetNamespace(), What: &apiv1.ReadValueRequest_Step{Step: s.GetName()},
+			Partial: s.GetKind() == "map",
+		}
 		v, err := d.read(ctx, q, maxStatsBytes)
 		if err != nil || v.Cut {
 			return nil, cmp.Or(err, errors.New("too large"))
 		}
-		seen.results[s.GetName()] = stepResults{s.GetSucceeded(), []byte(v.Text)}
-		return seen.results[s.GetName()].doc, nil
+		state.results[s.GetName()] = stepResults{s.GetSucceeded(), []byte(v.Text)}
+		return state.results[s.GetName()].doc, nil
 	}
 	for _, m := range firstOf(mrstats.Find(job), maxMapReduces).Rows {
 		report, err := m.Report(results)
-		report.Incomplete = report.Incomplete || err != nil // the page is whole without
+		report.Incomplete = report.Incomplete || err != nil // the page still renders
 		largest := slices.SortedStableFunc(slices.Values(report.Partitions), func(a, b mrstats.Partition) int { return cmp.Compare(b.Records, a.Records) })
 		if report.Skew == 0 { // the records are unknown
 			largest = nil
@@ -55,7 +59,7 @@ func (d *dashboard) mapReduces(ctx context.Context, job *apiv1.JobStatus, seen *
 	return all
 }
 
-// stepResults are those of a step when so many of its tasks had succeeded.
+// stepResults caches a step's results, with the number of tasks that had succeeded.
 type stepResults struct {
 	succeeded uint64
 	doc       []byte

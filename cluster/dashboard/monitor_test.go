@@ -29,7 +29,9 @@ func (n *node) ListRetries(_ context.Context, r *connect.Request[apiv1.ListRetri
 	if r.Msg.GetFingerprint() != "" {
 		job = fmt.Sprintf("of %s in %s", r.Msg.GetFingerprint(), r.Msg.GetQueue())
 	}
-	return answer(&apiv1.ListRetriesResponse{Groups: []*apiv1.RetryGroup{{Fingerprint: "ff", ErrorType: evil, Message: evil, Count: 1, Tasks: []string{evil}, Jobs: []string{job}}}})
+	return answer(&apiv1.ListRetriesResponse{Groups: []*apiv1.RetryGroup{{
+		Fingerprint: "ff", ErrorType: evil, Message: evil, Count: 1, Tasks: []string{evil}, Jobs: []string{job},
+	}}})
 }
 
 func (n *node) RetryNow(_ context.Context, r *connect.Request[apiv1.RetryNowRequest]) (*connect.Response[apiv1.RetryNowResponse], error) {
@@ -56,7 +58,9 @@ func TestCharts_PeakLinksToItsJobs(t *testing.T) {
 func TestJobs_TabsKeepTheFilter(t *testing.T) {
 	_, at := serve(t)
 	_, body := get(t, at+"jobs?queue=mail&state=pending")
-	for _, want := range []string{`href="jobs?queue=mail">All`, `href="jobs?queue=mail&amp;state=PENDING" aria-current="true">Pending <span class="count pending">1,200`} {
+	for _, want := range []string{
+		`href="jobs?queue=mail">All`, `href="jobs?queue=mail&amp;state=PENDING" aria-current="true">Pending <span class="count pending">1,200`,
+	} {
 		if !strings.Contains(body, want) {
 			t.Errorf("no %s in\n%s", want, body)
 		}
@@ -83,21 +87,25 @@ func TestPages_OutsideTheScopeAreForbidden(t *testing.T) {
 func TestBulk_Selection(t *testing.T) {
 	n, at := serve(t)
 	for query, want := range map[string]string{
-		"do=retry&job=gone&job=" + id: "1 job will be retried", "do=cancel&job=" + id: "Select at least one job", "do=retry&state=FAILURE": "Select at least one job",
+		"do=retry&job=gone&job=" + id: "1 job will be retried", "do=cancel&job=" + id: "Select at least one job",
+		"do=retry&state=FAILURE": "Select at least one job",
 	} {
 		if _, body := get(t, at+"bulk?selected=1&"+query); !strings.Contains(body, want) {
 			t.Errorf("%s: %s", query, body)
 		}
 	}
 	form := url.Values{"do": {"jobs.all"}, "act": {"retry"}, "jobs": {"1"}, "name": {"chosen"}, "job": {"chosen"}, "state": {"FAILURE"}, "queue": {"mail"}}
-	if status, to, _ := submit(t, at, "jobs", form); status != http.StatusSeeOther || to != "jobs?queue=mail&state=FAILURE" || !cmp.Equal(n.done, []string{"retry chosen"}) {
+	if status, to, _ := submit(t, at, "jobs", form); status != http.StatusSeeOther ||
+		to != "jobs?queue=mail&state=FAILURE" || !cmp.Equal(n.done, []string{"retry chosen"}) {
 		t.Errorf("%d to %s, %v", status, to, n.done)
 	}
 }
 
 func TestRetries_NowHitsItsGroup(t *testing.T) {
 	n, at := serve(t)
-	if status, _, _ := submit(t, at, "retries", url.Values{"do": {"retries.now"}, "name": {"ff"}, "queue": {"mail"}}); status != http.StatusSeeOther || !cmp.Equal(n.done, []string{"now of ff in mail"}) {
+	if status, _, _ := submit(t, at, "retries",
+		url.Values{"do": {"retries.now"}, "name": {"ff"}, "queue": {"mail"}}); status != http.StatusSeeOther ||
+		!cmp.Equal(n.done, []string{"now of ff in mail"}) {
 		t.Errorf("%d, %v", status, n.done)
 	}
 }

@@ -24,9 +24,9 @@ type overviewView struct {
 	Workers           int
 	Slots, Used       uint64
 	Waiting           uint64
-	Longest           int64 // that a task waits, in milliseconds
+	Longest           int64 // longest wait of a task, in milliseconds
 	Succeeded, Failed uint64
-	Running           []runningTask // the longest
+	Running           []runningTask // the longest-running tasks
 	NewestFailures    []*apiv1.DeadJob
 }
 
@@ -35,11 +35,11 @@ type runningTask struct {
 	Worker string
 }
 
-func (d *dashboard) overview(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	defer seen.timed()()
-	ns, s := q.Get("namespace"), seen.cluster
+func (d *dashboard) overview(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
+	ns, s := q.Get("namespace"), state.cluster
 	if s == nil {
-		return nil, seen.unknown
+		return nil, state.clusterErr
 	}
 	queues, err := call(ctx, d.api.ListQueues, &apiv1.ListQueuesRequest{Namespace: ns, Consistency: stale})
 	if err != nil {
@@ -54,7 +54,7 @@ func (d *dashboard) overview(ctx context.Context, q url.Values, seen *memory) (a
 		return nil, err
 	}
 	v := &overviewView{
-		Status: s, Reached: glance.Reached(s.GetNodes()), Rates: seen.rates.Next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()),
+		Status: s, Reached: glance.Reached(s.GetNodes()), Rates: state.rates.Next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()),
 		Workers: len(workers), NewestFailures: dead.GetJobs(),
 	}
 	if v.Counts, err = d.counts(ctx, filter{Namespace: ns, State: "none"}, "TASK"); err != nil {
@@ -85,7 +85,7 @@ func (d *dashboard) overview(ctx context.Context, q url.Values, seen *memory) (a
 	return v, nil
 }
 
-// listWorkers lists those with stuck handlers first.
+// listWorkers lists a namespace's workers, those with stuck handlers first.
 func (d *dashboard) listWorkers(ctx context.Context, namespace string) ([]*apiv1.Worker, error) {
 	res, err := call(ctx, d.api.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace, WithRunning: true, Consistency: stale})
 	slices.SortStableFunc(res.GetWorkers(), func(a, b *apiv1.Worker) int {
@@ -94,8 +94,8 @@ func (d *dashboard) listWorkers(ctx context.Context, namespace string) ([]*apiv1
 	return res.GetWorkers(), err
 }
 
-func (d *dashboard) workers(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	defer seen.timed()()
+func (d *dashboard) workers(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
 	all, err := d.listWorkers(ctx, q.Get("namespace"))
 	return first(all), err
 }
@@ -107,7 +107,7 @@ func sumSlots(queues []*apiv1.QueueSlots) (n uint64) {
 	return n
 }
 
-// slotsOf counts shared slots once.
+// slotsOf returns a worker's slots, counting shared ones once.
 func slotsOf(w *apiv1.Worker) uint64 { return cmp.Or(uint64(w.GetSlots()), sumSlots(w.GetQueues())) }
 
 func serves(w *apiv1.Worker, queue string) bool {
@@ -123,10 +123,10 @@ type clusterView struct {
 	History *historyView // nil for a user who may see only some namespaces
 }
 
-func (d *dashboard) cluster(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	if seen.cluster == nil {
-		return nil, seen.unknown
+func (d *dashboard) cluster(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	if state.cluster == nil {
+		return nil, state.clusterErr
 	}
 	h, _ := d.history(ctx, q, &apiv1.GetHistoryRequest{Cluster: true})
-	return &clusterView{seen.cluster, h}, nil
+	return &clusterView{state.cluster, h}, nil
 }

@@ -3,11 +3,15 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
+	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 const (
@@ -53,7 +57,7 @@ func (d *dashboard) workload(ctx context.Context, q url.Values, f filter) (v *wo
 		return nil, err
 	}
 	v.Retries.Groups = firstOf(v.Retries.Groups, sectionRows).Rows
-	jobs, err := d.find(ctx, f, "", sectionRows, findFor)
+	jobs, err := d.find(ctx, f, "", sectionRows, listTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -62,16 +66,16 @@ func (d *dashboard) workload(ctx context.Context, q url.Values, f filter) (v *wo
 	if err != nil {
 		return nil, err
 	}
-	v.Workers = firstOf(slices.DeleteFunc(workers, func(w *apiv1.Worker) bool { return !serves(w, f.Queue) && !runs(w, f.Task) }), rowsMax)
-	if v.Limits, err = d.limitRows(ctx, f.Namespace, v.boundedBy); err != nil {
+	v.Workers = firstOf(slices.DeleteFunc(workers, func(w *apiv1.Worker) bool { return !serves(w, f.Queue) && !runs(w, f.Task) }), maxRows)
+	if v.Limits, err = d.limitRows(ctx, f.Namespace, v.limitedBy); err != nil {
 		return nil, err
 	}
 	v.Waits, err = d.whyWaiting(ctx, f, v.Counts.Groups)
 	return v, err
 }
 
-// boundedBy reports whether a limit applies to some of the workload's tasks.
-func (v *workload) boundedBy(l *apiv1.Limit) bool {
+// limitedBy reports whether a limit applies to some of the workload's tasks.
+func (v *workload) limitedBy(l *apiv1.Limit) bool {
 	own := map[string]string{"QUEUE": v.Filter.Queue, "TASK": v.Filter.Task}[l.GetScope()]
 	switch {
 	case l.GetScope() == "NAMESPACE":
@@ -91,25 +95,25 @@ func (d *dashboard) whyWaiting(ctx context.Context, of filter, groups []*apiv1.J
 				continue
 			}
 			f := filter{Namespace: of.Namespace, State: state, Queue: cmp.Or(of.Queue, g.GetName()), Task: cmp.Or(of.Task, g.GetName())}
-			found, err := d.find(ctx, f, "", 1, findFor)
+			found, err := d.find(ctx, f, "", 1, listTimeout)
 			if err != nil {
 				return nil, err
 			}
-			if len(found.Jobs) == 0 { // they have moved on
+			if len(found.Jobs) == 0 { // they have stopped waiting
 				continue
 			}
 			job := found.Jobs[0]
-			a := alert{Title: plural(n, "job") + " of " + f.Task + " throttled", Text: job.GetActivity().GetDetail(), Href: f.Address("jobs")}
+			a := alert{Title: format.Plural(n, "job") + " of " + f.Task + " throttled", Text: job.GetActivity().GetDetail(), Href: f.Address("jobs")}
 			if l := job.GetActivity().GetLimit(); l != nil {
-				a.Text = "The limit of " + strings.ToLower(l.GetScope()) + " " + cmp.Or(l.GetName(), l.GetNamespace()) + " is " + bound(l) + "."
+				a.Text = "The limit of " + strings.ToLower(l.GetScope()) + " " + cmp.Or(l.GetName(), l.GetNamespace()) + " is " + describeLimit(l) + "."
 				if l.GetPerPartition() {
 					a.Text += " The newest of these jobs belongs to " + cmp.Or(job.GetPartition(), "no key") + "."
 				}
 			}
 			if state == "PENDING" {
-				a.Title = plural(n, "job") + " of " + f.Task + " pending"
+				a.Title = format.Plural(n, "job") + " of " + f.Task + " pending"
 				why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: job.GetId(), Namespace: f.Namespace, Step: job.GetActivity().GetStep()})
-				if err == nil && len(why.GetReasons()) > 0 { // without a leader the activity has to do
+				if err == nil && len(why.GetReasons()) > 0 { // without a leader, the activity's text is used
 					a.Severe, a.Text = why.GetReasons()[0].GetCode() == "NO_WORKER", why.GetReasons()[0].GetText()
 				}
 			}
@@ -126,9 +130,11 @@ type queueView struct {
 
 func (v *queueView) heading() string { return v.GetName() }
 
-func (d *dashboard) queue(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	defer seen.timed()()
-	res, err := call(ctx, d.api.GetQueue, &apiv1.GetQueueRequest{Name: &apiv1.QueueName{Namespace: q.Get("namespace"), Queue: q.Get("name")}, Consistency: stale})
+func (d *dashboard) queue(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
+	res, err := call(ctx, d.api.GetQueue, &apiv1.GetQueueRequest{
+		Name: &apiv1.QueueName{Namespace: q.Get("namespace"), Queue: q.Get("name")}, Consistency: stale,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -140,10 +146,10 @@ type taskTypeView struct{ Load *workload }
 
 func (v *taskTypeView) heading() string { return v.Load.Filter.Task }
 
-func (d *dashboard) taskType(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	defer seen.timed()()
+func (d *dashboard) taskType(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
 	if q.Get("name") == "" {
-		return nil, noSuch("the address names no task")
+		return nil, notFound("the address names no task")
 	}
 	load, err := d.workload(ctx, q, filter{Namespace: q.Get("namespace"), Task: q.Get("name")})
 	return &taskTypeView{load}, err
@@ -156,8 +162,8 @@ type taskRow struct {
 }
 
 // taskTypes lists the tasks that have jobs, workers or a history.
-func (d *dashboard) taskTypes(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	defer seen.timed()()
+func (d *dashboard) taskTypes(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
 	counts, err := d.counts(ctx, filter{Namespace: q.Get("namespace")}, "TASK")
 	if err != nil {
 		return nil, err
@@ -196,42 +202,49 @@ func (d *dashboard) taskTypes(ctx context.Context, q url.Values, seen *memory) (
 	return first(rows), nil
 }
 
-// limitRow is a limit, and the throttled jobs of its queue or task.
-type limitRow struct {
-	*apiv1.LimitStatus
-	Throttled uint64
-	Href      string
-}
-
-func (d *dashboard) limitRows(ctx context.Context, namespace string, wanted func(*apiv1.Limit) bool) (rows []limitRow, err error) {
-	res, err := call(ctx, d.api.ListLimits, &apiv1.ListLimitsRequest{Namespace: namespace, Consistency: stale})
+func (d *dashboard) queues(ctx context.Context, q url.Values, _ *pageState) (any, error) {
+	res, err := call(ctx, d.api.ListQueues, &apiv1.ListQueuesRequest{Namespace: q.Get("namespace"), Consistency: stale})
 	if err != nil {
 		return nil, err
 	}
-	counts := map[string]*countsView{}
-	for _, l := range res.GetLimits() {
-		if !wanted(l.GetLimit()) {
-			continue
-		}
-		row, scope, name := limitRow{LimitStatus: l}, l.GetLimit().GetScope(), l.GetLimit().GetName()
-		if field := map[string]string{"QUEUE": "queue", "TASK": "task"}[scope]; field != "" {
-			if counts[scope] == nil {
-				if counts[scope], err = d.counts(ctx, filter{Namespace: namespace}, scope); err != nil {
-					return nil, err
-				}
-			}
-			row.Href = address("jobs", "namespace", namespace, "state", "THROTTLED", field, name)
-			if i := slices.IndexFunc(counts[scope].Groups, func(c *apiv1.JobCounts) bool { return c.GetName() == name }); i >= 0 {
-				row.Throttled = counts[scope].Groups[i].GetStates()["THROTTLED"]
-			}
-		}
-		rows = append(rows, row)
-	}
-	return rows, nil
+	return first(glance.Fullest(res.GetQueues())), nil
 }
 
-func (d *dashboard) limits(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	defer seen.timed()()
-	rows, err := d.limitRows(ctx, q.Get("namespace"), func(*apiv1.Limit) bool { return true })
-	return first(rows), err
+// setQueue changes the queue settings for which the form has a value.
+func setQueue(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+	s := new(apiv1.QueueSettings)
+	var problems []error
+	length := func(field string) int64 {
+		ms, err := durationField(form, field)
+		problems = append(problems, err)
+		return ms
+	}
+	count := func(field string) uint64 {
+		n, err := numberField(form, field)
+		problems = append(problems, err)
+		return n
+	}
+	if ms := length("ageing"); ms > 0 {
+		s.AgeingMs = &ms
+	}
+	if form.Get("weight") != "" {
+		s.Weights = map[string]uint32{form.Get("partition"): uint32(min(count("weight"), 1<<31))}
+	}
+	keep := &apiv1.Retention{AgeMs: length("keep_age"), Count: count("keep_count")}
+	switch form.Get("keep") {
+	case "SUCCESS":
+		s.Success = keep
+	case "FAILURE":
+		s.Failure = keep
+	case "CANCELED":
+		s.Canceled = keep
+	}
+	if form.Get("budget") != "" {
+		s.Budget = &apiv1.Budget{Jobs: count("budget")}
+	}
+	if err := errors.Join(problems...); err != nil {
+		return "", err
+	}
+	_, err := call(ctx, api.SetQueue, &apiv1.SetQueueRequest{Name: &apiv1.QueueName{Namespace: form.Get("namespace"), Queue: form.Get("name")}, Settings: s})
+	return "", err
 }

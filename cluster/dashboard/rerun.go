@@ -21,11 +21,11 @@ type rerunView struct {
 	Refusal string
 }
 
-func (d *dashboard) retry(ctx context.Context, q url.Values, _ *memory) (any, error) {
+func (d *dashboard) retry(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	return d.rerun(ctx, q, nil)
 }
 
-func (d *dashboard) fork(ctx context.Context, q url.Values, _ *memory) (any, error) {
+func (d *dashboard) fork(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	fork := &apiv1.ForkPreview{From: q.Get("from")}
 	if q.Has("new_input") {
 		// The plan depends on whether the input changes, not on its value, which thus stays out
@@ -42,7 +42,7 @@ func (d *dashboard) rerun(ctx context.Context, q url.Values, fork *apiv1.ForkPre
 		return nil, err
 	}
 	if err != nil {
-		v.Refusal = told(err)
+		v.Refusal = errorText(err)
 	}
 	v.Plan, v.Partial = first(glance.RerunRows(plan.GetSteps())), plan.GetPartial()
 	return v, nil

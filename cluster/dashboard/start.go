@@ -15,33 +15,33 @@ import (
 )
 
 const (
-	startNames = 200         // of tasks, and of workflows, that are offered
-	startJobs  = 1000        // the newest ones, whose workflows are offered
-	startFind  = time.Second // to look for the last job of a workflow
+	maxSuggestions = 200         // task names, and workflow names, that the form suggests
+	suggestionJobs = 1000        // newest jobs whose workflows are suggested
+	lastJobTimeout = time.Second // for finding a workflow's last job
 )
 
-// startView is a form for a new job, filled in as the last one of its kind was.
+// startView is the form for a new job, prefilled from the last job of its workflow.
 type startView struct {
-	Form             url.Values // what it is filled with
+	Form             url.Values // the prefilled values
 	Like             *apiv1.JobStatus
-	Cut              bool // its input is too large for a form
+	Cut              bool // the input of Like is too large for a form
 	Tasks, Workflows []string
 }
 
 func (v *startView) typed() url.Values { return v.Form }
 
-func (d *dashboard) start(ctx context.Context, q url.Values, _ *memory) (any, error) {
+func (d *dashboard) start(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	ns, name, like := q.Get("namespace"), strings.TrimSpace(q.Get("name")), strings.TrimSpace(q.Get("like"))
 	v := &startView{Form: url.Values{"name": {name}}}
 	switch {
 	case like != "":
-		job, err := d.jobNow(ctx, like, ns, false)
+		job, err := d.getJob(ctx, like, ns, false)
 		if err != nil {
 			return nil, err
 		}
 		v.Like = job.GetJob()
 	case name != "":
-		last, err := d.find(ctx, filter{Namespace: ns, Workflow: name}, "", 1, startFind)
+		last, err := d.find(ctx, filter{Namespace: ns, Workflow: name}, "", 1, lastJobTimeout)
 		if err != nil {
 			return nil, err
 		}
@@ -50,26 +50,27 @@ func (d *dashboard) start(ctx context.Context, q url.Values, _ *memory) (any, er
 		}
 	}
 	if v.Like == nil {
-		return v, d.known(ctx, ns, v)
+		return v, d.suggest(ctx, ns, v)
 	}
-	input, err := d.read(ctx, &apiv1.ReadValueRequest{Id: v.Like.GetId(), Namespace: ns, What: &apiv1.ReadValueRequest_Input{Input: true}}, valueMax)
+	input, err := d.read(ctx, &apiv1.ReadValueRequest{Id: v.Like.GetId(), Namespace: ns, What: &apiv1.ReadValueRequest_Input{Input: true}}, maxValueBytes)
 	if err != nil {
 		return nil, err
 	}
 	v.Form.Set("name", v.Like.GetId())
-	if v.Cut = input.Cut; !v.Cut {
+	v.Cut = input.Cut
+	if !v.Cut {
 		v.Form.Set("input", input.Text)
 	}
 	return v, nil
 }
 
-// known lists what can be started: tasks that workers offer, and workflows that ran lately.
-func (d *dashboard) known(ctx context.Context, ns string, v *startView) error {
+// suggest lists what can be started: the tasks that workers run, and the workflows of recent jobs.
+func (d *dashboard) suggest(ctx context.Context, ns string, v *startView) error {
 	workers, err := call(ctx, d.api.ListWorkers, &apiv1.ListWorkersRequest{Namespace: ns, Consistency: stale})
 	if err != nil {
 		return err
 	}
-	jobs, err := d.find(ctx, filter{Namespace: ns}, "", startJobs, findFor)
+	jobs, err := d.find(ctx, filter{Namespace: ns}, "", suggestionJobs, listTimeout)
 	if err != nil {
 		return err
 	}
@@ -86,28 +87,32 @@ func (d *dashboard) known(ctx context.Context, ns string, v *startView) error {
 	}
 	first := func(names map[string]bool) []string {
 		all := slices.Sorted(maps.Keys(names))
-		return all[:min(len(all), startNames)]
+		return all[:min(len(all), maxSuggestions)]
 	}
 	v.Tasks, v.Workflows = first(tasks), first(workflows)
 	return nil
 }
 
-// again submits a job with the graph of one that there is, and an input of its own.
-func (d *dashboard) again(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
-	input, err := document(form)
+// runAgain submits a job with the graph of an existing job and a new input.
+func (d *dashboard) runAgain(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+	input, err := inputField(form)
 	if err != nil {
 		return "", err
 	}
-	graph, err := d.read(ctx, &apiv1.ReadValueRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), What: &apiv1.ReadValueRequest_Graph{Graph: true}}, dag.MaxEncoded)
+	graph, err := d.read(ctx, &apiv1.ReadValueRequest{
+		Id: form.Get("name"), Namespace: form.Get("namespace"), What: &apiv1.ReadValueRequest_Graph{Graph: true},
+	}, dag.MaxEncoded)
 	if err != nil {
 		return "", err
 	}
 	return newJob(ctx, api, form.Get("namespace"), []byte(graph.Text), input)
 }
 
-// newJob submits one, and returns its page.
+// newJob submits a job, and returns the address of its page.
 func newJob(ctx context.Context, api apiv1connect.FanfoldHandler, namespace string, graph, input []byte) (string, error) {
-	res, err := call(ctx, api.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Namespace: namespace, Graph: graph, Input: &apiv1.Value{Inline: input}}}})
+	res, err := call(ctx, api.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{
+		Namespace: namespace, Graph: graph, Input: &apiv1.Value{Inline: input},
+	}}})
 	if err != nil {
 		return "", err
 	}

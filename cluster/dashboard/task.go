@@ -14,32 +14,32 @@ import (
 )
 
 const (
-	logLines = 200  // that a page shows: the last ones
-	logPage  = 1000 // pieces of a job's log that one call looks at
-	savedMax = 50   // sub-steps that are shown
+	logLines = 200  // the page shows this many of the last lines
+	logPage  = 1000 // log records that one call examines
+	maxSaved = 50   // saved sub-steps that are shown
 )
 
 type taskView struct {
 	Job      *apiv1.JobStatus
 	Step     *apiv1.StepStatus
-	Shard    string // "": the step as a whole
+	Shard    string // "" for the step as a whole
 	State    string
 	Reasons  []*apiv1.Reason
 	Progress *apiv1.Progress
 	Attempts []*apiv1.Attempt
-	More     bool // attempts
+	More     bool // there are more attempts
 	Saved    []*apiv1.Saved
 	Logs     *logTail
 }
 
-// task shows one task of a job: a step, or with shard an item of it.
-func (d *dashboard) task(ctx context.Context, q url.Values, seen *memory) (any, error) {
+// task shows one task of a job: a step or, with a shard in the query, one of its items.
+func (d *dashboard) task(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	id, ns, name := strings.TrimSpace(q.Get("id")), q.Get("namespace"), q.Get("step")
-	job, err := d.jobNow(ctx, id, ns, false)
+	job, err := d.getJob(ctx, id, ns, false)
 	if err != nil {
 		return nil, err
 	}
-	v := &taskView{Job: job.GetJob(), Shard: strings.TrimSpace(q.Get("shard")), Logs: &seen.logs}
+	v := &taskView{Job: job.GetJob(), Shard: strings.TrimSpace(q.Get("shard")), Logs: &state.logs}
 	if v.Step, err = stepOf(v.Job, name); err != nil {
 		return nil, err
 	}
@@ -55,13 +55,15 @@ func (d *dashboard) task(ctx context.Context, q url.Values, seen *memory) (any, 
 	if err != nil {
 		return nil, err
 	}
-	v.State, v.Reasons = why.GetState(), d.nearest(ctx, v.Job, why)
+	v.State, v.Reasons = why.GetState(), d.withSuggestion(ctx, v.Job, why)
 	for _, r := range v.Reasons {
 		if p := r.GetProgress(); p != nil {
 			v.Progress = p
 		}
 	}
-	attempts, err := call(ctx, d.api.ListAttempts, &apiv1.ListAttemptsRequest{Id: id, Namespace: ns, Step: v.Step.GetName(), Shard: shard, PageSize: rowsMax, Consistency: stale})
+	attempts, err := call(ctx, d.api.ListAttempts, &apiv1.ListAttemptsRequest{
+		Id: id, Namespace: ns, Step: v.Step.GetName(), Shard: shard, PageSize: maxRows, Consistency: stale,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -71,13 +73,14 @@ func (d *dashboard) task(ctx context.Context, q url.Values, seen *memory) (any, 
 		if err != nil {
 			return nil, err
 		}
-		v.Saved = saved.GetSaved()[:min(len(saved.GetSaved()), savedMax)]
+		v.Saved = saved.GetSaved()[:min(len(saved.GetSaved()), maxSaved)]
 	}
 	return v, v.Logs.follow(ctx, d, &apiv1.ListLogsRequest{Id: id, Namespace: ns, Step: v.Step.GetName(), Shard: shard})
 }
 
-// nearest adds to an explanation which task or queue may be meant, when no worker takes the task.
-func (d *dashboard) nearest(ctx context.Context, j *apiv1.JobStatus, why *apiv1.ExplainTaskResponse) []*apiv1.Reason {
+// withSuggestion returns the reasons of an explanation. If no worker runs the task, it adds a
+// similar task or queue name, in case of a typo.
+func (d *dashboard) withSuggestion(ctx context.Context, j *apiv1.JobStatus, why *apiv1.ExplainTaskResponse) []*apiv1.Reason {
 	for _, r := range why.GetReasons() {
 		if r.GetCode() != "NO_WORKER" {
 			continue
@@ -98,32 +101,32 @@ func (d *dashboard) nearest(ctx context.Context, j *apiv1.JobStatus, why *apiv1.
 	return why.GetReasons()
 }
 
-// shardOf reads the number of an item; nil: there is none.
+// shardOf parses an item number. It returns nil for "".
 func shardOf(text string) (*uint64, error) {
 	if text == "" {
 		return nil, nil
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return nil, noSuch("an item must be a number from 0 up")
+		return nil, notFound("an item must be a number from 0 up")
 	}
 	return &n, nil
 }
 
-// stepOf finds a step by its name; "" is the only one.
+// stepOf finds a step by name. "" selects the step of a job that has only one.
 func stepOf(j *apiv1.JobStatus, name string) (*apiv1.StepStatus, error) {
 	for _, s := range j.GetSteps() {
 		if s.GetName() == name || name == "" && len(j.GetSteps()) == 1 {
 			return s, nil
 		}
 	}
-	return nil, noSuch("the job has no such step")
+	return nil, notFound("the job has no such step")
 }
 
-// logTail is the end of a log, which is read from where the last look has ended.
+// logTail is the end of a task's log. Each refresh continues where the last one stopped.
 type logTail struct {
 	Lines   []*apiv1.TaskLogEntry
-	Earlier bool // there are more, before these
+	Earlier bool // there are earlier lines
 	next    uint64
 }
 
@@ -140,7 +143,7 @@ func (l *logTail) follow(ctx context.Context, d *dashboard, q *apiv1.ListLogsReq
 		if n := len(l.Lines) - logLines; n > 0 {
 			l.Lines, l.Earlier = append([]*apiv1.TaskLogEntry(nil), l.Lines[n:]...), true
 		}
-		if !res.GetMore() || time.Now().After(end) { // the next look goes on
+		if !res.GetMore() || time.Now().After(end) { // the next refresh continues
 			return nil
 		}
 	}
@@ -148,7 +151,7 @@ func (l *logTail) follow(ctx context.Context, d *dashboard, q *apiv1.ListLogsReq
 
 // Position says which task of its step the page shows; it is empty for the step as a whole.
 func (v *taskView) Position() string {
-	shard, _ := shardOf(v.Shard) // task has checked it
+	shard, _ := shardOf(v.Shard) // validated by dashboard.task
 	if shard == nil {
 		return ""
 	}

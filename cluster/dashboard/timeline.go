@@ -6,21 +6,23 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 const (
-	timelineMax = 100 // steps that are drawn
-	scaleWidth  = 1000
+	maxTimelineSteps = 100 // steps that are drawn
+	scaleWidth       = 1000
 )
 
-// timeline shows when each step ran, and the steps that the job's length came from.
+// timeline shows when each step ran, and the job's critical path.
 type timeline struct {
 	Rows    []bar
 	Longest string // the critical path, in words
 }
 
-// bar is one step. X and lengths are parts of scaleWidth; it waited before it ran.
+// bar is one step of a timeline: a wait followed by a run. X, Wait and Run are in units of
+// 1/scaleWidth of the job's duration.
 type bar struct {
 	Name                string
 	Step                *apiv1.StepStatus
@@ -28,18 +30,18 @@ type bar struct {
 	Critical            bool
 	X, Wait, Run        int64
 
-	attempts []*apiv1.Attempt // of a task; of a map the first
+	attempts []*apiv1.Attempt // all of a task's; only the first of a map's
 }
 
-// ran reads when the steps of a job ran. nil: there are too many.
-func (d *dashboard) ran(ctx context.Context, j *apiv1.JobStatus) (rows []bar, err error) {
-	if len(j.GetSteps()) > timelineMax {
+// stepTimes reads when the steps of a job ran. It returns nil if there are too many steps.
+func (d *dashboard) stepTimes(ctx context.Context, j *apiv1.JobStatus) (rows []bar, err error) {
+	if len(j.GetSteps()) > maxTimelineSteps {
 		return nil, nil
 	}
 	for _, s := range j.GetSteps() {
-		q := &apiv1.ListAttemptsRequest{Id: j.GetId(), Namespace: j.GetNamespace(), Step: s.GetName(), PageSize: rowsMax, Consistency: stale}
+		q := &apiv1.ListAttemptsRequest{Id: j.GetId(), Namespace: j.GetNamespace(), Step: s.GetName(), PageSize: maxRows, Consistency: stale}
 		if s.GetKind() != "task" {
-			q.PageSize = 1 // when it began; a map's end is that of its last item, which the steps behind it tell
+			q.PageSize = 1 // only the start is read; a map's end is inferred from the steps that follow it
 		}
 		res, err := call(ctx, d.api.ListAttempts, q)
 		if err != nil {
@@ -57,8 +59,9 @@ func (d *dashboard) ran(ctx context.Context, j *apiv1.JobStatus) (rows []bar, er
 	return rows, nil
 }
 
-// times draws when steps ran. nil: there is nothing to compare.
-func times(j *apiv1.JobStatus, rows []bar) *timeline {
+// newTimeline builds a timeline, or returns nil if there are fewer than two steps or none has
+// started.
+func newTimeline(j *apiv1.JobStatus, rows []bar) *timeline {
 	if len(rows) < 2 || !slices.ContainsFunc(rows, func(r bar) bool { return r.Began != 0 }) {
 		return nil
 	}
@@ -71,20 +74,21 @@ func times(j *apiv1.JobStatus, rows []bar) *timeline {
 	return t
 }
 
-// finish works out what follows from the begins: when steps were ready, when maps ended, which steps were the longest way, and the picture.
+// finish derives from the start times when each step was ready and when each map ended, and
+// computes the geometry and the critical path.
 func (t *timeline) finish(from, to int64) {
 	at := map[string]int{}
 	for i := range t.Rows {
 		at[t.Rows[i].Name] = i
 	}
-	for i := len(t.Rows) - 1; i >= 0; i-- { // steps come after those that they wait for
+	for i := len(t.Rows) - 1; i >= 0; i-- { // steps are in topological order
 		r := &t.Rows[i]
 		if r.Began != 0 && r.Ended == 0 {
 			r.Ended = to
 			for _, later := range t.Rows[i+1:] {
 				if r.Step.GetState() == "SUCCESS" && later.Began != 0 && slices.Contains(later.Step.GetAfter(), r.Name) {
 					if end := later.Began; later.Step.GetKind() == "fold" {
-						r.Ended = min(r.Ended, later.Ended) // it ran while the map did
+						r.Ended = min(r.Ended, later.Ended) // a fold runs concurrently with its map
 					} else {
 						r.Ended = min(r.Ended, end)
 					}
@@ -105,28 +109,31 @@ func (t *timeline) finish(from, to int64) {
 		}
 		r.Ready = min(r.Ready, r.Began)
 		scale := func(ms int64) int64 { return (ms - from) * scaleWidth / max(1, to-from) }
-		r.X, r.Wait, r.Run = scale(r.Ready), scale(r.Began)-scale(r.Ready), max(2, scale(r.Ended)-scale(r.Began))
+		r.X = scale(r.Ready)
+		r.Wait = scale(r.Began) - scale(r.Ready)
+		r.Run = max(2, scale(r.Ended)-scale(r.Began))
 	}
-	t.critical(at)
+	t.markCriticalPath(at)
 }
 
-// critical marks the way back from the step that ended last, each time by the one that ended last before.
-func (t *timeline) critical(at map[string]int) {
+// markCriticalPath walks back from the step that ended last, following the dependency that ended
+// last.
+func (t *timeline) markCriticalPath(at map[string]int) {
 	last := -1
 	for i := range t.Rows {
 		if t.Rows[i].Began != 0 && (last < 0 || t.Rows[i].Ended >= t.Rows[last].Ended) {
 			last = i
 		}
 	}
-	var way []string
+	var path []string
 	for last >= 0 {
 		r := &t.Rows[last]
 		r.Critical = true
-		text := r.Name + " " + span(time.Duration(r.Ended-r.Began)*time.Millisecond)
+		text := r.Name + " " + format.Millis(r.Ended-r.Began)
 		if wait := r.Began - r.Ready; wait >= 1000 {
-			text += " after waiting " + span(time.Duration(wait)*time.Millisecond)
+			text += " after waiting " + format.Millis(wait)
 		}
-		way = append(way, text)
+		path = append(path, text)
 		last = -1
 		for _, name := range r.Step.GetAfter() {
 			if i, ok := at[name]; ok && t.Rows[i].Began != 0 && (last < 0 || t.Rows[i].Ended >= t.Rows[last].Ended) {
@@ -134,6 +141,6 @@ func (t *timeline) critical(at map[string]int) {
 			}
 		}
 	}
-	slices.Reverse(way)
-	t.Longest = strings.Join(way, ", then ")
+	slices.Reverse(path)
+	t.Longest = strings.Join(path, ", then ")
 }

@@ -13,32 +13,33 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// valueMax is what a page shows of a value.
-const valueMax = 64 << 10
+// maxValueBytes is how much of a value a page shows.
+const maxValueBytes = 64 << 10
 
-// streams makes a client of the node's own API for calls that answer by a stream. Nothing of it leaves the process.
+// streams returns an in-process client of the node's own API, for streaming calls.
 func streams(api apiv1connect.FanfoldHandler) apiv1connect.FanfoldClient {
 	_, handler := apiv1connect.NewFanfoldHandler(api)
-	return apiv1connect.NewFanfoldClient(&http.Client{Transport: inside{handler}}, "http://inside")
+	return apiv1connect.NewFanfoldClient(&http.Client{Transport: localTransport{handler}}, "http://inside")
 }
 
-// inside answers requests by a handler, as soon as it has said enough for a page.
-type inside struct{ http.Handler }
+// localTransport serves requests by calling a handler. It buffers the response, and cuts it off at
+// the limit in the request's context.
+type localTransport struct{ http.Handler }
 
-func (h inside) RoundTrip(r *http.Request) (*http.Response, error) {
-	w := &answered{header: http.Header{}, status: http.StatusOK}
-	w.most, _ = r.Context().Value(mostKey{}).(int)
+func (h localTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := &limitedRecorder{header: http.Header{}, status: http.StatusOK}
+	w.limit, _ = r.Context().Value(limitKey{}).(int)
 	r = r.Clone(r.Context())
 	r.RequestURI = r.URL.RequestURI()
 	h.ServeHTTP(w, r)
 	return &http.Response{StatusCode: w.status, Header: w.header, Body: io.NopCloser(&w.body), Request: r, ProtoMajor: 1, ProtoMinor: 1}, nil
 }
 
-// mostKey is for how many bytes of an answer are wanted.
-type mostKey struct{}
+// limitKey is the context key for the number of response bytes wanted.
+type limitKey struct{}
 
-type answered struct {
-	most   int
+type limitedRecorder struct {
+	limit  int
 	header http.Header
 	status int
 	body   bytes.Buffer
@@ -46,36 +47,36 @@ type answered struct {
 
 var errEnough = errors.New("that is all that a page shows")
 
-func (w *answered) Header() http.Header    { return w.header }
-func (w *answered) WriteHeader(status int) { w.status = status }
-func (w *answered) Flush()                 {}
-func (w *answered) Write(p []byte) (int, error) {
-	if w.body.Len() > w.most {
+func (w *limitedRecorder) Header() http.Header    { return w.header }
+func (w *limitedRecorder) WriteHeader(status int) { w.status = status }
+func (w *limitedRecorder) Flush()                 {}
+func (w *limitedRecorder) Write(p []byte) (int, error) {
+	if w.body.Len() > w.limit {
 		return 0, errEnough
 	}
 	return w.body.Write(p)
 }
 
-// value is a document of a job, or its beginning.
+// value is a JSON document of a job, or its beginning.
 type value struct {
 	Text string
 	Cut  bool
 }
 
-// read reads a document of a job, up to so many bytes.
-func (d *dashboard) read(ctx context.Context, q *apiv1.ReadValueRequest, most int) (value, error) {
+// read reads up to limit bytes of a job's document.
+func (d *dashboard) read(ctx context.Context, q *apiv1.ReadValueRequest, limit int) (value, error) {
 	q.Consistency = stale
-	stream, err := d.streams.ReadValue(context.WithValue(ctx, mostKey{}, most), connect.NewRequest(q))
+	stream, err := d.streams.ReadValue(context.WithValue(ctx, limitKey{}, limit), connect.NewRequest(q))
 	if err != nil {
 		return value{}, err
 	}
 	defer stream.Close()
 	var text []byte
-	for len(text) <= most && stream.Receive() {
+	for len(text) <= limit && stream.Receive() {
 		text = append(text, stream.Msg().GetData()...)
 	}
-	if len(text) > most {
-		return value{string(text[:most]), true}, nil
+	if len(text) > limit {
+		return value{string(text[:limit]), true}, nil
 	}
 	return value{Text: string(text)}, stream.Err()
 }

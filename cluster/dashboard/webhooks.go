@@ -12,29 +12,29 @@ import (
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
-// What there is to choose from, in forms.
+// The choices in the webhook forms.
 var (
 	webhookSchemes = []string{"standard", "github", "stripe"}
 	webhookEvents  = []string{"job.success", "job.failure", "job.canceled", "task.dead"}
 )
 
-func (d *dashboard) webhooks(ctx context.Context, q url.Values, _ *memory) (any, error) {
+func (d *dashboard) webhooks(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	return call(ctx, d.api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: q.Get("namespace"), Consistency: stale})
 }
 
 type deliveriesView struct {
 	Endpoint, State string
 	States          []string
-	Of              *apiv1.WebhookEndpointStatus // nil: it has gone meanwhile
+	Of              *apiv1.WebhookEndpointStatus // nil if the endpoint was deleted
 	Deliveries      []*apiv1.Delivery
 	Next            string
 }
 
-// deliveries lists what an endpoint was and will be sent.
-func (d *dashboard) deliveries(ctx context.Context, q url.Values, _ *memory) (any, error) {
+// deliveries lists the past and pending deliveries of an endpoint.
+func (d *dashboard) deliveries(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	v := &deliveriesView{Endpoint: q.Get("endpoint"), State: q.Get("state"), States: []string{"PENDING", "DELIVERED", "FAILED"}}
 	res, err := call(ctx, d.api.ListDeliveries, &apiv1.ListDeliveriesRequest{Namespace: q.Get("namespace"), Endpoint: v.Endpoint, State: v.State,
-		PageSize: rowsMax, PageToken: q.Get("after"), Consistency: stale})
+		PageSize: maxRows, PageToken: q.Get("after"), Consistency: stale})
 	if err != nil {
 		return nil, err
 	}
@@ -53,18 +53,19 @@ func endpointIn(known *apiv1.ListWebhooksResponse, name string) *apiv1.WebhookEn
 	return nil
 }
 
-func (d *dashboard) delivery(ctx context.Context, q url.Values, _ *memory) (any, error) {
+func (d *dashboard) delivery(ctx context.Context, q url.Values, _ *pageState) (any, error) {
 	res, err := call(ctx, d.api.ListDeliveries, &apiv1.ListDeliveriesRequest{Namespace: q.Get("namespace"), Id: q.Get("id"), Consistency: stale})
 	if err != nil {
 		return nil, err
 	}
 	if len(res.GetDeliveries()) == 0 {
-		return nil, noSuch("no such delivery")
+		return nil, notFound("no such delivery")
 	}
 	return res.GetDeliveries()[0], nil
 }
 
-// setSource makes a source, or changes one: what a form leaves empty stays, but for what runs, which no list has.
+// setSource creates or changes a webhook source. Settings that the form lacks are kept, but the
+// task must be given again, because listings omit it.
 func setSource(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 	ns, name := form.Get("namespace"), strings.TrimSpace(form.Get("name"))
 	known, err := call(ctx, api.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: ns})
@@ -78,7 +79,8 @@ func setSource(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Va
 	if s.Graph, err = oneTask(strings.TrimSpace(form.Get("task")), form.Get("queue")); err != nil {
 		return "", err
 	}
-	s.Scheme, s.Events, s.Signal, s.About = form.Get("scheme"), names(form, "events"), "", ""
+	s.Scheme, s.Events = form.Get("scheme"), listField(form, "events")
+	s.Signal, s.About = "", ""
 	q := &apiv1.SetWebhookRequest{Name: source(ns, name), Source: s}
 	if secret := strings.TrimSpace(form.Get("secret")); secret != "" {
 		q.Secrets = []string{secret}
@@ -87,14 +89,14 @@ func setSource(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Va
 	return "", err
 }
 
-// setEndpoint makes an endpoint, or changes one. Where it gets a secret, the answer shows that.
+// setEndpoint creates or changes an endpoint. If that generates a secret, the response shows it.
 func (d *dashboard) setEndpoint(w http.ResponseWriter, r *http.Request) {
 	secret, err := changeEndpoint(r.Context(), d.api, r.PostForm)
 	switch {
 	case err != nil:
-		d.refuse(w, r, http.StatusConflict, told(err))
+		d.refuse(w, r, http.StatusConflict, errorText(err))
 	case secret == "":
-		goTo(w, d.back(r.PostForm.Get("back")), http.StatusSeeOther)
+		redirect(w, d.back(r.PostForm.Get("back")), http.StatusSeeOther)
 	default:
 		d.showSecret(w, r, "endpoint", "Endpoint "+r.PostForm.Get("name"), secret)
 	}
@@ -107,13 +109,14 @@ func changeEndpoint(ctx context.Context, api apiv1connect.FanfoldHandler, form u
 		return "", err
 	}
 	e, rotate := new(apiv1.WebhookEndpoint), form.Get("rotate") == "true"
-	there := endpointIn(known, name)
-	if there != nil {
-		e = there.GetEndpoint()
+	existing := endpointIn(known, name)
+	if existing != nil {
+		e = existing.GetEndpoint()
 	}
-	e.Url, e.Events, e.Workflows = strings.TrimSpace(form.Get("url")), form["event"], names(form, "workflows")
-	q := &apiv1.SetWebhookRequest{Name: endpoint(ns, name), Endpoint: e, Rotate: there != nil && rotate}
-	if there == nil || rotate { // made here: an answer that is lost would take it with it
+	e.Url = strings.TrimSpace(form.Get("url"))
+	e.Events, e.Workflows = form["event"], listField(form, "workflows")
+	q := &apiv1.SetWebhookRequest{Name: endpoint(ns, name), Endpoint: e, Rotate: existing != nil && rotate}
+	if existing == nil || rotate { // generated here, because a lost API response would lose it
 		_, secret = webhook.NewSecret()
 		q.Secrets = []string{secret}
 	}
@@ -121,8 +124,8 @@ func changeEndpoint(ctx context.Context, api apiv1connect.FanfoldHandler, form u
 	return secret, err
 }
 
-// deliverFailed makes all deliveries of an endpoint due that were given up.
-func deliverFailed(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+// replayFailed retries all failed deliveries of an endpoint.
+func replayFailed(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 	_, err := call(ctx, api.ReplayDelivery, &apiv1.ReplayDeliveryRequest{Namespace: form.Get("namespace"), Endpoint: form.Get("name")})
 	return "", err
 }

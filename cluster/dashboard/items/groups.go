@@ -8,17 +8,17 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// groupsMax bounds the different errors that are counted apart; the rest is counted together.
-const groupsMax = 100
+// maxGroups limits the distinct errors that are counted. The rest are added to the last group.
+const maxGroups = 100
 
-// Group is the tasks that failed of one error last, but for numbers and quoted words in it.
+// Group is the tasks whose last errors are equal, ignoring numbers and quoted words.
 type Group struct {
 	First *apiv1.TaskStatus
 	Tasks uint64
-	Dead  uint64 // of these; the others have another attempt
+	Dead  uint64 // how many of Tasks are dead; the others will be retried
 }
 
-// Groups sorts failed tasks by their errors, the most frequent first.
+// Groups groups failed tasks by error, the most frequent first.
 func Groups(tasks []*apiv1.TaskStatus) []Group {
 	var g grouping
 	for _, t := range tasks {
@@ -41,11 +41,12 @@ func (g *grouping) add(t *apiv1.TaskStatus) {
 	key := t.GetError().GetType() + " " + pattern(t.GetError().GetMessage())
 	i, ok := g.at[key]
 	if !ok {
-		if i = len(g.all); i < groupsMax {
+		i = len(g.all)
+		if i < maxGroups {
 			g.at[key] = i
 			g.all = append(g.all, Group{First: t})
 		} else {
-			i = groupsMax - 1
+			i = maxGroups - 1
 		}
 	}
 	g.all[i].Tasks++
@@ -59,7 +60,7 @@ func (g *grouping) sorted() []Group {
 	return g.all
 }
 
-// pattern is a message without what differs from one item to the next.
+// pattern masks the words of a message that vary between items.
 func pattern(message string) string {
 	words := strings.Fields(message)
 	for i, w := range words {

@@ -15,7 +15,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// node has a map in the way that a cluster has it: records of some items, in their order, and results of those that are done.
+// node has a map in the way that a cluster has it: records of some items, in their order, and
+// results of those that are done.
 type node struct {
 	tasks    []*apiv1.TaskStatus
 	attempts []*apiv1.Attempt
@@ -156,10 +157,11 @@ func TestClock_KnowsAllOnceItHasBeenThrough(t *testing.T) {
 	for _, b := range got.Bars {
 		sum += b.Items
 	}
-	if got.Items != 5*pageSize-1 || sum != got.Items || got.Slowest[0].GetShard() != 4321 || len(got.Slowest) != slowestMax || got.Bars[len(got.Bars)-1].From != 60_000 {
+	if got.Items != 5*pageSize-1 || sum != got.Items || got.Slowest[0].GetShard() != 4321 ||
+		len(got.Slowest) != maxSlowest || got.Bars[len(got.Bars)-1].From != 60_000 {
 		t.Errorf("%+v", got)
 	}
-	if !slices.IsSortedFunc(got.Slowest, func(a, b *apiv1.Attempt) int { return int(length(b) - length(a)) }) {
+	if !slices.IsSortedFunc(got.Slowest, func(a, b *apiv1.Attempt) int { return int(runTime(b) - runTime(a)) }) {
 		t.Errorf("the slowest: %v", got.Slowest)
 	}
 }

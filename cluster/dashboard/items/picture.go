@@ -1,7 +1,9 @@
-// Package items sums up a map of up to millions of items for a page: the state of each, how long they took, and what they failed of.
+// Package items summarizes a map step of up to millions of items for the dashboard: the state of
+// each item, a histogram of run times, and the errors.
 //
-// It reads the records of the items that run, wait for another attempt or are dead, and the counts of the rest: a map makes its items in
-// their order, so those without a record are done up to some item, and wait from there on.
+// It reads records only for the items that are running, waiting for a retry, or dead, and derives
+// the rest from the step's counts. A map creates its items in order, so those without a record are
+// done up to some item, and waiting after it.
 package items
 
 import (
@@ -14,51 +16,53 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// State of an item, as the page's script knows it.
+// State is the state of an item, with the numbers that the page's script uses.
 type State byte
 
-// States, from what needs no look to what does.
+// States, in order of increasing need for attention.
 const (
 	Waiting State = iota
 	Done
 	Canceled
 	Running
-	Again // it has failed, and has another attempt
+	Again // failed, and will be retried
 	Dead
 )
 
-// recordsMax bounds the items with records that are read; a map that has more, dead ones, is shown up to there.
-const recordsMax = 200_000
+// maxRecords limits the item records that are read. A map with more is shown only up to that point.
+const maxRecords = 200_000
 
 const pageSize = 1000
 
-// chase is for how long items are read that have begun since the step's counts were. A fast map begins more of them than are read meanwhile.
-const chase = 50 * time.Millisecond
+// catchUpTime limits the time spent on items that started after the step's counts were read. A fast
+// map starts items faster than they can be read.
+const catchUpTime = 50 * time.Millisecond
 
-// API is what this package asks a node.
+// API is the part of a node's API that this package calls.
 type API interface {
 	ListTasks(context.Context, *connect.Request[apiv1.ListTasksRequest]) (*connect.Response[apiv1.ListTasksResponse], error)
 	ListAttempts(context.Context, *connect.Request[apiv1.ListAttemptsRequest]) (*connect.Response[apiv1.ListAttemptsResponse], error)
 }
 
-// Run is items next to each other in one state: from its first to that of the next run.
+// Run is a range of adjacent items in the same state. It ends where the next run starts.
 type Run struct {
 	From  uint64
 	State State
 }
 
-// Picture is a map at one moment.
+// Picture is a snapshot of a map's item states, run-length encoded.
 type Picture struct {
 	Total  uint64
 	Runs   []Run
-	Groups []Group // of the errors that items have had last
-	Cut    bool    // there are more records than are read: the last runs are not known
+	Groups []Group // by the items' last errors
+	Cut    bool    // the record limit was reached, so the last runs are unknown
 
-	first uint64 // item with a record
+	first uint64 // first item that has a record
 }
 
-// Look reads the picture of a map, which is the job's step of that number, from the answering node's state. before is an earlier picture of the same
-// run of the map, or nil: it saves to look for records where there were none.
+// Look reads the picture of a map from the responding node's state. number is the step's position
+// in the job. before is an earlier picture of the same run of the map, or nil; it lets Look skip
+// the leading items that had no records.
 func Look(ctx context.Context, api API, job, namespace string, number int, step *apiv1.StepStatus, before *Picture) (*Picture, error) {
 	p := &Picture{Total: step.GetTotal()}
 	var groups grouping
@@ -68,7 +72,7 @@ func Look(ctx context.Context, api API, job, namespace string, number int, step 
 		q.PageToken = fmt.Sprintf("%d.%d", number, p.first-1)
 	}
 	next, done := uint64(0), step.GetSucceeded()
-	rest := func(to uint64) { // items without records, up to the next one that has one
+	rest := func(to uint64) { // adds the items without records, up to item to
 		n := min(to-next, done)
 		p.add(next, n, Done)
 		p.add(next+n, to-next-n, Waiting)
@@ -96,10 +100,12 @@ func Look(ctx context.Context, api API, job, namespace string, number int, step 
 			}
 		}
 		read += len(res.Msg.GetTasks())
-		if q.PageToken = res.Msg.GetNextPageToken(); q.PageToken == "" {
+		q.PageToken = res.Msg.GetNextPageToken()
+		if q.PageToken == "" {
 			break
 		}
-		if p.Cut = read >= recordsMax; p.Cut || uint64(read) >= counted && time.Since(began) > chase {
+		p.Cut = read >= maxRecords
+		if p.Cut || uint64(read) >= counted && time.Since(began) > catchUpTime {
 			break
 		}
 	}
@@ -130,8 +136,9 @@ func (p *Picture) add(from, n uint64, s State) {
 	}
 }
 
-// Changes says what has changed since an earlier picture (nil: all items waited), as the page's script reads it: how many items are passed
-// over, how many follow that have changed, and their state, again and again.
+// Changes returns the differences from an earlier picture, where nil means that all items were
+// waiting. The result is a sequence of triples for the page's script: the number of unchanged items
+// to skip, the number of changed items that follow, and their state.
 func (p *Picture) Changes(before *Picture) (all []uint64) {
 	if before == nil {
 		before = &Picture{}

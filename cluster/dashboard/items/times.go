@@ -14,66 +14,69 @@ import (
 )
 
 const (
-	slowestMax = 10
-	// Reading a million attempts takes a second or two, so each look reads some, and the next goes on.
-	lookFor   = 20 * time.Millisecond
-	lookEvery = 900 * time.Millisecond // however many pages show the map
+	maxSlowest = 10
+	// Reading a million attempts takes a second or two, so each Look reads for readTime, and the
+	// next one continues.
+	readTime     = 20 * time.Millisecond
+	readInterval = 900 * time.Millisecond // regardless of how many pages show the map
 )
 
-// edges of the histogram, in milliseconds.
+// edges are the bucket boundaries of the histogram, in milliseconds.
 var edges = []int64{1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 60_000, 300_000, 1_800_000, 7_200_000}
 
-// Bar is the items that took at least From and less than To milliseconds; To 0: no matter how long.
+// Bar counts the items that took at least From and less than To milliseconds. A To of 0 means no
+// upper limit.
 type Bar struct {
 	From, To int64
 	Items    uint64
 }
 
-// Times is how long items took, by the attempts that succeeded.
+// Times is the distribution of the run times of successful attempts.
 type Times struct {
-	Items   uint64 // that were looked at
-	Sum     int64  // of all of them, in milliseconds
-	Half    int64  // half of them took no longer than this, within 6 %
-	Most95  int64  // 95 % of them
-	Bars    []Bar  // without the empty ones at both ends
+	Items   uint64 // number of items read
+	Sum     int64  // total, in milliseconds
+	Half    int64  // median, accurate to about 6%
+	Most95  int64  // 95th percentile
+	Bars    []Bar  // without empty bars at either end
 	Slowest []*apiv1.Attempt
-	Most    uint64 // items of the highest bar
+	Most    uint64 // items in the highest bar
 }
 
-// Clock reads the times of one map piece by piece. While the map runs it begins again when it has been through, as items that ran then may
-// be done now. It is safe for concurrent use.
+// Clock reads the run times of one map incrementally. While the map runs, it starts over after each
+// pass, because more items may have finished. It is safe for concurrent use.
 type Clock struct {
-	mu    sync.Mutex
-	last  time.Time // of a look
-	token string
-	now   sums  // the pass under way
-	whole *sums // the last one that has been through
-	final bool  // it began after the map had ended
-	ended bool  // the pass under way did
+	mu      sync.Mutex
+	last    time.Time // end of the last read
+	token   string
+	current sums  // the current pass
+	whole   *sums // the last complete pass
+	final   bool  // whole started after the map had ended
+	ended   bool  // the current pass started after the map had ended
 }
 
 type sums struct {
-	bars    [32]uint64 // one more than edges
+	bars    [32]uint64 // one more than edges is used
 	fine    [64 * finePerDouble]uint32
 	sum     int64
 	items   uint64
 	slowest []*apiv1.Attempt
 }
 
-// Look reads on, and returns what is known. ended: no item runs any more.
+// Look continues reading, and returns the times known so far. ended says that no item is running
+// any more.
 func (c *Clock) Look(ctx context.Context, api API, job, namespace, step string, ended bool) (Times, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !ended {
-		c.final = false // it was run again
+		c.final = false // the map may have been retried
 	}
-	if time.Since(c.last) < lookEvery || c.final {
+	if time.Since(c.last) < readInterval || c.final {
 		return c.times(), nil
 	}
 	q := &apiv1.ListAttemptsRequest{Id: job, Namespace: namespace, Step: step, PageSize: pageSize, Consistency: apiv1.Consistency_CONSISTENCY_STALE}
-	for end := time.Now().Add(lookFor); time.Now().Before(end); {
+	for end := time.Now().Add(readTime); time.Now().Before(end); {
 		if c.token == "" {
-			c.now, c.ended = sums{}, ended
+			c.current, c.ended = sums{}, ended
 		}
 		q.PageToken = c.token
 		res, err := api.ListAttempts(ctx, connect.NewRequest(q))
@@ -82,11 +85,12 @@ func (c *Clock) Look(ctx context.Context, api API, job, namespace, step string, 
 		}
 		for _, a := range res.Msg.GetAttempts() {
 			if a.GetState() == "SUCCESS" {
-				c.now.add(a)
+				c.current.add(a)
 			}
 		}
-		if c.token = res.Msg.GetNextPageToken(); c.token == "" {
-			whole := c.now
+		c.token = res.Msg.GetNextPageToken()
+		if c.token == "" {
+			whole := c.current
 			c.whole, c.final = &whole, c.ended
 			break
 		}
@@ -105,17 +109,17 @@ func (s *sums) add(a *apiv1.Attempt) {
 	s.fine[fineOf(took)]++
 	s.sum += max(0, took)
 	s.items++
-	if len(s.slowest) < slowestMax || took > length(s.slowest[len(s.slowest)-1]) {
+	if len(s.slowest) < maxSlowest || took > runTime(s.slowest[len(s.slowest)-1]) {
 		s.slowest = append(s.slowest, a)
-		slices.SortStableFunc(s.slowest, func(x, y *apiv1.Attempt) int { return cmp.Compare(length(y), length(x)) })
-		s.slowest = s.slowest[:min(len(s.slowest), slowestMax)]
+		slices.SortStableFunc(s.slowest, func(x, y *apiv1.Attempt) int { return cmp.Compare(runTime(y), runTime(x)) })
+		s.slowest = s.slowest[:min(len(s.slowest), maxSlowest)]
 	}
 }
 
-// finePerDouble is into how many parts the way from a time to its double is cut, to find quantiles.
+// finePerDouble is the number of quantile buckets for each doubling of the time.
 const finePerDouble = 16
 
-// fineOf is the place of a time in sums.fine.
+// fineOf returns the index of a time in sums.fine.
 func fineOf(ms int64) int {
 	if ms < finePerDouble {
 		return int(max(0, ms))
@@ -124,7 +128,7 @@ func fineOf(ms int64) int {
 	return n*finePerDouble + int(ms>>n)
 }
 
-// quantile is the time that so many of a hundred items did not exceed.
+// quantile returns the time that the given percentage of items did not exceed.
 func (s *sums) quantile(percent uint64) int64 {
 	left := (s.items*percent + 99) / 100
 	for i, items := range s.fine {
@@ -140,11 +144,11 @@ func (s *sums) quantile(percent uint64) int64 {
 	return 0
 }
 
-func length(a *apiv1.Attempt) int64 { return a.GetEndedMs() - a.GetBeganMs() }
+func runTime(a *apiv1.Attempt) int64 { return a.GetEndedMs() - a.GetBeganMs() }
 
-// times of the pass that knows more.
+// times returns the result of the current or the last complete pass, whichever has more items.
 func (c *Clock) times() Times {
-	s := &c.now
+	s := &c.current
 	if c.whole != nil && c.whole.items >= s.items {
 		s = c.whole
 	}

@@ -4,10 +4,10 @@ package chart
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -76,16 +76,21 @@ func New(h *apiv1.GetHistoryResponse) *Set {
 	run := func(of func(*point) int64) value {
 		return func(p *point) (float64, bool) { return float64(of(p)), p.GetSucceeded()+p.GetFailed() > 0 }
 	}
-	per := "attempts per " + Duration(float64(s.StepMS))
+	per := "attempts per " + format.CompactMillis(float64(s.StepMS))
 	s.Charts = []Chart{
-		draw(Chart{Title: "Throughput", Unit: per, Bars: true}, h, Count, source{"succeeded", "good", count((*point).GetSucceeded)}),
-		draw(Chart{Title: "Failures", Unit: per, Bars: true, Errors: true}, h, Count, source{"failed", "bad", count((*point).GetFailed)}),
-		draw(Chart{Title: "Backlog", Unit: "waiting tasks", Bars: true}, h, Count, source{"waiting", "odd", count((*point).GetBacklog)}),
-		draw(Chart{Title: "Wait time"}, h, Duration, source{"p99", "high", wait((*point).GetWaitP99Ms)}, source{"median", "mid", wait((*point).GetWaitP50Ms)}),
-		draw(Chart{Title: "Run time"}, h, Duration, source{"p99", "high", run((*point).GetRunP99Ms)}, source{"median", "mid", run((*point).GetRunP50Ms)}),
+		draw(Chart{Title: "Throughput", Unit: per, Bars: true}, h, format.CompactCount, source{"succeeded", "good", count((*point).GetSucceeded)}),
+		draw(Chart{Title: "Failures", Unit: per, Bars: true, Errors: true}, h, format.CompactCount, source{"failed", "bad", count((*point).GetFailed)}),
+		draw(Chart{Title: "Backlog", Unit: "waiting tasks", Bars: true}, h, format.CompactCount, source{"waiting", "odd", count((*point).GetBacklog)}),
+		draw(Chart{Title: "Wait time"}, h, format.CompactMillis, source{"p99", "high", wait((*point).GetWaitP99Ms)},
+			source{"median", "mid", wait((*point).GetWaitP50Ms)}),
+		draw(Chart{Title: "Run time"}, h, format.CompactMillis, source{"p99", "high", run((*point).GetRunP99Ms)},
+			source{"median", "mid", run((*point).GetRunP50Ms)}),
 	}
 	for _, m := range h.GetMarks() {
-		mark := Mark{X: math.Round(float64(m.GetAtMs()-s.StartMS)/float64(s.StepMS)*100) / 100, AtMS: m.GetAtMs(), Class: "version", Text: "worker version " + m.GetName()}
+		mark := Mark{
+			X: math.Round(float64(m.GetAtMs()-s.StartMS)/float64(s.StepMS)*100) / 100, AtMS: m.GetAtMs(),
+			Class: "version", Text: "worker version " + m.GetName(),
+		}
 		if m.GetKind() == "LEADER" {
 			mark.Class, mark.Text = "leader", "new leader "+m.GetName()
 		}
@@ -95,23 +100,25 @@ func New(h *apiv1.GetHistoryResponse) *Set {
 }
 
 // draw completes a chart. The first source is the highest at every point.
-func draw(c Chart, h *apiv1.GetHistoryResponse, format func(float64) string, sources ...source) Chart {
+func draw(c Chart, h *apiv1.GetHistoryResponse, label func(float64) string, sources ...source) Chart {
 	highest := 0.0
 	tips := make([]string, len(h.GetPoints()))
 	for i, p := range h.GetPoints() {
 		if v, ok := sources[0].value(p); ok && (v >= highest || c.Peak == "") {
-			highest, c.Peak, c.PeakMS = v, format(v), h.GetStartMs()+int64(i)*h.GetStepMs()
+			highest = v
+			c.Peak, c.PeakMS = label(v), h.GetStartMs()+int64(i)*h.GetStepMs()
 		}
 		var parts []string
 		for _, s := range sources {
 			if v, ok := s.value(p); ok {
-				parts = append(parts, s.name+" "+format(v))
+				parts = append(parts, s.name+" "+label(v))
 			}
 		}
 		tips[i] = strings.Join(parts, ", ")
 	}
 	top := ceiling(highest, c.Bars)
-	c.Top, c.Middle, c.Tips = format(top), format(top/2), strings.Join(tips, "|")
+	c.Top, c.Middle = label(top), label(top/2)
+	c.Tips = strings.Join(tips, "|")
 	for _, s := range sources {
 		var path strings.Builder
 		joined := false
@@ -148,35 +155,4 @@ func ceiling(v float64, isCount bool) float64 {
 			}
 		}
 	}
-}
-
-// Count formats a number in at most five characters.
-func Count(n float64) string {
-	for _, suffix := range []string{"", "k", "M"} {
-		if n < 1000 {
-			return short(n) + suffix
-		}
-		n /= 1000
-	}
-	return short(n) + "G"
-}
-
-// Duration formats milliseconds in one unit.
-func Duration(ms float64) string {
-	switch {
-	case ms < 1000:
-		return short(ms) + " ms"
-	case ms < 60_000:
-		return short(ms/1000) + " s"
-	case ms < 3_600_000:
-		return short(ms/60_000) + " min"
-	}
-	return short(ms/3_600_000) + " h"
-}
-
-func short(n float64) string {
-	if n >= 100 {
-		return strconv.FormatFloat(n, 'f', 0, 64)
-	}
-	return strconv.FormatFloat(math.Round(n*10)/10, 'f', -1, 64)
 }

@@ -44,9 +44,11 @@ func span(class, text string) string {
 	return `<span class="` + class + `">` + template.HTMLEscapeString(text) + `</span>`
 }
 
-// value writes a value between the markup of its name and its comma, unless it is beyond the limits.
+// value writes a value between the markup of its name and its comma, unless it is beyond the
+// limits.
 func (r *renderer) value(name string, v gjson.Result, comma string, depth int) bool {
-	if r.left--; r.left < 0 || depth > maxDepth {
+	r.left--
+	if r.left < 0 || depth > maxDepth {
 		return false
 	}
 	var names, members []gjson.Result
@@ -73,7 +75,8 @@ func (r *renderer) value(name string, v gjson.Result, comma string, depth int) b
 	if depth == 0 || depth < openDepth && len(members) <= openMembers {
 		state = " open"
 	}
-	r.out.WriteString("<details" + state + "><summary>" + name + opening + span("folded", " "+strconv.Itoa(len(members))+" … "+closing+comma) + `</summary><div class="members">`)
+	r.out.WriteString("<details" + state + "><summary>" + name + opening + span("folded", " "+strconv.Itoa(len(members))+" … "+closing+comma) +
+		`</summary><div class="members">`)
 	for i, member := range members {
 		name, comma := "", ","
 		if v.IsObject() {

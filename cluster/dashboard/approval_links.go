@@ -11,32 +11,34 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// createLink answers with the address of a page on which one person can answer a job. It is nowhere else.
+// createLink creates an approval link, with which one person can answer a job, and shows it. The
+// link is not stored, and cannot be shown again.
 func (d *dashboard) createLink(w http.ResponseWriter, r *http.Request) {
 	form := r.PostForm
 	q := &apiv1.CreateLinkRequest{Name: form.Get("signal"), Namespace: form.Get("namespace"), Id: form.Get("name"),
 		Person: strings.TrimSpace(form.Get("person")), Asks: strings.TrimSpace(form.Get("asks"))}
 	path, sum := wire.NewAnswer(q.GetId())
 	q.Sha256 = sum
-	at, err := wire.AnswerURL(reached(r), path)
+	at, err := wire.AnswerURL(externalURL(r), path)
 	if err == nil {
-		q.Answers, err = answers(form)
+		q.Answers, err = answersField(form)
 	}
 	if err == nil {
-		q.WithinMs, err = lasting(form, "within")
+		q.WithinMs, err = durationField(form, "within")
 	}
 	if err == nil {
 		_, err = call(r.Context(), d.api.CreateLink, q)
 	}
 	if err != nil {
-		d.refuse(w, r, http.StatusConflict, told(err))
+		d.refuse(w, r, http.StatusConflict, errorText(err))
 		return
 	}
 	d.showSecret(w, r, "link", "Approval link for "+q.GetPerson(), at)
 }
 
-// reached is how the browser reaches the cluster. Only the page's own address has what a proxy puts before the path.
-func reached(r *http.Request) string {
+// externalURL returns the base URL by which the browser reaches the cluster. Only the referrer
+// includes a proxy's path prefix.
+func externalURL(r *http.Request) string {
 	if page, err := url.Parse(r.Referer()); err == nil && page.Host == r.Host {
 		if before, _, ok := strings.Cut(page.Path, Path); ok {
 			return page.Scheme + "://" + page.Host + before
@@ -48,14 +50,14 @@ func reached(r *http.Request) string {
 	return "http://" + r.Host
 }
 
-// answers reads LABEL=JSON from each line of a field.
-func answers(form url.Values) (all []*apiv1.Answer, err error) {
+// answersField parses LABEL=JSON from each line of the field.
+func answersField(form url.Values) (all []*apiv1.Answer, err error) {
 	for line := range strings.Lines(form.Get("answers")) {
 		label, text, _ := strings.Cut(strings.TrimSpace(line), "=")
 		if label == "" {
 			continue
 		}
-		value, err := document(url.Values{"input": {cmp.Or(text, "null")}})
+		value, err := inputField(url.Values{"input": {cmp.Or(text, "null")}})
 		if err != nil {
 			return nil, errors.New("invalid answer " + label + `: use LABEL=JSON, such as Yes=true or Yes={"by":"card"}`)
 		}

@@ -1,0 +1,50 @@
+package dashboard
+
+import (
+	"context"
+	"net/url"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+type batchesView struct {
+	Batches []*apiv1.Batch
+	Next    string
+}
+
+func (d *dashboard) batches(ctx context.Context, q url.Values, _ *pageState) (any, error) {
+	res, err := call(ctx, d.api.ListBatches, &apiv1.ListBatchesRequest{
+		Namespace: q.Get("namespace"), PageSize: maxRows, PageToken: q.Get("after"), Stale: true,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &batchesView{res.GetBatches(), res.GetNextPageToken()}, nil
+}
+
+type batchView struct {
+	Batch *apiv1.Batch
+	Jobs  []*apiv1.BatchJob
+	Next  string
+}
+
+func (d *dashboard) batch(ctx context.Context, q url.Values, _ *pageState) (any, error) {
+	res, err := call(ctx, d.api.GetBatch, &apiv1.GetBatchRequest{Id: q.Get("id"), Namespace: q.Get("namespace"), Stale: true})
+	if err != nil {
+		return nil, err
+	}
+	jobs, err := call(ctx, d.api.ListBatchJobs, &apiv1.ListBatchJobsRequest{
+		Id: q.Get("id"), Namespace: q.Get("namespace"), PageSize: maxRows, PageToken: q.Get("after"), Stale: true,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &batchView{res.GetBatch(), jobs.GetJobs(), jobs.GetNextPageToken()}, nil
+}
+
+// createBatch creates an open batch, to which applications add jobs by its ID.
+func createBatch(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+	res, err := call(ctx, api.CreateBatch, &apiv1.CreateBatchRequest{Namespace: form.Get("namespace"), Name: form.Get("name")})
+	return address("batch", "id", res.GetId(), "namespace", form.Get("namespace")), err
+}

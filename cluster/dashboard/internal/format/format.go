@@ -1,0 +1,90 @@
+// Package format formats numbers, sizes and durations for the dashboard. The Compact functions are
+// for chart labels, which have little room.
+package format
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Bytes formats a size in decimal units, with at most four digits.
+func Bytes(n uint64) string {
+	for _, unit := range []string{"B", "kB", "MB", "GB"} {
+		if n < 10_000 {
+			return fmt.Sprintf("%d %s", n, unit)
+		}
+		n /= 1000
+	}
+	return fmt.Sprintf("%d TB", n)
+}
+
+// Count formats a number with thousands separators.
+func Count(n uint64) string {
+	text := strconv.FormatUint(n, 10)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// Plural formats a count with its noun.
+func Plural(n uint64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return Count(n) + " " + noun + "s"
+}
+
+// Millis is Duration for milliseconds.
+func Millis(ms int64) string { return Duration(time.Duration(ms) * time.Millisecond) }
+
+// Duration formats d in at most two units.
+func Duration(d time.Duration) string {
+	switch {
+	case d < 0:
+		return "0 s"
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", d.Milliseconds())
+	case d < time.Minute:
+		return fmt.Sprintf("%d s", int(d.Seconds()))
+	case d < time.Hour:
+		return strings.TrimSuffix(fmt.Sprintf("%d min %d s", int(d.Minutes()), int(d.Seconds())%60), " 0 s")
+	case d < 48*time.Hour:
+		return strings.TrimSuffix(fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60), " 0 min")
+	}
+	return fmt.Sprintf("%d days", int(d.Hours())/24)
+}
+
+// CompactCount formats a number in at most five characters, for chart labels.
+func CompactCount(n float64) string {
+	for _, suffix := range []string{"", "k", "M"} {
+		if n < 1000 {
+			return short(n) + suffix
+		}
+		n /= 1000
+	}
+	return short(n) + "G"
+}
+
+// CompactMillis formats milliseconds in one unit, for chart labels.
+func CompactMillis(ms float64) string {
+	switch {
+	case ms < 1000:
+		return short(ms) + " ms"
+	case ms < 60_000:
+		return short(ms/1000) + " s"
+	case ms < 3_600_000:
+		return short(ms/60_000) + " min"
+	}
+	return short(ms/3_600_000) + " h"
+}
+
+func short(n float64) string {
+	if n >= 100 {
+		return strconv.FormatFloat(n, 'f', 0, 64)
+	}
+	return strconv.FormatFloat(math.Round(n*10)/10, 'f', -1, 64)
+}
