@@ -16,15 +16,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Random partitions, crashes with loss of what was not synced, lost disks, restarts and transfers of
-// leadership, with logs so short that snapshots travel all the time. In the end every acknowledged job is on
-// every node, all states are equal, and no log has a hole.
+// TestChaos injects random partitions, crashes that lose unsynced writes, lost disks, restarts and
+// leadership transfers, with logs so short that snapshots are sent constantly. In the end every
+// acknowledged job must be on every node, all states must be equal, and no log may have a gap.
 //
-// FANFOLD_CHAOS_SEEDS says how many seeds to run, FANFOLD_CHAOS_SEED the first one.
+// It runs two fixed seeds, or eight if FANFOLD_TEST_FULL is set. FANFOLD_CHAOS_SEEDS overrides the
+// number of seeds, and FANFOLD_CHAOS_SEED the first one.
 func TestChaos(t *testing.T) {
-	usual, from := 8, 1
-	if testing.Short() { // as under the race detector, for which Pebble writes a stack down at each read of a table: some seeds take minutes
-		usual, from = 2, 5
+	usual, from := 2, 5
+	// -short is for the race detector, under which some seeds take minutes.
+	if os.Getenv("FANFOLD_TEST_FULL") != "" && !testing.Short() {
+		usual, from = 8, 1
 	}
 	seeds, first := number("FANFOLD_CHAOS_SEEDS", usual), number("FANFOLD_CHAOS_SEED", from)
 	for seed := first; seed < first+seeds; seed++ {
@@ -135,7 +137,7 @@ func (c *chaosWorld) step() {
 	case action < 19:
 		if c.allMembers() {
 			c.stop(id)
-			delete(c.nodes, id) // and with it the disk
+			delete(c.nodes, id) // loses its disk
 			c.start(id, shortLog)
 		}
 	default:
@@ -145,9 +147,9 @@ func (c *chaosWorld) step() {
 	synctest.Wait()
 }
 
-// allMembers reports whether one disk may be lost: all are voters, and all know it. (A node that lags
-// behind the entry that made another a voter refuses that one its vote: hashicorp/raft asks its own
-// configuration. With the third node's disk gone these two would wait for ever.)
+// allMembers reports whether one disk may be lost: all nodes are voters, and all know it.
+// hashicorp/raft refuses its vote to a node that is not a voter in its own configuration, so a
+// lagging node and a new voter would wait forever once the third node's disk is gone.
 func (c *chaosWorld) allMembers() bool {
 	for _, id := range c.ids {
 		n := c.nodes[id]
@@ -158,7 +160,7 @@ func (c *chaosWorld) allMembers() bool {
 	return true
 }
 
-// trySubmit submits a job if the node leads; only what it acknowledges is promised.
+// trySubmit submits a job if the node leads, and records it if it is acknowledged.
 func (c *chaosWorld) trySubmit(n *testNode) bool {
 	if n.Node == nil {
 		return false

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestClocks_AWrongOneMovesNothingAndIsNamed, by every node, also when it is the leader's from the start.
+// A skewed clock does not move the cluster's time, and every node reports it, even if it is the
+// leader's from the start of its term.
 func TestClocks_AWrongOneMovesNothingAndIsNamed(t *testing.T) {
 	for _, off := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -26,7 +27,7 @@ func TestClocks_AWrongOneMovesNothingAndIsNamed(t *testing.T) {
 				})
 			}
 			wrong.Store(w.leader(ids...).id)
-			for range 2 { // the second time by a leader that begins with a wrong clock
+			for range 2 { // the second leader starts with a skewed clock
 				time.Sleep(time.Minute)
 				leader := w.leader(ids...)
 				_, index := w.submit(leader)

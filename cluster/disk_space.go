@@ -208,7 +208,8 @@ const (
 	reclaimWarnInterval = time.Minute
 )
 
-// reclaimSpace returns the disk space of deleted jobs, until ctx is done. Each node does so by itself.
+// reclaimSpace returns the disk space of deleted jobs, until ctx is done. Each node does so by
+// itself.
 func (n *Node) reclaimSpace(ctx context.Context) error {
 	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
 		return nil

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"os"
 	"runtime"
@@ -23,13 +24,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// world is a cluster in a synctest bubble: real nodes, real Raft, the network and the disks in memory.
+// world is a cluster in a synctest bubble: real nodes and real Raft, with an in-memory network and
+// disks.
 type world struct {
 	t     *testing.T
 	ctx   context.Context
 	peers []Peer
 	nodes map[string]*testNode
-	calls time.Duration // how long one of Raft may take
+	calls time.Duration // timeout of a Raft call
 
 	mu         sync.Mutex
 	transports map[raft.ServerAddress]*raft.InmemTransport
@@ -37,7 +39,7 @@ type world struct {
 	listeners  map[string]*pipeListener
 }
 
-// testNode is one node's disk, which outlives its process, and the process.
+// testNode is a node's disk, which survives restarts, and its current process.
 type testNode struct {
 	*Node
 	id    string
@@ -61,9 +63,9 @@ func newWorld(t *testing.T, founders ...string) *world {
 		for _, n := range w.nodes {
 			w.stop(n.id)
 		}
-		time.Sleep(10 * time.Second) // virtual: calls of Raft to stopped nodes end by their timeouts
-		// Pebble keeps objects with channels in pools of the process; they must not reach another bubble.
-		// A pool lets go of what it has in two collections.
+		time.Sleep(10 * time.Second) // virtual: lets Raft's calls to stopped nodes time out
+		// Pebble keeps objects with channels in global pools, and they must not reach another
+		// bubble. Two collections empty a pool.
 		runtime.GC()
 		runtime.GC()
 	})
@@ -114,7 +116,8 @@ func (w *world) open(id string, change ...func(*Config)) (*testNode, error) {
 		},
 		RaftTransport: func() (raft.Transport, error) { return w.transport(id), nil },
 		APIListener:   listener, DialAPI: w.dial,
-		Logger: testLogger(), CheckInvariants: !testing.Short(), // the race detector's runs are short: Pebble writes a stack down there for each read
+		// -short is for the race detector, under which Pebble records a stack for each read
+		Logger: testLogger(), CheckInvariants: !testing.Short(),
 		Exit: func(code int) { n.mu.Lock(); n.exits = append(n.exits, code); n.mu.Unlock() },
 	}
 	for _, c := range change {
@@ -146,7 +149,7 @@ func (w *world) exits(id string) []int {
 	return slices.Clone(n.exits)
 }
 
-// transport makes a transport and connects it with all others that are not cut off.
+// transport creates a transport and connects it to all others that are not isolated.
 func (w *world) transport(id string) raft.Transport {
 	address, made := raft.NewInmemTransportWithTimeout(w.address(id), w.calls)
 	w.mu.Lock()
@@ -207,7 +210,7 @@ func (w *world) until(what string, holds func() bool) {
 	w.t.Fatalf("a minute has passed, and not: %s", what)
 }
 
-// leader waits until one of the nodes leads and is ready, and every other knows it.
+// leader waits until one of the nodes leads and is ready.
 func (w *world) leader(among ...string) *testNode {
 	w.t.Helper()
 	var found *testNode
@@ -266,8 +269,8 @@ func (w *world) caughtUp(index uint64, ids ...string) {
 	}
 }
 
-// sameHash compares the nodes' state hashes at one index. A node that was sent the state while it was
-// behind that index has no hash there; then it is asked for another one.
+// sameHash compares the nodes' state hashes at one index. A node that skipped that index by
+// installing a snapshot has no hash there, and the comparison is then repeated.
 func (w *world) sameHash(leader *testNode, ids ...string) {
 	w.t.Helper()
 	for range 10 {
@@ -364,3 +367,61 @@ func (l *pipeListener) dial(ctx context.Context) (net.Conn, error) {
 var stableKeys = map[string]bool{"CurrentTerm": true, "LastVoteTerm": true, "LastVoteCand": true}
 
 const summedPrefix = "sum/"
+
+// crash stops a node like a power failure, which loses unsynced writes, or like SIGKILL. The node
+// stays isolated.
+func (w *world) crash(id string, powerCut bool, random *rand.Rand) {
+	n := w.nodes[id]
+	w.isolate(id)
+	log := n.log.(*killableStore)
+	log.die()
+	kept := vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: random}
+	if powerCut {
+		kept = vfs.CrashCloneCfg{}
+	}
+	disk := n.disk.(*vfs.MemFS).CrashClone(kept)
+	w.stop(id)
+	reborn := &killableStore{InmemStore: log.InmemStore}
+	n.disk, n.log, n.vote = disk, reborn, reborn
+	n.mu.Lock()
+	n.exits = nil // the dying process exited when its writes failed
+	n.mu.Unlock()
+}
+
+// killableStore is an in-memory log that rejects writes once its process is dead.
+type killableStore struct {
+	*raft.InmemStore
+	mu   sync.Mutex
+	dead bool
+}
+
+func (s *killableStore) die() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dead = true
+}
+
+func (s *killableStore) alive(write func() error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.dead {
+		return errDisk
+	}
+	return write()
+}
+
+func (s *killableStore) StoreLogs(logs []*raft.Log) error {
+	return s.alive(func() error { return s.InmemStore.StoreLogs(logs) })
+}
+
+func (s *killableStore) DeleteRange(low, high uint64) error {
+	return s.alive(func() error { return s.InmemStore.DeleteRange(low, high) })
+}
+
+func (s *killableStore) Set(key, value []byte) error {
+	return s.alive(func() error { return s.InmemStore.Set(key, value) })
+}
+
+func (s *killableStore) SetUint64(key []byte, value uint64) error {
+	return s.alive(func() error { return s.InmemStore.SetUint64(key, value) })
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
 )
 
 func TestLog_AnErrorOfRaftIsToldAsWhatItIs(t *testing.T) {
@@ -43,7 +44,8 @@ func TestLog_AChangeThatLosesItsLeaderIsUnknown(t *testing.T) {
 	})
 }
 
-// Raft forgets proposals when it shuts down. An isolated leader, which cannot commit one, stands for that.
+// Raft abandons proposals when it shuts down. An isolated leader, which cannot commit one,
+// simulates that.
 func TestLog_AFutureEndsWithItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "n1", "n2", "n3")
@@ -58,18 +60,62 @@ func TestLog_AFutureEndsWithItsLog(t *testing.T) {
 	})
 }
 
-// A node that is asked whether it leads while it stops must not keep the call for ever: Raft may take it and never look at it.
+// A leadership check on a stopping node must not block forever, although Raft may accept the call
+// and never process it.
 func TestLog_NobodyWaitsForRaftThatHasStopped(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // it fails when a goroutine of it remains
+	synctest.Test(t, func(t *testing.T) { // fails if a goroutine remains
 		w := newWorld(t, "n1")
 		w.start("n1")
 		i := w.leader("n1").instance.Load()
 		if err := w.stop("n1"); err != nil {
 			t.Fatal(err)
 		}
-		for range 40 { // Raft takes about half of them
+		for range 40 { // Raft accepts about half of them
 			if err := i.log.wait(w.ctx, i.raft.VerifyLeader); !errors.Is(err, engine.ErrNotLeader) {
 				t.Fatalf("it has stopped, and says %v", err)
+			}
+		}
+	})
+}
+
+// An isolated leader promptly reports an unknown outcome. A follower reports a definite failure,
+// and does not touch its log.
+func TestLog_OutcomesAreNamedTruthfully(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		for _, id := range ids {
+			w.start(id)
+		}
+		leader := w.leader(ids...)
+		propose := func(n *testNode) error {
+			data, err := fsm.EncodeEntry(1, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			done := make(chan error, 1)
+			n.instance.Load().log.Propose(data, func(_ *fsm.Result, err error) { done <- err })
+			return <-done
+		}
+		other := w.nodes[w.others(leader, ids...)[0]]
+		before := other.Status().LastLogIndex
+		if err := propose(other); !errors.Is(err, engine.ErrNotLeader) {
+			t.Errorf("a follower: %v", err)
+		}
+		if after := other.Status().LastLogIndex; after != before {
+			t.Error("a refused entry is in the log")
+		}
+		if err := propose(leader); err != nil {
+			t.Errorf("the leader: %v", err)
+		}
+		w.isolate(leader.id)
+		if err := propose(leader); !errors.Is(err, engine.ErrOutcomeUnknown) {
+			t.Errorf("a leader that is cut off: %v", err)
+		}
+		if _, ok := leader.Leading(); ok {
+			synctest.Wait()
+			if _, ok := leader.Leading(); ok {
+				t.Error("it still claims to lead")
 			}
 		}
 	})

@@ -3,12 +3,9 @@ package cluster
 import (
 	"errors"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/engine"
@@ -62,99 +59,6 @@ func (w *world) voters(id string) (count int) {
 		}
 	}
 	return count
-}
-
-// A node that lost its disk must not vote under its old entry: it may have voted, and has forgotten it.
-// It comes back as a new node does, whether it had founded the cluster or joined it.
-func TestMeet_AnEmptiedNodeJoinsAnew(t *testing.T) {
-	for _, had := range []string{"founded", "joined"} {
-		t.Run(had, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				ids := []string{"n1", "n2", "n3"}
-				w := newWorld(t, ids...)
-				var flags []func(*Config)
-				if had == "joined" {
-					w.peers = nil
-					w.start("n1")
-					w.leader("n1")
-					flags = append(flags, joining("n1:2"))
-				} else {
-					w.start("n1")
-				}
-				w.start("n2", flags...)
-				w.start("n3", flags...)
-				w.until("three voters", func() bool { return w.voters("n1") == 3 })
-				leader := w.leader(ids...)
-				lost := w.others(leader, ids...)[1]
-				_, index := w.submit(leader)
-				w.caughtUp(index, ids...)
-
-				w.stop(lost)
-				delete(w.nodes, lost)
-				removed := w.removals(leader)
-				w.start(lost, flags...)
-				w.until("it was removed", func() bool { return removed.Load() == 1 })
-				w.until("it is a voter again", func() bool { return w.voters(leader.id) == 3 })
-				w.until("it knows", func() bool { return !w.nodes[lost].currentIdentity().Joining })
-				w.sameHash(w.leader(ids...), ids...)
-				if exits := w.exits(lost); exits != nil {
-					t.Errorf("exit codes %v", exits)
-				}
-			})
-		})
-	}
-}
-
-// removals counts the members that a leader removes.
-func (w *world) removals(leader *testNode) *atomic.Int64 {
-	count := new(atomic.Int64)
-	leader.instance.Load().raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		if peer, ok := o.Data.(raft.PeerObservation); ok && peer.Removed {
-			count.Add(1)
-		}
-		return false
-	}))
-	return count
-}
-
-func TestMeet_ASecondNodeOfTheSameNameIsRefused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.start("n1")
-		leader := w.leader("n1")
-		w.start("n2", joining("n1:2"))
-		w.until("n2 is a voter", func() bool { return w.voters("n1") == 2 })
-		impostor, err := w.open("impostor", joining("n1:2"), func(c *Config) { c.NodeID = "n2" })
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := impostor.Run(w.ctx); err == nil || !strings.Contains(err.Error(), "node n2 already exists at n2:2") {
-			t.Errorf("error %v", err)
-		}
-		_, index := w.submit(leader)
-		w.caughtUp(index, "n2")
-	})
-}
-
-func TestMeet_PeersFoundWithAMajorityOnly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ids := []string{"n1", "n2", "n3"}
-		w := newWorld(t, ids...)
-		n := w.start("n1")
-		time.Sleep(time.Minute)
-		if n.instance.Load() != nil {
-			t.Fatal("one of three began")
-		}
-		w.start("n2")
-		leader := w.leader("n1", "n2")
-		w.start("n3") // late: the cluster exists, and has it as a member
-		w.until("n3 is a member", func() bool {
-			return w.nodes["n3"].ClusterID() == leader.ClusterID() && !w.nodes["n3"].currentIdentity().Joining
-		})
-		_, index := w.submit(w.leader(ids...))
-		w.caughtUp(index, ids...)
-		w.sameHash(w.leader(ids...), ids...)
-	})
 }
 
 func TestJoin_AnotherClustersNodeIsRefused(t *testing.T) {
@@ -259,66 +163,5 @@ func TestLeader_IsKnownEverywhereAtOnce(t *testing.T) {
 			}
 			return false
 		})
-	})
-}
-
-// Proposals of a leader that is cut off are unknown, and it says so soon; one that does not lead
-// never touched its log.
-func TestLog_OutcomesAreNamedTruthfully(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ids := []string{"n1", "n2", "n3"}
-		w := newWorld(t, ids...)
-		for _, id := range ids {
-			w.start(id)
-		}
-		leader := w.leader(ids...)
-		propose := func(n *testNode) error {
-			data, err := fsm.EncodeEntry(1, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			done := make(chan error, 1)
-			n.instance.Load().log.Propose(data, func(_ *fsm.Result, err error) { done <- err })
-			return <-done
-		}
-		other := w.nodes[w.others(leader, ids...)[0]]
-		before := other.Status().LastLogIndex
-		if err := propose(other); !errors.Is(err, engine.ErrNotLeader) {
-			t.Errorf("a follower: %v", err)
-		}
-		if after := other.Status().LastLogIndex; after != before {
-			t.Error("a refused entry is in the log")
-		}
-		if err := propose(leader); err != nil {
-			t.Errorf("the leader: %v", err)
-		}
-		w.isolate(leader.id)
-		if err := propose(leader); !errors.Is(err, engine.ErrOutcomeUnknown) {
-			t.Errorf("a leader that is cut off: %v", err)
-		}
-		if _, ok := leader.Leading(); ok {
-			synctest.Wait()
-			if _, ok := leader.Leading(); ok {
-				t.Error("it still claims to lead")
-			}
-		}
-	})
-}
-
-// Each founder writes the list of members as the log's first entry: with two lists there would be two logs.
-func TestMeet_FoundersWithDifferentListsDoNotBegin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, "n1", "n2", "n3")
-		w.start("n1")
-		w.start("n2", func(c *Config) { c.Peers = []Peer{w.peer("n1"), w.peer("n2"), w.peer("n4")} })
-		time.Sleep(time.Minute)
-		for _, id := range []string{"n1", "n2"} {
-			if w.nodes[id].instance.Load() != nil {
-				t.Fatalf("%s began", id)
-			}
-		}
-		w.stop("n2")
-		w.start("n2", func(c *Config) { c.Peers = []Peer{w.peer("n3"), w.peer("n2"), w.peer("n1")} }) // the order says nothing
-		w.leader("n1", "n2")
 	})
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/metrics"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
@@ -69,6 +70,9 @@ type Node struct {
 
 	raftListener net.Listener // opened by Open, for the first instance
 	self         raft.ServerAddress
+
+	clientsMu sync.Mutex
+	clients   map[string]apiv1connect.FanfoldClient // by API address
 
 	identityMu     sync.Mutex
 	identity       datadir.Identity

@@ -1,11 +1,21 @@
 package cluster
 
 import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/fanfold/fanfold/cluster/internal/transport"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
 func TestNode_OneNodeFoundsACluster(t *testing.T) {
@@ -76,7 +86,7 @@ func TestNode_ThreeNodesSurviveTheLossOfTheLeader(t *testing.T) {
 	})
 }
 
-// To hash a large state takes long, and what clients ask for goes on.
+// Hashing a large state takes long, and must not block requests.
 func TestNode_HashesItsStateBesideWhatItApplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -98,4 +108,128 @@ func TestNode_HashesItsStateBesideWhatItApplies(t *testing.T) {
 		w.submit(n)
 		w.sameHash(n)
 	})
+}
+
+// freePorts reserves addresses for a moment.
+func freePorts(t *testing.T, count int) (addresses []string) {
+	for range count {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		addresses = append(addresses, l.Addr().String())
+	}
+	return addresses
+}
+
+// Three nodes run on real disks and TCP. Replaying each one's log into an empty machine must give
+// the hash that all of them reported.
+func TestNode_ThreeNodesOnDiskAndTCP(t *testing.T) {
+	t.Parallel() // it mostly waits, in real time
+	ports := freePorts(t, 6)
+	var peers []Peer
+	for i := range 3 {
+		peers = append(peers, Peer{ID: fmt.Sprintf("n%d", i+1), RaftAddress: ports[2*i], APIAddress: ports[2*i+1]})
+	}
+	w := &world{t: t, ctx: t.Context(), nodes: map[string]*testNode{}}
+	dirs := map[string]string{}
+	for _, p := range peers {
+		dirs[p.ID] = t.TempDir()
+		node, err := Open(Config{
+			NodeID: p.ID, DataDir: dirs[p.ID], Peers: peers, RaftAddress: p.RaftAddress, APIAddress: p.APIAddress,
+			Logger: testLogger(),
+			Exit:   func(code int) { t.Errorf("%s exits with %d", p.ID, code) },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n := &testNode{Node: node, id: p.ID, run: make(chan error, 1)}
+		go func() { n.run <- node.Run(w.ctx) }()
+		w.nodes[p.ID] = n
+	}
+	ids := []string{"n1", "n2", "n3"}
+	index, want := w.workForReal()
+	for _, id := range ids {
+		if got, _ := w.nodes[id].NodeHash(w.ctx, index); got != want {
+			t.Errorf("%s: hash %q at %d, the leader has %q", id, got, index, want)
+		}
+	}
+
+	if _, err := ReplayLog(w.ctx, dirs["n1"], testLogger()); err == nil || !strings.Contains(err.Error(), "another process") {
+		t.Errorf("the log of a running node was replayed: %v", err)
+	}
+	if _, err := Open(Config{NodeID: "n1", DataDir: dirs["n1"], RaftAddress: "127.0.0.1:0", APIAddress: "127.0.0.1:0"}); err == nil ||
+		!strings.Contains(err.Error(), "data directory is in use by another process") {
+		t.Errorf("a second process with the same directory: %v", err)
+	}
+	var stopping sync.WaitGroup
+	for _, id := range ids {
+		stopping.Go(func() {
+			if err := w.stop(id); err != nil {
+				t.Errorf("%s: %v", id, err)
+			}
+		})
+	}
+	stopping.Wait()
+	for _, id := range ids {
+		replayed, err := ReplayLog(w.ctx, dirs[id], testLogger())
+		if err != nil {
+			t.Fatalf("replay %s: %v", id, err)
+		}
+		if !slices.Contains(replayed.Hashes, fsm.HashResult{Index: index, Hash: want}) {
+			t.Errorf("%s: the replay's hashes are %v, the nodes' at %d is %s", id, replayed.Hashes, index, want)
+		}
+	}
+	if _, err := ReplayLog(w.ctx, t.TempDir(), testLogger()); err == nil || !strings.Contains(err.Error(), "not a node's data directory") {
+		t.Errorf("an empty directory was replayed: %v", err)
+	}
+}
+
+// workForReal submits a job and returns the state hash. It retries if an overloaded host causes a
+// change of leader.
+func (w *world) workForReal() (index uint64, hash string) {
+	w.t.Helper()
+	for range 20 {
+		leader := w.awaitLeader(30 * time.Second)
+		e, ok := leader.Leading()
+		if !ok {
+			continue
+		}
+		id := fsm.JobID(ulid.Make())
+		if _, _, err := e.Submit(w.ctx, []*fsmpb.SubmitJob{{
+			Job: id[:], Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: []byte(`1`)},
+		}}); err != nil {
+			continue
+		}
+		if index, err := e.HashState(w.ctx); err == nil {
+			hash, _ := leader.NodeHash(w.ctx, index)
+			return index, hash
+		}
+	}
+	w.t.Fatal("no leader lasts")
+	return 0, ""
+}
+
+// awaitLeader waits in real time, by asking each node's engine for a read.
+func (w *world) awaitLeader(limit time.Duration) *testNode {
+	w.t.Helper()
+	ctx, cancel := context.WithTimeout(w.ctx, limit)
+	defer cancel()
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		for _, n := range w.nodes {
+			if e, ok := n.Leading(); ok {
+				if _, err := e.ReadIndex(ctx); err == nil {
+					return n
+				}
+			}
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			w.t.Fatal("no leader")
+		}
+	}
 }

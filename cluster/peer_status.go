@@ -209,6 +209,21 @@ func (n *Node) quickStatusOf(ctx context.Context, apiAddress string) (*apiv1.Clu
 	return n.statusOf(ctx, apiAddress)
 }
 
+// maxAPIClients limits the cache of API clients, because requests to add a node can name any address.
+const maxAPIClients = 64
+
+// client returns the API client for an address. Clients are cached, because creating one sets up
+// every method of the API and costs more than a status call.
 func (n *Node) client(apiAddress string) apiv1connect.FanfoldClient {
-	return apiv1connect.NewFanfoldClient(n.http, "http://"+apiAddress)
+	n.clientsMu.Lock()
+	defer n.clientsMu.Unlock()
+	c := n.clients[apiAddress]
+	if c == nil {
+		if n.clients == nil || len(n.clients) == maxAPIClients {
+			n.clients = map[string]apiv1connect.FanfoldClient{}
+		}
+		c = apiv1connect.NewFanfoldClient(n.http, "http://"+apiAddress)
+		n.clients[apiAddress] = c
+	}
+	return c
 }

@@ -163,7 +163,9 @@ func (f Refound) buildState(path string, snapshot io.Reader) (done Refounded, w 
 	}
 	var members raft.Configuration
 	for _, p := range f.Peers {
-		members.Servers = append(members.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(p.ID), Address: ServerAddress(p.RaftAddress, p.APIAddress)})
+		members.Servers = append(members.Servers, raft.Server{
+			Suffrage: raft.Voter, ID: raft.ServerID(p.ID), Address: ServerAddress(p.RaftAddress, p.APIAddress),
+		})
 	}
 	begin, term := w.Index+gap, w.Term+1
 	if err = machine.SetConfiguration(begin, term, raft.EncodeConfiguration(members)); err == nil {

@@ -32,7 +32,7 @@ func (w *world) advance(leader *testNode, index uint64) {
 	w.t.Fatalf("the log still begins at %d", leader.Status().FirstLogIndex)
 }
 
-// lag starts the nodes and cuts a follower off until the leader's log no longer reaches back to what it has: the job.
+// lag starts the nodes, submits a job, and isolates a follower until it needs a snapshot.
 func (w *world) lag(change func(*Config), ids ...string) (leader *testNode, lagging string, job fsm.JobID) {
 	w.t.Helper()
 	for _, id := range ids {
@@ -47,7 +47,7 @@ func (w *world) lag(change func(*Config), ids ...string) (leader *testNode, lagg
 	return leader, lagging, job
 }
 
-// overTransport puts a transport over the one that a node has, with a log that is short.
+// overTransport wraps a node's transport, and configures a short log.
 func overTransport(wrap func(inner raft.Transport, votes raft.WithPreVote) raft.Transport) func(*Config) {
 	return func(c *Config) {
 		shortLog(c)
@@ -68,7 +68,7 @@ func (w *world) others(leader *testNode, ids ...string) (others []string) {
 	return others
 }
 
-// checkLog checks that a node's log has no hole and joins on to its state on disk.
+// checkLog checks that a node's log has no gap, and continues from its state on disk.
 func (w *world) checkLog(id string) {
 	w.t.Helper()
 	n := w.nodes[id]
@@ -96,7 +96,7 @@ func TestSnapshot_LaggingNodeGetsTheState(t *testing.T) {
 			w.checkLog(id)
 		}
 
-		// The installed state is a node's own: it survives a restart, and the node goes on from it.
+		// The installed state survives a restart, and the node continues from it.
 		if err := w.stop(lagging); err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func TestSnapshot_LaggingNodeGetsTheState(t *testing.T) {
 	})
 }
 
-// A node keeps its state, and its claim to it, when what it is sent is damaged on the way.
+// A node keeps its own state when a snapshot is corrupted in transit.
 func TestSnapshot_DamagedOneIsRefusedAndNothingChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
@@ -152,7 +152,8 @@ type damagingTransport struct {
 	tried *atomic.Int64
 }
 
-func (d *damagingTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (d *damagingTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if at := d.flip.Load(); at >= 0 {
 		data = &damagingReader{from: data, at: at % args.Size}
 	}
@@ -175,8 +176,8 @@ func (d *damagingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A leader that was cut off has entries that nobody else has, beyond what the others have by now.
-// They are gone from the majority's log, so it gets a snapshot that its log contradicts.
+// An isolated leader has uncommitted entries beyond the others' last index. The majority has
+// compacted its log, so the old leader gets a snapshot that conflicts with its log.
 func TestSnapshot_ConflictingTailIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
@@ -232,7 +233,7 @@ func (w *world) tail(old *testNode, count int) {
 	}
 }
 
-// The process ended between the flip to a received state and the removal of the old log.
+// The process crashed between switching to a received state and discarding the old log.
 func TestSnapshot_CrashAfterTheFlip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
@@ -258,8 +259,8 @@ func TestSnapshot_CrashAfterTheFlip(t *testing.T) {
 	})
 }
 
-// What a node has acknowledged after it was sent the state must not be taken for a leftover of the
-// time before: its log begins above the state's last entry.
+// Entries acknowledged after a snapshot was installed must not be discarded as leftovers, although
+// the log starts after the state's last entry.
 func TestSnapshot_EntriesAfterAnInstalledStateSurviveACrash(t *testing.T) {
 	for _, kind := range []string{"a node with a log", "an empty node"} {
 		t.Run(kind, func(t *testing.T) {
@@ -328,7 +329,7 @@ func (w *world) flipTo(stopped string, from *testNode) {
 	}
 }
 
-// A state that takes long to send and to build is sent once, however much comes meanwhile.
+// A slow snapshot is sent only once, however many entries arrive meanwhile.
 func TestSnapshot_TheLogWaitsForWhoHasJustGotTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
@@ -339,7 +340,7 @@ func TestSnapshot_TheLogWaitsForWhoHasJustGotTheState(t *testing.T) {
 		})
 		slow := func(c *Config) {
 			over(c)
-			c.CheckInvariants = false // they read all jobs, again and again
+			c.CheckInvariants = false // each check reads all jobs
 		}
 		leader, lagging, _ := w.lag(slow, ids...)
 		w.heal(lagging)
@@ -360,14 +361,16 @@ func TestSnapshot_TheLogWaitsForWhoHasJustGotTheState(t *testing.T) {
 	})
 }
 
-// slowTransport takes 20 seconds for a state, and a second for the entries that follow in a full message.
+// slowTransport takes 20 seconds for a state, and a second for the entries that follow in a full
+// message.
 type slowTransport struct {
 	raft.Transport
 	raft.WithPreVote
 	sent *atomic.Int64
 }
 
-func (s *slowTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (s *slowTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	time.Sleep(20 * time.Second)
 	err := s.Transport.InstallSnapshot(id, to, args, resp, data)
 	s.sent.Add(1)

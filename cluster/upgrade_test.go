@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// TestFinishUpgrade_WaitsForEveryNode: an older program would stop at the first entry of the new version.
+// TestFinishUpgrade_WaitsForEveryNode: an older program would stop at the first entry of the new
+// version.
 func TestFinishUpgrade_WaitsForEveryNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
@@ -46,7 +47,8 @@ func TestFinishUpgrade_WaitsForEveryNode(t *testing.T) {
 	})
 }
 
-// TestNewCluster_BeginsWhereItsOldestFounderIs: a program that does not know the version of the first entry would stop there.
+// TestNewCluster_BeginsWhereItsOldestFounderIs: a program that does not know the version of the
+// first entry would stop there.
 func TestNewCluster_BeginsWhereItsOldestFounderIs(t *testing.T) {
 	for knows, want := range map[uint32]uint32{fsm.Version: fsm.Version, 1: 1} {
 		synctest.Test(t, func(t *testing.T) {

@@ -1,5 +1,6 @@
-// Package authority makes the certificates of a cluster: a CA in a folder, and below it a folder for each node and client, which
-// package certs reads. Whoever has a CA already does not need it.
+// Package authority is a small certificate authority (CA) for a cluster's mutual TLS. It keeps the
+// CA in a directory, with a subdirectory for each node and client, which package certs reads.
+// Operators who already have a CA do not need it.
 package authority
 
 import (
@@ -25,28 +26,29 @@ import (
 )
 
 const (
-	keyFile  = "ca.key"
-	nextFile = "ca-next.key" // of a CA that is trusted and does not sign yet
-	caLives  = 10 * 365 * 24 * time.Hour
-	// backdated lets a certificate hold at once on machines whose clocks are late.
+	keyFile    = "ca.key"
+	nextFile   = "ca-next.key" // key of a CA that is trusted but does not sign yet
+	caLifetime = 10 * 365 * 24 * time.Hour
+	// backdated makes a new certificate valid on hosts whose clocks are behind.
 	backdated = time.Hour
 )
 
-// Authority is a CA with its folder.
+// Authority is a CA and its directory.
 type Authority struct {
 	dir     string
-	trusted []*x509.Certificate // the signing one first
+	trusted []*x509.Certificate // the signing CA first
 	key     *ecdsa.PrivateKey
 }
 
-// Member is whom a certificate is for, and the host names and IP addresses at which a node is called.
+// Member is the subject of a certificate. For a node, Hosts are the host names and IP addresses at
+// which it is reached.
 type Member struct {
 	certs.Identity
 	Hosts   []string
 	Expires time.Time
 }
 
-// Create makes a CA in a folder that has none.
+// Create creates a CA in a directory that has none.
 func Create(dir string) (*Authority, error) {
 	if _, err := os.Stat(filepath.Join(dir, certs.CAFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s already contains a CA: `fanfold tls add` issues a certificate, and `fanfold tls renew` renews all of them", dir)
@@ -62,7 +64,7 @@ func Create(dir string) (*Authority, error) {
 	return a, errors.Join(writeKey(filepath.Join(dir, keyFile), key), a.writeTrusted(dir))
 }
 
-// Open reads the CA that Create has made.
+// Open reads a CA that Create wrote.
 func Open(dir string) (*Authority, error) {
 	key, err := readKey(filepath.Join(dir, keyFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -79,7 +81,7 @@ func Open(dir string) (*Authority, error) {
 	return a, a.signBy(key)
 }
 
-// signBy puts the certificate of a key first.
+// signBy makes key the signing key, and moves its certificate to the front.
 func (a *Authority) signBy(key *ecdsa.PrivateKey) error {
 	at := slices.IndexFunc(a.trusted, func(c *x509.Certificate) bool { return key.PublicKey.Equal(c.PublicKey) })
 	if at < 0 {
@@ -90,11 +92,12 @@ func (a *Authority) signBy(key *ecdsa.PrivateKey) error {
 	return nil
 }
 
-var nameForm = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$`)
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$`)
 
-// Issue makes the folder of a member, or its certificate anew. It returns the folder.
+// Issue creates or replaces a member's certificate, valid for the duration lives, and returns the
+// member's directory.
 func (a *Authority) Issue(m Member, lives time.Duration) (dir string, err error) {
-	if !nameForm.MatchString(m.Name) {
+	if !namePattern.MatchString(m.Name) {
 		return "", fmt.Errorf("invalid name %q: use 1 to 64 letters, digits, dots, dashes or underscores, not starting with a dot", m.Name)
 	}
 	dir = filepath.Join(a.dir, m.Name)
@@ -105,7 +108,7 @@ func (a *Authority) Issue(m Member, lives time.Duration) (dir string, err error)
 	if err != nil {
 		return "", err
 	}
-	template, err := blank(lives)
+	template, err := newTemplate(lives)
 	if err != nil {
 		return "", err
 	}
@@ -134,7 +137,7 @@ func (a *Authority) Issue(m Member, lives time.Duration) (dir string, err error)
 		writeFile(filepath.Join(dir, certs.CertFile), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644))
 }
 
-// Members are those whose folders are there, in the order of their names.
+// Members returns the members that have a directory, sorted by name.
 func (a *Authority) Members() ([]Member, error) {
 	entries, err := os.ReadDir(a.dir)
 	if err != nil {
@@ -157,7 +160,7 @@ func (a *Authority) Members() ([]Member, error) {
 	return all, nil
 }
 
-// Renew makes the certificates of all members anew, for the same names.
+// Renew reissues the certificates of all members, with the same names and hosts.
 func (a *Authority) Renew(lives time.Duration) ([]Member, error) {
 	members, err := a.Members()
 	if err != nil {
@@ -192,7 +195,7 @@ func newCA() (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	template, err := blank(caLives)
+	template, err := newTemplate(caLifetime)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -207,7 +210,7 @@ func newCA() (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	return cert, key, err
 }
 
-func blank(lives time.Duration) (*x509.Certificate, error) {
+func newTemplate(lives time.Duration) (*x509.Certificate, error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ func writeKey(path string, key *ecdsa.PrivateKey) error {
 	return writeFile(path, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600)
 }
 
-// writeFile puts a file in place whole: a program that runs may read it at any moment.
+// writeFile replaces a file atomically, because a running process may read it at any time.
 func writeFile(path string, content []byte, mode os.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {
@@ -72,7 +72,8 @@ func readCertificates(path string) (all []*x509.Certificate, err error) {
 	}
 	for {
 		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
+		block, rest = pem.Decode(rest)
+		if block == nil {
 			break
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)

@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// FuzzFolder changes one file of a node's folder, as text or within its PEM; the first byte says which and how. The node is refused, or has
-// the certificate that the CA has signed.
+// FuzzFolder changes one file of a node's folder, as text or within its PEM; the first byte says
+// which and how. The node is refused, or has the certificate that the CA has signed.
 func FuzzFolder(f *testing.F) {
 	a, err := Create(f.TempDir())
 	if err != nil {

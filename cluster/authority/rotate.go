@@ -9,18 +9,19 @@ import (
 	"time"
 )
 
-// Step is how far the change to a new CA is.
+// Step is a stage of a CA rotation.
 type Step int
 
-// The steps. Between two of them the folders have to reach their machines: a member trusts the new CA before it meets a certificate of it,
-// and the old one as long as it may meet one of that.
+// The stages of a rotation. The directories must be distributed to their hosts after each one, so
+// that a member trusts the new CA before it sees a certificate from it, and trusts the old CA for
+// as long as it may see one of those.
 const (
-	Trusted  Step = iota + 1 // the new CA is trusted beside the old one
-	Signed                   // all certificates are by the new CA
-	Replaced                 // the old CA is trusted no more
+	Trusted  Step = iota + 1 // both CAs are trusted
+	Signed                   // all certificates are signed by the new CA
+	Replaced                 // only the new CA is trusted
 )
 
-// Rotate takes the next step to a new CA.
+// Rotate performs the next stage of a CA rotation, and returns it.
 func (a *Authority) Rotate(lives time.Duration) (Step, error) {
 	next := filepath.Join(a.dir, nextFile)
 	key, err := readKey(next)
@@ -47,7 +48,7 @@ func (a *Authority) Rotate(lives time.Duration) (Step, error) {
 	return Trusted, errors.Join(a.trustEverywhere(), writeKey(next, key))
 }
 
-// trustEverywhere writes the trusted CAs into all folders.
+// trustEverywhere writes the trusted CAs to all directories.
 func (a *Authority) trustEverywhere() error {
 	members, err := a.Members()
 	if err != nil {

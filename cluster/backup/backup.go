@@ -1,6 +1,7 @@
-// Package backup is the form of a backup's file: a line that says what it is, and the state as a snapshot has it, compressed, and encrypted
-// if asked. The snapshot has checksums of its blocks and a hash of all (docs/formats.md), so that a file is whole or of no use. The changes
-// after a backup, and the files of jobs, are kept in the same form.
+// Package backup defines the format of backup files: a header line, followed by a state snapshot
+// that is compressed and optionally encrypted. The snapshot has block checksums and an overall hash
+// (docs/formats.md), so any corruption or truncation is detected. The log entries of a continuous
+// backup, and the files that jobs refer to, use the same format.
 package backup
 
 import (
@@ -16,61 +17,61 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Header is what can be read without the key.
+// Header is the unencrypted metadata of a file.
 type Header struct {
-	Cluster string    `json:"cluster"` // whose state it is
-	Node    string    `json:"node"`    // whose copy of it
+	Cluster string    `json:"cluster"` // ID of the cluster
+	Node    string    `json:"node"`    // ID of the node whose replica was read
 	Taken   time.Time `json:"taken"`
-	Salt    []byte    `json:"salt,omitempty"` // of the key; nil: not encrypted
+	Salt    []byte    `json:"salt,omitempty"` // for deriving the key; nil if not encrypted
 	Rounds  int       `json:"rounds,omitempty"`
-	Own     []byte    `json:"own,omitempty"` // makes the key this file's own, where files share a Salt
+	Own     []byte    `json:"own,omitempty"` // per-file salt, for files that share a Salt
 
-	Index uint64 `json:"index,omitempty"` // a State has the log at least until here
-	Name  string `json:"name,omitempty"`  // of a File, in its store
-	Size  int64  `json:"size,omitempty"`  // of a File
+	Index uint64 `json:"index,omitempty"` // for a State: it includes the log at least up to this index
+	Name  string `json:"name,omitempty"`  // for a File: its name in its store
+	Size  int64  `json:"size,omitempty"`  // for a File: its size
 }
 
-// Kind is what a file holds, and how it begins.
+// Kind is the type of a file's content. Its value is the file's magic prefix.
 type Kind string
 
-// The kinds.
+// The kinds of files.
 const (
 	State   Kind = magic                // a snapshot
-	Changes Kind = "FANFOLD-CHANGES 1 " // entries of the log
+	Changes Kind = "FANFOLD-CHANGES 1 " // log entries
 	File    Kind = "FANFOLD-FILE 1 "    // a file that jobs refer to
 )
 
 const (
-	magic     = "FANFOLD-BACKUP 1 "
-	headerMax = 4 << 10
-	rounds    = 600_000
-	roundsMax = 100_000_000
-	chunk     = 256 << 10 // of what is encrypted at a time
+	magic          = "FANFOLD-BACKUP 1 "
+	maxHeaderBytes = 4 << 10
+	rounds         = 600_000
+	maxRounds      = 100_000_000
+	chunk          = 256 << 10 // plaintext bytes per encrypted chunk
 )
 
-// ErrDamaged is returned for a file that is no backup, or not a whole one.
+// ErrDamaged is returned for a file that is corrupt, truncated, or not a backup.
 var ErrDamaged = errors.New("the backup is corrupt: use another one")
 
-// ErrKey is returned for the wrong key, or none.
+// ErrKey is returned for a wrong or missing key.
 var ErrKey = errors.New("wrong key for this backup")
 
-// Writer writes a backup. It is whole when Close has returned nil.
+// Writer writes a backup, which is complete when Close has returned nil.
 type Writer struct {
 	compressed *s2.Writer
 	sealed     *sealer // nil: not encrypted
 }
 
-// NewWriter begins a backup. A secret, if it has one, is needed to read it.
+// NewWriter starts a backup of a state. A non-empty secret encrypts it.
 func NewWriter(w io.Writer, h Header, secret []byte) (*Writer, error) {
 	return State.NewWriter(w, h, NewKey(secret))
 }
 
-// NewWriter begins a file of this kind.
+// NewWriter starts a file of this kind. A non-nil secret encrypts it.
 func (kind Kind) NewWriter(w io.Writer, h Header, secret *Key) (*Writer, error) {
 	switch {
 	case secret == nil:
 		h.Salt, h.Rounds, h.Own = nil, 0, nil
-	case kind == State: // as every version reads it
+	case kind == State: // no per-file salt, so that every release can read it
 		h.Salt, h.Rounds, h.Own = newSalt(), rounds, nil
 	default:
 		h.Salt, h.Rounds, h.Own = secret.salt, rounds, newSalt()
@@ -89,7 +90,7 @@ func (kind Kind) NewWriter(w io.Writer, h Header, secret *Key) (*Writer, error) 
 		if err != nil {
 			return nil, err
 		}
-		b.sealed = &sealer{to: w, key: key, about: line}
+		b.sealed = &sealer{to: w, key: key, header: line}
 		w = b.sealed
 	}
 	b.compressed = s2.NewWriter(w, s2.WriterConcurrency(1))
@@ -98,7 +99,7 @@ func (kind Kind) NewWriter(w io.Writer, h Header, secret *Key) (*Writer, error) 
 
 func (b *Writer) Write(p []byte) (int, error) { return b.compressed.Write(p) }
 
-// Close ends the backup. The writer below stays open.
+// Close completes the backup. It does not close the underlying writer.
 func (b *Writer) Close() error {
 	if err := b.compressed.Close(); err != nil || b.sealed == nil {
 		return err
@@ -106,12 +107,13 @@ func (b *Writer) Close() error {
 	return b.sealed.end()
 }
 
-// NewReader reads the header of a backup, and returns the snapshot that it holds.
+// NewReader reads the header of a backup, and returns a reader of its snapshot.
 func NewReader(r io.Reader, secret []byte) (Header, io.Reader, error) {
 	return State.NewReader(r, NewKey(secret))
 }
 
-// NewReader reads the header of a file of this kind, and returns what it holds. The header is there with ErrKey, too.
+// NewReader reads the header of a file of this kind, and returns a reader of its content. The
+// header is also returned with ErrKey.
 func (kind Kind) NewReader(r io.Reader, secret *Key) (Header, io.Reader, error) {
 	var h Header
 	in := bufio.NewReaderSize(r, 64<<10)
@@ -122,12 +124,12 @@ func (kind Kind) NewReader(r io.Reader, secret *Key) (Header, io.Reader, error) 
 	line = nil
 	for len(line) == 0 || line[len(line)-1] != '\n' {
 		b, err := in.ReadByte()
-		if err != nil || len(line) >= headerMax {
+		if err != nil || len(line) >= maxHeaderBytes {
 			return h, nil, fmt.Errorf("%w (its header is not terminated)", ErrDamaged)
 		}
 		line = append(line, b)
 	}
-	if err := json.Unmarshal(line[len(kind):], &h); err != nil || h.Rounds < 0 || h.Rounds > roundsMax {
+	if err := json.Unmarshal(line[len(kind):], &h); err != nil || h.Rounds < 0 || h.Rounds > maxRounds {
 		return h, nil, fmt.Errorf("%w (cannot parse its header: %v)", ErrDamaged, err)
 	}
 	var from io.Reader = in
@@ -139,19 +141,19 @@ func (kind Kind) NewReader(r io.Reader, secret *Key) (Header, io.Reader, error) 
 		if err != nil {
 			return h, nil, err
 		}
-		sealed := &opener{from: in, key: key, about: line}
-		if err := sealed.open(); err != nil { // who reads the snapshot would take a wrong key for damage
+		sealed := &opener{from: in, key: key, header: line}
+		if err := sealed.open(); err != nil { // now, because the snapshot's reader would report a wrong key as corruption
 			return h, nil, err
 		}
 		from = sealed
 	}
-	return h, whole{s2.NewReader(from, s2.ReaderMaxBlockSize(4<<20))}, nil
+	return h, damageReader{s2.NewReader(from, s2.ReaderMaxBlockSize(4<<20))}, nil
 }
 
-// whole says of what cannot be unpacked that the backup is damaged.
-type whole struct{ io.Reader }
+// damageReader reports decompression errors as ErrDamaged.
+type damageReader struct{ io.Reader }
 
-func (w whole) Read(p []byte) (int, error) {
+func (w damageReader) Read(p []byte) (int, error) {
 	n, err := w.Reader.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, ErrKey) && !errors.Is(err, ErrDamaged) {
 		err = fmt.Errorf("%w (%w)", ErrDamaged, err)
@@ -159,7 +161,8 @@ func (w whole) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// nonce numbers the chunks, and marks the last one: none can be left out, moved or cut off without being noticed.
+// nonce encodes a chunk's number and whether it is the last, so that dropped, reordered or
+// truncated chunks are detected.
 func nonce(number uint64, last bool) []byte {
 	n := make([]byte, 12)
 	binary.BigEndian.PutUint64(n, number)
@@ -169,11 +172,12 @@ func nonce(number uint64, last bool) []byte {
 	return n
 }
 
-// sealer encrypts chunks: length (4 bytes, the highest bit: the last one), that many bytes.
+// sealer encrypts a stream in chunks. Each is a 4-byte length, whose top bit marks the last chunk,
+// followed by the ciphertext.
 type sealer struct {
 	to     io.Writer
 	key    cipher.AEAD
-	about  []byte
+	header []byte
 	number uint64
 	buf    []byte
 }
@@ -188,7 +192,9 @@ func (s *sealer) Write(p []byte) (n int, err error) {
 			}
 		}
 		take := min(chunk-len(s.buf), len(p))
-		s.buf, p, n = append(s.buf, p[:take]...), p[take:], n+take
+		s.buf = append(s.buf, p[:take]...)
+		p = p[take:]
+		n += take
 	}
 	return n, nil
 }
@@ -196,7 +202,7 @@ func (s *sealer) Write(p []byte) (n int, err error) {
 func (s *sealer) end() error { return s.seal(true) }
 
 func (s *sealer) seal(last bool) error {
-	out := s.key.Seal(make([]byte, 4, 4+len(s.buf)+s.key.Overhead()), nonce(s.number, last), s.buf, s.about)
+	out := s.key.Seal(make([]byte, 4, 4+len(s.buf)+s.key.Overhead()), nonce(s.number, last), s.buf, s.header)
 	size := uint32(len(out) - 4)
 	if last {
 		size |= lastChunk
@@ -207,11 +213,11 @@ func (s *sealer) seal(last bool) error {
 	return err
 }
 
-// opener undoes sealer.
+// opener decrypts what a sealer wrote.
 type opener struct {
 	from   io.Reader
 	key    cipher.AEAD
-	about  []byte
+	header []byte
 	number uint64
 	plain  []byte
 	last   bool
@@ -238,14 +244,15 @@ func (o *opener) open() error {
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	o.last = size&lastChunk != 0
-	if size &^= lastChunk; size > chunk+uint32(o.key.Overhead()) {
+	size &^= lastChunk
+	if size > chunk+uint32(o.key.Overhead()) {
 		return fmt.Errorf("%w (invalid chunk size of %d bytes)", ErrDamaged, size)
 	}
 	sealed := make([]byte, size)
 	if _, err := io.ReadFull(o.from, sealed); err != nil {
 		return fmt.Errorf("%w (truncated)", ErrDamaged)
 	}
-	plain, err := o.key.Open(sealed[:0], nonce(o.number, o.last), sealed, o.about)
+	plain, err := o.key.Open(sealed[:0], nonce(o.number, o.last), sealed, o.header)
 	if err != nil && o.number == 0 {
 		return fmt.Errorf("%w, or its first bytes are corrupt", ErrKey)
 	}

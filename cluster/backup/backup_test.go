@@ -76,7 +76,8 @@ func TestBackup_IsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-// TestBackup_WhatWasChangedIsRefused cuts an encrypted backup at many places, changes it, and leaves a piece out.
+// TestBackup_WhatWasChangedIsRefused cuts an encrypted backup at many places, changes it, and
+// leaves a piece out.
 func TestBackup_WhatWasChangedIsRefused(t *testing.T) {
 	secret := []byte("correct horse battery staple")
 	file := write(t, noise(2*chunk+100), secret)

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Change is an entry of the log that was applied. One after another they are what a node answers to who follows its log, and the
-// content of a file of Changes:
+// Change is an applied log entry. A sequence of them is a node's response to a continuous backup,
+// and the content of a file of kind Changes. Each is encoded as:
 //
-//	index, term, when it was appended (unix ms), each 8 bytes; length, 4 bytes; that many bytes
+//	index, term, append time (Unix ms), 8 bytes each; length, 4 bytes; data
 type Change struct {
 	Index, Term uint64
 	At          time.Time
-	Data        []byte // empty: it concerns Raft alone
+	Data        []byte // empty for an entry internal to Raft
 }
 
 const changeHead = 3*8 + 4
@@ -29,20 +29,20 @@ func (c Change) Append(b []byte) []byte {
 }
 
 const (
-	// ChangesEnough ends an answer, and so a file.
+	// ChangesEnough is the size at which a response, and so a file, ends.
 	ChangesEnough = 16 << 20
-	// changesMax has room for the largest entry behind these.
-	changesMax = ChangesEnough + 80<<20
+	// maxChangesBytes leaves room for the largest entry after ChangesEnough.
+	maxChangesBytes = ChangesEnough + 80<<20
 )
 
-// ReadChanges reads those that follow an index, without a gap, to the end of r.
+// ReadChanges reads all changes in r. They must follow the index after without a gap.
 func ReadChanges(r io.Reader, after uint64) (all []Change, err error) {
-	b, err := io.ReadAll(io.LimitReader(r, changesMax+1))
+	b, err := io.ReadAll(io.LimitReader(r, maxChangesBytes+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(b) > changesMax {
-		return nil, fmt.Errorf("%w (more than %d bytes of changes)", ErrDamaged, changesMax)
+	if len(b) > maxChangesBytes {
+		return nil, fmt.Errorf("%w (more than %d bytes of changes)", ErrDamaged, maxChangesBytes)
 	}
 	for len(b) > 0 {
 		if len(b) < changeHead || uint64(binary.BigEndian.Uint32(b[24:])) > uint64(len(b)-changeHead) {
@@ -50,7 +50,8 @@ func ReadChanges(r io.Reader, after uint64) (all []Change, err error) {
 		}
 		end := changeHead + int(binary.BigEndian.Uint32(b[24:]))
 		c := Change{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), time.UnixMilli(int64(binary.BigEndian.Uint64(b[16:]))).UTC(), b[changeHead:end]}
-		if after++; c.Index != after {
+		after++
+		if c.Index != after {
 			return nil, fmt.Errorf("%w (found entry %d, expected %d)", ErrDamaged, c.Index, after)
 		}
 		all, b = append(all, c), b[end:]

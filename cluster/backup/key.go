@@ -11,11 +11,12 @@ import (
 	"sync"
 )
 
-// Key encrypts and opens many files by one secret. To stretch a passphrase takes a good part of a second, so files share that, and
-// each has a key of its own that is derived from the result. nil encrypts nothing. It is safe for concurrent use.
+// Key encrypts and decrypts many files with one secret. Stretching a passphrase takes a large
+// fraction of a second, so files share the stretched key, and each derives its own key from it. A
+// nil Key means no encryption. It is safe for concurrent use.
 type Key struct {
 	secret string
-	salt   []byte // of the files that it writes
+	salt   []byte // for the files that it writes
 
 	mu        sync.Mutex // guards stretched
 	stretched map[stretch][]byte
@@ -26,9 +27,9 @@ type stretch struct {
 	rounds int
 }
 
-const stretchedMax = 1024
+const maxCachedKeys = 1024
 
-// NewKey takes a passphrase, or what a machine has drawn. Of none it returns nil.
+// NewKey returns the Key for a passphrase or a random secret, or nil if secret is empty.
 func NewKey(secret []byte) *Key {
 	if len(secret) == 0 {
 		return nil
@@ -57,14 +58,14 @@ func (k *Key) cipher(h Header) (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// stretch makes guessing a passphrase slow.
+// stretch derives a key with PBKDF2, which makes guessing a passphrase slow, and caches it.
 func (k *Key) stretch(s stretch) ([]byte, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if key := k.stretched[s]; key != nil {
 		return key, nil
 	}
-	if len(k.stretched) >= stretchedMax {
+	if len(k.stretched) >= maxCachedKeys {
 		clear(k.stretched)
 	}
 	key, err := pbkdf2.Key(sha256.New, k.secret, []byte(s.salt), s.rounds, 32)

@@ -1,4 +1,5 @@
-// Package glance sums up what the API answers for people who look at a cluster as a whole, by the command line or in the dashboard.
+// Package glance computes the summaries of API responses that the command line and the dashboard
+// both show: display states, queue order, rates and task names.
 package glance
 
 import (
@@ -9,13 +10,14 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Scheduled is how people read the state of a job that waits for its start time. To programs it is RUNNING.
+// Scheduled is the displayed state of a job that waits for its start time. The API reports it as
+// RUNNING.
 const Scheduled = "SCHEDULED"
 
-// BehindMax is how many entries a node may be behind before people are told.
+// BehindMax is how many log entries a node may lag before a warning is shown.
 const BehindMax = 10_000
 
-// State is a job's state as people read it.
+// State returns a job's state for display.
 func State(j *apiv1.JobStatus) string {
 	if j.GetStartsMs() != 0 {
 		return Scheduled
@@ -23,7 +25,7 @@ func State(j *apiv1.JobStatus) string {
 	return j.GetState()
 }
 
-// Reached is how many nodes the answering one reaches, itself among them.
+// Reached returns how many nodes are reachable from the responding one, including itself.
 func Reached(nodes []*apiv1.Node) (n int) {
 	for _, node := range nodes {
 		if node.GetReachable() {
@@ -33,7 +35,7 @@ func Reached(nodes []*apiv1.Node) (n int) {
 	return n
 }
 
-// Fullest sorts queues by their tasks, the most first.
+// Fullest sorts queues in place by their pending and started tasks, the most first.
 func Fullest(queues []*apiv1.Queue) []*apiv1.Queue {
 	slices.SortStableFunc(queues, func(a, b *apiv1.Queue) int {
 		return cmp.Compare(b.GetPending()+b.GetStarted(), a.GetPending()+a.GetStarted())
@@ -41,7 +43,7 @@ func Fullest(queues []*apiv1.Queue) []*apiv1.Queue {
 	return queues
 }
 
-// Rates are what happened each second between two looks.
+// Rates are events per second between two samples.
 type Rates struct {
 	Submitted float64 `json:"jobs_submitted"`
 	Ended     float64 `json:"jobs_ended"`
@@ -49,27 +51,29 @@ type Rates struct {
 	Failures  float64 `json:"attempts_failed"`
 }
 
-// Meter makes rates of the cluster's counters. The zero value is ready.
+// Meter computes rates from samples of the cluster's counters. The zero value is ready to use.
 type Meter struct {
 	last *apiv1.Counters
 	at   time.Time
 }
 
-// Began reports whether there was a look: the next one gives rates.
+// Began reports whether the meter has a sample, so that the next one gives rates.
 func (m *Meter) Began() bool { return !m.at.IsZero() }
 
-// Next returns the rates since the last look; nil: this is the first, or who looks is not told.
+// Next records a sample, and returns the rates since the previous one. It returns nil for the first
+// sample, and if now is nil, as it is for a caller who may not see the counters.
 func (m *Meter) Next(now *apiv1.Counters) *Rates {
 	if now == nil {
 		return nil
 	}
-	began, last, seconds := m.Began(), m.last, time.Since(m.at).Seconds()
+	began, last := m.Began(), m.last
+	seconds := time.Since(m.at).Seconds()
 	m.last, m.at = now, time.Now()
 	if !began {
 		return nil
 	}
 	rate := func(of func(*apiv1.Counters) uint64) float64 {
-		return float64(of(now)-min(of(last), of(now))) / seconds // less is another cluster's
+		return float64(of(now)-min(of(last), of(now))) / seconds // a lower count comes from another cluster
 	}
 	return &Rates{
 		Submitted: rate((*apiv1.Counters).GetJobsSubmitted),

@@ -83,7 +83,8 @@ func TestMetrics_WaitingTasksAreThoseThatCouldRun(t *testing.T) {
 	} {
 		entries := [][]*fsmpb.Command{submit(t, 600, "q", "many", ""), submit(t, 5, "q", "few", "a"), submit(t, 2, "q", "few", "b"), test.set}
 		expect := func(text, name string, want int) {
-			if line := fmt.Sprintf("\nfanfold_queue_%s_tasks{namespace=\"default\",queue=\"q\"} ", name); !strings.Contains(text, fmt.Sprint(line, want, "\n")) {
+			if line := fmt.Sprintf("\nfanfold_queue_%s_tasks{namespace=\"default\",queue=\"q\"} ",
+				name); !strings.Contains(text, fmt.Sprint(line, want, "\n")) {
 				_, got, _ := strings.Cut(text, line)
 				t.Errorf("%s: %s tasks: got %.5q, want %d", test.name, name, got, want)
 			}

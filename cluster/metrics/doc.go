@@ -1,5 +1,5 @@
-// Package metrics tells Prometheus how a node, its cluster and the queues are.
+// Package metrics exports Prometheus metrics for a node, its cluster and the queues.
 //
-// Everything is read when it is asked for, from memory: a scrape costs a task nothing. docs/metrics.md explains each name; a test
-// holds the page to what is served.
+// Values are read at scrape time, so metrics add no cost to a task. docs/metrics.md describes each
+// metric, and a test checks that page against what is served.
 package metrics

@@ -8,18 +8,19 @@ import (
 
 var internalErrors = describe("internal_errors_total", "Bugs that the state machine has isolated, by what it did about them.", "action")
 
-// incidents serves every action, also at zero: increase() does not see a series that begins at 1.
-type incidents struct{ *current }
+// incidents exports a series for every action, even at zero, because increase() misses a series
+// that starts at 1.
+type incidents struct{ *catchUp }
 
 func (incidents) Describe(to chan<- *prometheus.Desc) { to <- internalErrors }
 
 func (n incidents) Collect(to chan<- prometheus.Metric) {
-	if !n.is() {
+	if !n.caughtUp() {
 		return
 	}
 	v := n.Machine().View()
 	all, err := v.Incidents()
-	_ = v.Close() // of a snapshot: nothing is lost with it
+	_ = v.Close() // read-only, so the error does not matter
 	if err != nil {
 		return
 	}

@@ -12,20 +12,21 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Node is what is told of. Its methods are safe from any goroutine.
+// Node is the source of the metrics. Its methods must be safe for concurrent use.
 type Node interface {
 	Machine() *fsm.Machine
 	Status() api.Status
-	Unready() string // why it should not be asked, though it knows a leader; "": it may
+	Unready() string // why the node should not get requests even if it knows a leader; "" if ready
 	DiskFree() (free uint64, known bool)
 }
 
-// New returns what answers GET /metrics.
+// New returns the handler for GET /metrics.
 func New(n Node) http.Handler {
 	r := prometheus.NewRegistry()
-	c := &current{Node: n}
-	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), node{n}, totals{c}, incidents{c}, queues{c}, &undone{current: c})
-	// At most a few at once: who scrapes too often waits, and not the node.
+	c := &catchUp{Node: n}
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		node{n}, totals{c}, incidents{c}, queues{c}, &failedCompensations{catchUp: c})
+	// Limit concurrent scrapes, so that they cannot overload the node.
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
 }
 
@@ -41,7 +42,7 @@ func counter(to chan<- prometheus.Metric, d *prometheus.Desc, v uint64, labels .
 	to <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
 }
 
-func yes(b bool) float64 {
+func boolValue(b bool) float64 {
 	if b {
 		return 1
 	}

@@ -22,15 +22,19 @@ var (
 	nodeDiverged   = describe("node_state_diverged", "Whether this node's state differs from that of a majority of the voters.")
 	nodeDisputed   = describe("node_state_disputed", "Whether this node's state differs from another voter's while no majority agrees.")
 	nodeVerified   = describe("node_state_verified_index", "Last log index at which this node's state hash matched the majority's; 0 if none since it started.")
-	givesWay       = describe("namespace_gives_way", "1 if the leader throttled the namespace as a noisy neighbor in the last minute.", "namespace")
+	throttled      = describe("namespace_gives_way", "1 if the leader throttled the namespace as a noisy neighbor in the last minute.", "namespace")
 	members        = describe("members", "Cluster members, by whether this node can reach them.", "reachable")
 )
 
-// node tells what this node knows of itself and the others.
+// node collects this node's status and its view of the other members.
 type node struct{ Node }
 
 func (node) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeStateBytes, nodeKeptBytes, nodeRejecting, nodeRejected, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead, nodeDiverged, nodeDisputed, nodeVerified, givesWay, members} {
+	for _, d := range []*prometheus.Desc{
+		nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeStateBytes, nodeKeptBytes, nodeRejecting,
+		nodeRejected, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead,
+		nodeDiverged, nodeDisputed, nodeVerified, throttled, members,
+	} {
 		to <- d
 	}
 }
@@ -38,26 +42,26 @@ func (node) Describe(to chan<- *prometheus.Desc) {
 func (n node) Collect(to chan<- prometheus.Metric) {
 	s := n.Status()
 	gauge(to, nodeInfo, 1, s.NodeID, s.ClusterID, s.Version)
-	gauge(to, nodeLeads, yes(s.LeaderID != "" && s.LeaderID == s.NodeID))
-	gauge(to, nodeHasLeader, yes(s.LeaderID != ""))
-	gauge(to, nodeReady, yes(s.LeaderID != "" && n.Unready() == ""))
+	gauge(to, nodeLeads, boolValue(s.LeaderID != "" && s.LeaderID == s.NodeID))
+	gauge(to, nodeHasLeader, boolValue(s.LeaderID != ""))
+	gauge(to, nodeReady, boolValue(s.LeaderID != "" && n.Unready() == ""))
 	if free, known := n.DiskFree(); known {
 		gauge(to, nodeDiskFree, float64(free))
 	}
 	gauge(to, nodeStateBytes, float64(s.Disk.StateBytes))
 	gauge(to, nodeKeptBytes, float64(s.Disk.KeptBytes))
-	gauge(to, nodeRejecting, yes(s.Disk.Rejecting != ""))
+	gauge(to, nodeRejecting, boolValue(s.Disk.Rejecting != ""))
 	counter(to, nodeRejected, s.Disk.Rejected)
 	gauge(to, nodeApplied, float64(s.AppliedIndex))
 	gauge(to, nodeCommitted, float64(s.CommitIndex))
-	gauge(to, nodeFollowed, yes(s.BackupFollows))
+	gauge(to, nodeFollowed, boolValue(s.BackupFollows))
 	gauge(to, nodeBackedUp, float64(s.BackedUpIndex))
-	gauge(to, nodeDiverged, yes(s.DivergedIndex != 0))
-	gauge(to, nodeDisputed, yes(s.DisputedIndex != 0))
+	gauge(to, nodeDiverged, boolValue(s.DivergedIndex != 0))
+	gauge(to, nodeDisputed, boolValue(s.DisputedIndex != 0))
 	gauge(to, nodeVerified, float64(s.VerifiedIndex))
 	counter(to, nodeLogBytes, s.LogBytes)
 	for _, namespace := range s.GivingWay {
-		gauge(to, givesWay, 1, namespace)
+		gauge(to, throttled, 1, namespace)
 	}
 	reached := 0
 	for _, m := range s.Nodes {

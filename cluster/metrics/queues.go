@@ -9,9 +9,9 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// queuesMax is how many queues get all their series. Further queues get those that autoscalers and
+// maxQueues is how many queues get all their series. Further queues get those that autoscalers and
 // alerts need, and only while they have tasks.
-const queuesMax = 1000
+const maxQueues = 1000
 
 var (
 	queueCount     = describe("queues", "Number of queues. Beyond the first 1,000, only queues that have tasks get series.")
@@ -22,33 +22,37 @@ var (
 	queueOldest    = describe("queue_oldest_wait_seconds", "How long the oldest waiting task has waited, throttled or not.", "namespace", "queue")
 	queueThrottled = describe("queue_throttled_wait_seconds", "How long the oldest task that a limit holds back has waited.", "namespace", "queue")
 	queueBegun     = describe("queue_begun_tasks_total", "Attempts dispatched to workers since this node started.", "namespace", "queue")
-	queueFull      = describe("queue_budget_used_ratio", "Fraction of the queue's quota in use; at 1, submissions are rejected. 0 without a quota.", "namespace", "queue")
-	budgetFull     = describe("budget_used_ratio", "Fraction of the cluster's quota in use.")
-	queuePaused    = describe("queue_paused", "Whether the queue is paused.", "namespace", "queue")
+	queueFull      = describe("queue_budget_used_ratio",
+		"Fraction of the queue's quota in use; at 1, submissions are rejected. 0 without a quota.", "namespace", "queue")
+	budgetFull  = describe("budget_used_ratio", "Fraction of the cluster's quota in use.")
+	queuePaused = describe("queue_paused", "Whether the queue is paused.", "namespace", "queue")
 )
 
-// queues tells what a script needs that starts and stops workers.
-type queues struct{ *current }
+// queues collects the queue metrics, which autoscalers use.
+type queues struct{ *catchUp }
 
 func (queues) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{queueCount, queueWaiting, queueRunning, queueSlots, queueOldest, queueHeld, queueThrottled, queueBegun, queuePaused, queueFull, budgetFull} {
+	for _, d := range []*prometheus.Desc{
+		queueCount, queueWaiting, queueRunning, queueSlots, queueOldest, queueHeld, queueThrottled, queueBegun,
+		queuePaused, queueFull, budgetFull,
+	} {
 		to <- d
 	}
 }
 
 func (n queues) Collect(to chan<- prometheus.Metric) {
-	if !n.is() {
+	if !n.caughtUp() {
 		return
 	}
 	all := n.Machine().Demand()
 	gauge(to, queueCount, float64(len(all)))
 	gauge(to, budgetFull, n.Machine().Full())
-	if len(all) > queuesMax {
+	if len(all) > maxQueues {
 		slices.SortStableFunc(all, func(a, b fsm.Line) int { return cmp.Compare(b.Waiting+b.Running, a.Waiting+a.Running) })
 	}
 	now := n.Status().ElapsedMS
 	for i, q := range all {
-		if i >= queuesMax && q.Waiting+q.Running == 0 {
+		if i >= maxQueues && q.Waiting+q.Running == 0 {
 			break
 		}
 		gauge(to, queueWaiting, float64(q.Runnable), q.Namespace, q.Name)
@@ -60,15 +64,16 @@ func (n queues) Collect(to chan<- prometheus.Metric) {
 			wait = max(0, now-q.OldestMS)
 		}
 		gauge(to, queueOldest, float64(wait)/1000, q.Namespace, q.Name)
-		if wait = 0; q.ThrottledMS != 0 {
+		wait = 0
+		if q.ThrottledMS != 0 {
 			wait = max(0, now-q.ThrottledMS)
 		}
 		gauge(to, queueThrottled, float64(wait)/1000, q.Namespace, q.Name)
-		gauge(to, queuePaused, yes(q.Paused), q.Namespace, q.Name)
-		if i < queuesMax {
+		gauge(to, queuePaused, boolValue(q.Paused), q.Namespace, q.Name)
+		if i < maxQueues {
 			counter(to, queueBegun, q.Begun, q.Namespace, q.Name)
 		}
-		if i < queuesMax || q.Full > 0 {
+		if i < maxQueues || q.Full > 0 {
 			gauge(to, queueFull, q.Full, q.Namespace, q.Name)
 		}
 	}

@@ -6,10 +6,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// total is a number that the cluster counts in its state, so that it goes on when nodes restart. Every node tells the same one.
+// total is a counter in the replicated state. It survives restarts, and every node reports the same
+// value.
 type total struct{ field, name, help string }
 
-// counted are the totals, by their fields in fsm.Counters.
+// counted lists the totals, by their fields in fsm.Counters.
 var counted = []total{
 	{"JobsSubmitted", "jobs_submitted_total", "Jobs created."},
 	{"JobsSucceeded", "jobs_succeeded_total", "Jobs that finished as SUCCESS."},
@@ -49,8 +50,8 @@ var counted = []total{
 	{"RateLimited", "rate_limited_total", "Attempts requeued because the task reported an external rate limit."},
 }
 
-// totals tells the counted numbers.
-type totals struct{ *current }
+// totals collects the counters in counted.
+type totals struct{ *catchUp }
 
 func (t total) desc() *prometheus.Desc { return describe(t.name, t.help) }
 
@@ -61,12 +62,12 @@ func (totals) Describe(to chan<- *prometheus.Desc) {
 }
 
 func (n totals) Collect(to chan<- prometheus.Metric) {
-	if !n.is() {
+	if !n.caughtUp() {
 		return
 	}
 	v := n.Machine().View()
 	c := reflect.ValueOf(v.Counters())
-	_ = v.Close() // of a snapshot: nothing is lost with it
+	_ = v.Close() // read-only, so the error does not matter
 	for _, t := range counted {
 		counter(to, t.desc(), c.FieldByName(t.field).Uint())
 	}

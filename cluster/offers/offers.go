@@ -1,5 +1,6 @@
-// Package offers compares what jobs ask of workers with what those that are connected offer. A job that nobody takes waits, which is right
-// when the workers are yet to come, and a riddle when a name was misspelt.
+// Package offers compares the capabilities that jobs need (task names and queues) with those of the
+// connected workers. A job that no worker can run waits. That is correct if its workers have yet to
+// start, but hard to diagnose if a name was misspelled, so this package explains what is missing.
 package offers
 
 import (
@@ -10,11 +11,11 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Need is what a step asks of a worker. Types are the cluster's business: it refuses a job or a worker
-// that disagrees with the others about a task's.
+// Need is what a step requires of a worker. It omits the task's types, because the cluster itself
+// rejects a job or worker whose types conflict.
 type Need struct{ Task, Queue string }
 
-// Of lists what a graph asks of workers, without repeats, in the order of its steps.
+// Of lists the distinct needs of a graph, in the order of its steps.
 func Of(graph *dag.Graph) []Need {
 	var needs []Need
 	seen := make(map[Need]bool)
@@ -26,14 +27,14 @@ func Of(graph *dag.Graph) []Need {
 	}
 	for id := range graph.Len() {
 		step := graph.Step(dag.StepID(id))
-		if len(step.Graph) > 0 { // a job of its own
+		if len(step.Graph) > 0 { // a child workflow
 			if inner, err := dag.Decode(step.Graph); err == nil {
 				for _, n := range Of(inner) {
 					add(n)
 				}
 			}
 		}
-		if step.Waits() { // no worker does
+		if step.Waits() { // needs no worker
 			continue
 		}
 		queue := step.Options.WithDefaults().Queue
@@ -48,7 +49,7 @@ func Of(graph *dag.Graph) []Need {
 	return needs
 }
 
-// Missing says why none of the workers can run the task; "" when one can.
+// Missing explains why none of the workers can run the task, or returns "" if one can.
 func (n Need) Missing(workers []*apiv1.Worker) string {
 	elsewhere := ""
 	var offered, queues names
@@ -82,17 +83,17 @@ func (n Need) Missing(workers []*apiv1.Worker) string {
 	return fmt.Sprintf("no connected worker runs task %q: the job waits until one does (see `fanfold worker list`)", n.Task)
 }
 
-// namesMax bounds the names among which the nearest is looked for.
-const namesMax = 1000
+// maxNames limits the candidates for a spelling suggestion.
+const maxNames = 1000
 
-// names are different ones, in the order of their first.
+// names is a set of names in insertion order.
 type names struct {
 	all  []string
 	seen map[string]bool
 }
 
 func (n *names) add(name string) {
-	if n.seen[name] || len(n.all) == namesMax {
+	if n.seen[name] || len(n.all) == maxNames {
 		return
 	}
 	if n.seen == nil {

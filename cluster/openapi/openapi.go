@@ -1,6 +1,7 @@
-// Package openapi describes the API's calls by JSON over HTTP, for tools that make clients or forms from that. It reads the descriptors
-// that the API is made of, so there is nothing to keep in step. Streams are left out: OpenAPI has no word for them. The
-// plain HTTP API brings its own description.
+// Package openapi generates the OpenAPI document of the JSON-over-HTTP API, for client generators
+// and similar tools. It reads the protobuf descriptors, so it cannot get out of date. Streaming
+// calls are omitted, because OpenAPI cannot describe them. The plain HTTP API under /v1/
+// contributes its own description.
 package openapi
 
 import (
@@ -14,14 +15,14 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// schema is one of JSON Schema, of which OpenAPI 3.1 has the whole.
+// schema is a JSON Schema object, all of which OpenAPI 3.1 supports.
 type schema map[string]any
 
 func ref(m protoreflect.MessageDescriptor) schema {
 	return schema{"$ref": "#/components/schemas/" + string(m.Name())}
 }
 
-// Document is the description of all calls that are no streams.
+// Document returns the OpenAPI document of all unary calls, as JSON.
 func Document(version string) []byte {
 	service := apiv1.File_v1_fanfold_proto.Services().ByName("Fanfold")
 	schemas := map[string]schema{}
@@ -57,7 +58,7 @@ func Document(version string) []byte {
 	maps.Copy(schemas, plain.Schemas)
 	data, err := json.Marshal(schema{
 		"openapi":  "3.1.0",
-		"servers":  []schema{{"url": "."}}, // relative: a proxy may have a path before it
+		"servers":  []schema{{"url": "."}}, // relative, because a proxy may add a path prefix
 		"security": []schema{{}, {"token": []string{}}},
 		"info": schema{"title": "Fanfold", "version": version,
 			"description": "JSON over HTTP. Any node accepts calls and forwards them to the leader. 64-bit integers are " +
@@ -66,14 +67,14 @@ func Document(version string) []byte {
 		"components": schema{"schemas": schemas, "securitySchemes": schema{"token": schema{"type": "http", "scheme": "bearer"}}},
 	})
 	if err != nil {
-		panic(err) // it is made of maps and texts
+		panic(err) // maps and strings always marshal
 	}
 	return data
 }
 
 func content(s schema) schema { return schema{"application/json": schema{"schema": s}} }
 
-// add describes a message, and those that are in it.
+// add adds the schema of a message and of all messages that it contains.
 func add(schemas map[string]schema, m protoreflect.MessageDescriptor) {
 	name := string(m.Name())
 	if _, done := schemas[name]; done {
@@ -113,7 +114,10 @@ func value(schemas map[string]schema, f protoreflect.FieldDescriptor) schema {
 	case protoreflect.StringKind:
 		return schema{"type": "string"}
 	case protoreflect.BytesKind:
-		return schema{"type": []string{"string", "object", "array"}, "additionalProperties": true, "items": schema{}, "description": "base64; a JSON object or array may also be given directly"}
+		return schema{
+			"type": []string{"string", "object", "array"}, "additionalProperties": true, "items": schema{},
+			"description": "base64; a JSON object or array may also be given directly",
+		}
 	case protoreflect.Int64Kind, protoreflect.Uint64Kind, protoreflect.Sint64Kind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
 		return schema{"type": []string{"string", "integer"}, "format": "int64"}
 	case protoreflect.DoubleKind, protoreflect.FloatKind:

@@ -72,7 +72,7 @@ func (p *Provider) person(ctx context.Context, provider *oidc.Provider, token *o
 	}
 	named := own
 	if !hasName && info != nil {
-		named = info // with its own word on whether the address is verified
+		named = info // it has its own email_verified claim
 	}
 	if who, err = p.user(claim, named, own); err != nil || !needsGroups {
 		return who, err
@@ -89,7 +89,8 @@ func (p *Provider) person(ctx context.Context, provider *oidc.Provider, token *o
 	return who, err
 }
 
-// user reads the user's name from the claims in named. An unverified address may be anybody's.
+// user reads the user's name from the claims in named. It rejects an unverified email address,
+// which could be anyone's.
 func (p *Provider) user(claim string, named, token claims) (who Person, err error) {
 	who.Name = named.text(claim)
 	verified := named.emailVerified() && lower(named.text("email")) == lower(who.Name)

@@ -58,19 +58,41 @@ func TestProvider_TokensOfCommonProviders(t *testing.T) {
 		token             m
 		info, want        string
 	}{
-		{"Entra ID", "groups", m{"tid": "t", "preferred_username": "ann@example.com", "email": "boss@example.com", "groups": []string{"ops"}}, "", "ann@example.com operate"},
+		{
+			"Entra ID", "groups", m{"tid": "t", "preferred_username": "ann@example.com", "email": "boss@example.com",
+				"groups": []string{"ops"}}, "", "ann@example.com operate",
+		},
 		{"Entra ID, no groups", "groups", m{"tid": "t", "preferred_username": "ann@example.com"}, noMore, "ann@example.com submit"},
-		{"Entra ID, verified email", "groups", m{"tid": "t", "preferred_username": "a1", "email": "ann@example.com", "xms_edov": true}, noMore, "ann@example.com submit"},
+		{
+			"Entra ID, verified email", "groups",
+			m{"tid": "t", "preferred_username": "a1", "email": "ann@example.com", "xms_edov": true}, noMore,
+			"ann@example.com submit",
+		},
 		{"Entra ID, overage", "groups", m{"tid": "t", "preferred_username": "ann@example.com", "_claim_names": m{"groups": "src1"},
 			"_claim_sources": m{"src1": m{"endpoint": at.URL + "/groups"}}}, noMore, "omitted your groups"},
 		{"Entra ID, hasgroups", "groups", m{"tid": "t", "preferred_username": "ann@example.com", "hasgroups": true}, noMore, "omitted your groups"},
 		{"Google", "groups", m{"email": "Ann@Example.com", "email_verified": true, "hd": "example.com"}, noMore, "Ann@Example.com submit"},
-		{"Google, another organization", "groups", m{"email": "ann@example.com", "email_verified": true, "hd": "other.example"}, noMore, "ann@example.com read"},
-		{"Okta", "groups", m{"email": "ann@example.com"}, `{"sub":"1","email":"ann@example.com","email_verified":true,"groups":["Everyone","ops"]}`, "ann@example.com operate"},
+		{
+			"Google, another organization", "groups",
+			m{"email": "ann@example.com", "email_verified": true, "hd": "other.example"}, noMore, "ann@example.com read",
+		},
+		{
+			"Okta", "groups", m{"email": "ann@example.com"},
+			`{"sub":"1","email":"ann@example.com","email_verified":true,"groups":["Everyone","ops"]}`,
+			"ann@example.com operate",
+		},
 		{"Keycloak groups", "groups", m{"email": "ann@example.com", "email_verified": true, "groups": []string{"/ops"}}, "", "ann@example.com operate"},
 		{"Keycloak subgroup", "groups", m{"email": "ann@example.com", "email_verified": true, "groups": []string{"/eu/ops"}}, "", "ann@example.com submit"},
-		{"Keycloak roles", "realm_access.roles", m{"email": "ann@example.com", "email_verified": true, "realm_access": m{"roles": []string{"ops"}}}, "", "ann@example.com operate"},
-		{"the wrong claim", "realm_access", m{"email": "ann@example.com", "email_verified": true, "realm_access": m{"roles": []string{"ops"}}}, "", "not a list of names"},
+		{
+			"Keycloak roles", "realm_access.roles",
+			m{"email": "ann@example.com", "email_verified": true, "realm_access": m{"roles": []string{"ops"}}}, "",
+			"ann@example.com operate",
+		},
+		{
+			"the wrong claim", "realm_access",
+			m{"email": "ann@example.com", "email_verified": true, "realm_access": m{"roles": []string{"ops"}}}, "",
+			"not a list of names",
+		},
 	} {
 		at.claims, at.info, p.Provider.GroupsClaim = c.token, c.info, c.groupsClaim
 		got := get(t, browser, address+"oidc")

@@ -9,13 +9,14 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzTake: of all that a browser may send, only a cookie counts that was written here, under this name, and has not run out.
+// FuzzTake: of all that a browser may send, only a cookie counts that was written here, under this
+// name, and has not run out.
 func FuzzTake(f *testing.F) {
 	now := func() time.Time { return time.Unix(1_800_000_000, 0) }
-	ours := newSealed("secret", true, now)
-	cookie := func(s sealed, name, who string, lasts time.Duration) string {
+	ours := newCookieSigner("secret", true, now)
+	cookie := func(s cookieSigner, name, who string, lasts time.Duration) string {
 		w := httptest.NewRecorder()
-		put(s, w, name, who, lasts)
+		setCookie(s, w, name, who, lasts)
 		return w.Result().Cookies()[0].Value
 	}
 	good := cookie(ours, "session", "ann", time.Hour)
@@ -23,11 +24,11 @@ func FuzzTake(f *testing.F) {
 		"session="+good, "theme=dark; session="+good+"; a=b",
 		"session="+cookie(ours, "session", "too late", -time.Second),
 		"session="+cookie(ours, "other", "of another name", time.Hour),
-		"session="+cookie(newSealed("other", true, now), "session", "of another secret", time.Hour),
+		"session="+cookie(newCookieSigner("other", true, now), "session", "of another secret", time.Hour),
 	)}.Fuzz(f, func(t *testing.T, header []byte) {
 		r := &http.Request{Header: http.Header{"Cookie": {string(header)}}}
 		sent, err := r.Cookie("session")
-		if who, ok := take[string](ours, r, "session"); ok != (err == nil && sent.Value == good) || ok && who != "ann" {
+		if who, ok := readCookie[string](ours, r, "session"); ok != (err == nil && sent.Value == good) || ok && who != "ann" {
 			t.Fatalf("%q, %t", who, ok)
 		}
 	})

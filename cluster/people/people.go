@@ -1,5 +1,6 @@
-// Package people knows who looks at the dashboard, where somebody else has signed them in: a proxy before the nodes, or a provider of identities. Their
-// names and groups become roles by rules that each node is given.
+// Package people implements single sign-on (SSO) for the dashboard. Users are authenticated by a
+// trusted reverse proxy (Proxy) or by an OpenID Connect provider (Provider). Rules, configured on
+// each node, map their names and groups to roles.
 package people
 
 import (
@@ -12,28 +13,28 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Person is somebody who has signed in.
+// Person is an authenticated user.
 type Person struct {
 	Name   string   `json:"name"`
 	Groups []string `json:"groups,omitempty"`
-	// NoDomain says that nobody has confirmed the domain in Name, so no domain rule matches.
+	// NoDomain says that the domain in Name is unverified, so no domain rule matches.
 	NoDomain bool `json:"no_domain,omitempty"`
 }
 
-// Rule gives a person, or all of a group, a role.
+// Rule grants a role to a user, a group or a domain.
 type Rule struct {
 	Who        string // user:NAME, group:NAME, domain:NAME or *; a bare name is a user if it has an @, else a group
 	Role       fsm.Role
-	Namespaces []string // that it holds for; none: all
+	Namespaces []string // the role's scope; empty means all namespaces
 }
 
-// ParseRule reads WHO=ROLE, or WHO=ROLE:NAMESPACE+NAMESPACE.
+// ParseRule parses WHO=ROLE or WHO=ROLE:NAMESPACE+NAMESPACE.
 func ParseRule(text string) (r Rule, err error) {
 	i := strings.LastIndex(text, "=")
 	if i <= 0 {
 		return r, fmt.Errorf("invalid rule %q: expected WHO=ROLE or WHO=ROLE:NAMESPACE+NAMESPACE, where WHO is user:NAME, group:NAME, domain:NAME or *", text)
 	}
-	role, namespaces, bounded := strings.Cut(text[i+1:], ":")
+	role, namespaces, scoped := strings.Cut(text[i+1:], ":")
 	r.Who = text[:i]
 	if err := checkSubject(r.Who); err != nil {
 		return r, fmt.Errorf("%q: %w", text, err)
@@ -42,10 +43,11 @@ func ParseRule(text string) (r Rule, err error) {
 	if r.Role, ok = fsm.ParseRole(role); !ok || r.Role == fsm.RoleWork || r.Role >= fsm.RoleBackup {
 		return r, fmt.Errorf("%q: a user's role must be read, submit, operate or admin, not %q", text, role)
 	}
-	if !bounded {
+	if !scoped {
 		return r, nil
 	}
-	if r.Namespaces = strings.Split(namespaces, "+"); slices.Contains(r.Namespaces, "") {
+	r.Namespaces = strings.Split(namespaces, "+")
+	if slices.Contains(r.Namespaces, "") {
 		return r, fmt.Errorf("%q: a namespace name is empty", text)
 	}
 	if r.Role == fsm.RoleAdmin {
@@ -54,16 +56,16 @@ func ParseRule(text string) (r Rule, err error) {
 	return r, nil
 }
 
-// People is how they are known, and what they may do.
+// People configures how users are authenticated, and which roles they get.
 type People struct {
 	Rules    []Rule
-	Proxy    *Proxy    // nil: none signs anybody in
-	Provider *Provider // nil: the same
+	Proxy    *Proxy    // nil disables authentication by a proxy
+	Provider *Provider // nil disables OpenID Connect
 	// LegacyRules makes a bare name in a rule match both a user and a group, as in release 0.2.
 	LegacyRules bool
 }
 
-// Who is the person who makes a request; ok: somebody has signed them in.
+// Who returns the user who made a request. ok is false if the request is not authenticated.
 func (p *People) Who(r *http.Request) (who Person, ok bool) {
 	if p.Proxy != nil {
 		who, ok = p.Proxy.who(r)
@@ -74,7 +76,8 @@ func (p *People) Who(r *http.Request) (who Person, ok bool) {
 	return who, ok
 }
 
-// Serve answers the pages by which people sign in and out. problem is why somebody could not, and nothing was answered.
+// Serve handles the sign-in and sign-out pages, and reports whether it wrote a response. If a
+// sign-in fails, it writes nothing and returns the reason as problem.
 func (p *People) Serve(w http.ResponseWriter, r *http.Request, page string) (served bool, problem error) {
 	if p.Provider == nil || r.Method != http.MethodGet {
 		return false, nil
@@ -85,7 +88,7 @@ func (p *People) Serve(w http.ResponseWriter, r *http.Request, page string) (ser
 	case donePage:
 		problem = p.Provider.done(w, r, p.groupSubjects())
 	case SignOutPage:
-		drop(w, sessionCookie)
+		deleteCookie(w, sessionCookie)
 		w.Header().Set("Location", "sign-in")
 		w.WriteHeader(http.StatusSeeOther)
 	default:
@@ -94,7 +97,7 @@ func (p *People) Serve(w http.ResponseWriter, r *http.Request, page string) (ser
 	return problem == nil, problem
 }
 
-// At is the host of the provider at which people can sign in; "": there is none.
+// At returns the host of the OpenID Connect provider, or "" if there is none.
 func (p *People) At() string {
 	if p == nil || p.Provider == nil {
 		return ""
@@ -106,7 +109,7 @@ func (p *People) At() string {
 	return at.Host
 }
 
-// Rule is the first one that is about a person; ok: there is one.
+// Rule returns the first rule that matches a user. ok is false if none does.
 func (p *People) Rule(who Person) (r Rule, ok bool) {
 	i := slices.IndexFunc(p.Rules, func(r Rule) bool { return subjectOf(r.Who, p.LegacyRules).matches(who) })
 	if i < 0 {

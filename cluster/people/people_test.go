@@ -37,7 +37,10 @@ func TestRule_TheFirstThatIsAboutAPersonCounts(t *testing.T) {
 			t.Errorf("%v: %v", c.who, r)
 		}
 	}
-	for _, bad := range []string{"", "staff", "=read", "staff=", "staff=king", "staff=work", "staff=backup", "staff=read:", "staff=read:a++b", "staff=admin:eu"} {
+	for _, bad := range []string{
+		"", "staff", "=read", "staff=", "staff=king", "staff=work", "staff=backup", "staff=read:", "staff=read:a++b",
+		"staff=admin:eu",
+	} {
 		if r, err := ParseRule(bad); err == nil {
 			t.Errorf("%q is the rule %v", bad, r)
 		}

@@ -18,44 +18,47 @@ import (
 )
 
 const (
-	// sessionLasts is how long somebody stays signed in: what changes at the provider counts by then at the latest.
-	sessionLasts = 8 * time.Hour
-	// startedLasts is how long somebody may take to sign in at the provider.
-	startedLasts = 15 * time.Minute
-	// providerPatience bounds a call to the provider.
-	providerPatience = 10 * time.Second
+	// sessionLifetime is how long a user stays signed in, and so the longest delay before a change
+	// at the provider takes effect.
+	sessionLifetime = 8 * time.Hour
+	// signInTimeout is how long a user may take to sign in at the provider.
+	signInTimeout = 15 * time.Minute
+	// providerTimeout limits a call to the provider.
+	providerTimeout = 10 * time.Second
 
-	secretMin = 16
+	minSecretLength = 16
 
 	sessionCookie = "fanfold_person"
-	startedCookie = "fanfold_signing_in_" // followed by the state, so that each tab has its own
+	signInCookie  = "fanfold_signing_in_" // followed by the state, so that each tab has its own
 	// signInTabs is how many sign-ins one browser can have in progress.
 	signInTabs = 4
 
-	// StartPage sends a browser to the provider, which sends it back to donePage; SignOutPage forgets who somebody is.
+	// StartPage redirects to the provider, which redirects back to donePage. SignOutPage ends the
+	// session.
 	StartPage   = "oidc"
 	donePage    = "oidc-done"
 	SignOutPage = "sign-out"
 )
 
-// Provider signs people in by OpenID Connect.
+// Provider signs users in with OpenID Connect.
 type Provider struct {
 	Issuer       string
 	ClientID     string
 	ClientSecret string
-	Address      string   // of the dashboard, as browsers see it
-	UserClaim    string   // of the name
-	GroupsClaim  string   // of the groups; "": none
-	Scopes       []string // beside openid
+	Address      string   // public URL of the dashboard
+	UserClaim    string   // claim that has the user's name
+	GroupsClaim  string   // claim that has the groups; "" for none
+	Scopes       []string // in addition to openid
 	Client       *http.Client
 	Now          func() time.Time
 
-	cookies sealed
+	cookies cookieSigner
 	mu      sync.Mutex // guards found
 	found   *oidc.Provider
 }
 
-// Open checks what is given, and fills in defaults. The provider itself is asked when the first one signs in: a node starts without it.
+// Open validates the fields and fills in defaults. It does not contact the provider, so a node can
+// start while that is down; discovery happens at the first sign-in.
 func (p *Provider) Open() error {
 	at, err := url.Parse(p.Address)
 	issuer, issuerErr := url.Parse(p.Issuer)
@@ -66,31 +69,32 @@ func (p *Provider) Open() error {
 		return fmt.Errorf("the issuer must be a URL, such as https://accounts.example.com, not %q", p.Issuer)
 	case p.ClientID == "" || p.ClientSecret == "":
 		return errors.New("both a client ID and a client secret are required")
-	case len(p.ClientSecret) < secretMin:
-		return fmt.Errorf("the client secret has %d characters, but needs at least %d because it also protects session cookies", len(p.ClientSecret), secretMin)
+	case len(p.ClientSecret) < minSecretLength:
+		return fmt.Errorf("the client secret has %d characters, but needs at least %d because it also protects session cookies",
+			len(p.ClientSecret), minSecretLength)
 	}
 	if p.Client == nil {
-		p.Client = &http.Client{Timeout: providerPatience}
+		p.Client = &http.Client{Timeout: providerTimeout}
 	}
 	if p.Now == nil {
 		p.Now = time.Now
 	}
-	p.cookies = newSealed(p.ClientSecret, at.Scheme == "https", p.Now)
+	p.cookies = newCookieSigner(p.ClientSecret, at.Scheme == "https", p.Now)
 	return nil
 }
 
-// started is what a browser keeps while its user is at the provider.
-type started struct {
+// pendingSignIn is the state that a browser keeps in a cookie while its user is at the provider.
+type pendingSignIn struct {
 	State, Nonce, Verifier, Back string
 }
 
-// who is whoever has signed in.
+// who returns the user of the request's session cookie.
 func (p *Provider) who(r *http.Request) (Person, bool) {
-	return take[Person](p.cookies, r, sessionCookie)
+	return readCookie[Person](p.cookies, r, sessionCookie)
 }
 
-// discovered asks the provider where it signs people in, once.
-func (p *Provider) discovered(ctx context.Context) (*oidc.Provider, oauth2.Config, error) {
+// discover performs OpenID Connect discovery, and caches a successful result.
+func (p *Provider) discover(ctx context.Context) (*oidc.Provider, oauth2.Config, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.found == nil {
@@ -104,53 +108,55 @@ func (p *Provider) discovered(ctx context.Context) (*oidc.Provider, oauth2.Confi
 		RedirectURL: p.Address + donePage, Scopes: append([]string{oidc.ScopeOpenID}, p.Scopes...)}, nil
 }
 
-// start sends the browser to the provider.
+// start redirects the browser to the provider.
 func (p *Provider) start(w http.ResponseWriter, r *http.Request) error {
-	ctx, cancel := p.asking(r)
+	ctx, cancel := p.providerContext(r)
 	defer cancel()
-	_, config, err := p.discovered(ctx)
+	_, config, err := p.discover(ctx)
 	if err != nil {
 		return err
 	}
-	s := started{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: PageOf(r.URL.Query().Get("back"))}
-	pending := slices.DeleteFunc(r.Cookies(), func(c *http.Cookie) bool { return !strings.HasPrefix(c.Name, startedCookie) })
+	s := pendingSignIn{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: PageOf(r.URL.Query().Get("back"))}
+	pending := slices.DeleteFunc(r.Cookies(), func(c *http.Cookie) bool { return !strings.HasPrefix(c.Name, signInCookie) })
 	for _, oldest := range pending[:max(0, len(pending)+1-signInTabs)] {
-		drop(w, oldest.Name)
+		deleteCookie(w, oldest.Name)
 	}
-	put(p.cookies, w, startedCookie+s.State, s, startedLasts)
+	setCookie(p.cookies, w, signInCookie+s.State, s, signInTimeout)
 	w.Header().Set("Location", config.AuthCodeURL(s.State, oidc.Nonce(s.Nonce), oauth2.S256ChallengeOption(s.Verifier)))
 	w.WriteHeader(http.StatusFound)
 	return nil
 }
 
-func (p *Provider) asking(r *http.Request) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(oidc.ClientContext(r.Context(), p.Client), providerPatience)
+func (p *Provider) providerContext(r *http.Request) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(oidc.ClientContext(r.Context(), p.Client), providerTimeout)
 }
 
-var pageForm = regexp.MustCompile(`^[a-z]+(\?[^#]*)?$`)
+var pagePattern = regexp.MustCompile(`^[a-z]+(\?[^#]*)?$`)
 
-// PageOf is a page of the dashboard, whatever an address says.
+// PageOf returns text if it is the relative address of a dashboard page, and otherwise "overview".
+// It prevents open redirects.
 func PageOf(text string) string {
-	if len(text) <= 1000 && pageForm.MatchString(text) && !strings.HasPrefix(text, StartPage) {
+	if len(text) <= 1000 && pagePattern.MatchString(text) && !strings.HasPrefix(text, StartPage) {
 		return text
 	}
 	return "overview"
 }
 
-// done takes a browser back from the provider, and signs its user in. groups are those that rules name.
+// done handles the provider's redirect back, and signs the user in. groups are the groups that
+// rules name.
 func (p *Provider) done(w http.ResponseWriter, r *http.Request, groups []subject) error {
 	q := r.URL.Query()
-	s, ok := take[started](p.cookies, r, startedCookie+q.Get("state"))
+	s, ok := readCookie[pendingSignIn](p.cookies, r, signInCookie+q.Get("state"))
 	switch {
 	case !ok || q.Get("state") != s.State:
 		return errors.New("the sign-in was not started in this browser, or has expired: sign in again")
 	case q.Get("error") != "":
 		return fmt.Errorf("the identity provider returned %.200q: %.500s", q.Get("error"), q.Get("error_description"))
 	}
-	drop(w, startedCookie+s.State)
-	ctx, cancel := p.asking(r)
+	deleteCookie(w, signInCookie+s.State)
+	ctx, cancel := p.providerContext(r)
 	defer cancel()
-	provider, config, err := p.discovered(ctx)
+	provider, config, err := p.discover(ctx)
 	if err != nil {
 		return err
 	}
@@ -170,7 +176,7 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, groups []subject
 	if err != nil {
 		return err
 	}
-	put(p.cookies, w, sessionCookie, who, sessionLasts)
+	setCookie(p.cookies, w, sessionCookie, who, sessionLifetime)
 	w.Header().Set("Location", s.Back)
 	w.WriteHeader(http.StatusSeeOther)
 	return nil

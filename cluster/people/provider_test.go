@@ -58,7 +58,8 @@ func newProvider(t *testing.T) *provider {
 	mux.HandleFunc("POST /token", func(w http.ResponseWriter, r *http.Request) {
 		id, password, _ := r.BasicAuth()
 		sum := sha256.Sum256([]byte(r.FormValue("code_verifier")))
-		if unescaped, err := url.QueryUnescape(password); err != nil || id != "fanfold" || unescaped != secret || r.FormValue("code") != "c" || base64.RawURLEncoding.EncodeToString(sum[:]) != p.challenge {
+		if unescaped, err := url.QueryUnescape(password); err != nil || id != "fanfold" || unescaped != secret ||
+			r.FormValue("code") != "c" || base64.RawURLEncoding.EncodeToString(sum[:]) != p.challenge {
 			http.Error(w, `{"error":"invalid_client"}`, http.StatusUnauthorized)
 			return
 		}
@@ -118,13 +119,18 @@ func get(t *testing.T, browser *http.Client, address string) string {
 	return strings.TrimSpace(text.String() + string(body[:n]))
 }
 
-// TestProvider_SignsPeopleIn: the browser comes back to the page that it was at, signed in, at whichever node, until the session is over.
+// TestProvider_SignsPeopleIn: the browser comes back to the page that it was at, signed in, at
+// whichever node, until the session is over.
 func TestProvider_SignsPeopleIn(t *testing.T) {
 	at := newProvider(t)
 	at.claims = map[string]any{"email": "ann@example.com", "email_verified": true, "groups": []string{"staff", "ops", "others"}}
 	now := time.Now()
 	people := func() *People {
-		return &People{Rules: rules(t, "ops=operate", "staff=read"), Provider: &Provider{Issuer: at.URL, ClientID: "fanfold", ClientSecret: secret, UserClaim: "email", GroupsClaim: "groups", Now: func() time.Time { return now }}}
+		return &People{
+			Rules: rules(t, "ops=operate", "staff=read"),
+			Provider: &Provider{Issuer: at.URL, ClientID: "fanfold", ClientSecret: secret, UserClaim: "email",
+				GroupsClaim: "groups", Now: func() time.Time { return now }},
+		}
 	}
 	address, browser := pages(t, people())
 	if got := get(t, browser, address+"jobs"); got != "200  [] false at /ui/jobs" {
@@ -137,11 +143,11 @@ func TestProvider_SignsPeopleIn(t *testing.T) {
 	if got := get(t, browser, other+"jobs"); got != "200 ann@example.com [staff ops] true at /ui/jobs" {
 		t.Errorf("at another node: %s", got)
 	}
-	now = now.Add(sessionLasts)
+	now = now.Add(sessionLifetime)
 	if got := get(t, browser, address+"jobs"); got != "200  [] false at /ui/jobs" {
 		t.Errorf("when the session is over: %s", got)
 	}
-	now = now.Add(-sessionLasts)
+	now = now.Add(-sessionLifetime)
 	if got := get(t, browser, address+"sign-out"); got != "200  [] false at /ui/sign-in" {
 		t.Errorf("signed out: %s", got)
 	}
@@ -154,7 +160,10 @@ func TestProvider_SignsPeopleIn(t *testing.T) {
 
 func TestProvider_AsksUserInfoForWhatTheTokenLacks(t *testing.T) {
 	at := newProvider(t)
-	address, browser := pages(t, &People{Rules: rules(t, "ops=operate"), Provider: &Provider{Issuer: at.URL, ClientID: "fanfold", ClientSecret: secret, UserClaim: "email", GroupsClaim: "groups"}})
+	address, browser := pages(t, &People{
+		Rules: rules(t, "ops=operate"), Provider: &Provider{Issuer: at.URL, ClientID: "fanfold", ClientSecret: secret,
+			UserClaim: "email", GroupsClaim: "groups"},
+	})
 	const ann = `{"sub":"1","email":"ann@example.com","email_verified":true,"groups":["ops"]}`
 	for _, test := range []struct {
 		claims     map[string]any
@@ -176,10 +185,14 @@ func TestProvider_AsksUserInfoForWhatTheTokenLacks(t *testing.T) {
 	}
 }
 
-// TestProvider_BelievesNothingElse: what was not asked for in this browser, what was not verified or not signed, and cookies of somebody's own.
+// TestProvider_BelievesNothingElse: what was not asked for in this browser, what was not verified
+// or not signed, and cookies of somebody's own.
 func TestProvider_BelievesNothingElse(t *testing.T) {
 	at := newProvider(t)
-	p := &People{Rules: rules(t, "*=admin"), Provider: &Provider{Issuer: at.URL, ClientID: "fanfold", ClientSecret: secret, UserClaim: "email", GroupsClaim: "groups"}}
+	p := &People{
+		Rules: rules(t, "*=admin"), Provider: &Provider{Issuer: at.URL, ClientID: "fanfold", ClientSecret: secret,
+			UserClaim: "email", GroupsClaim: "groups"},
+	}
 	address, browser := pages(t, p)
 	for name, claims := range map[string]map[string]any{
 		"an address that is not verified": {"email": "ann@example.com", "email_verified": false},

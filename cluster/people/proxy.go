@@ -8,26 +8,26 @@ import (
 	"unicode"
 )
 
-// Proxy is one before the nodes that signs people in, and says by headers who they are.
+// Proxy is a trusted reverse proxy that authenticates users and identifies them in headers.
 type Proxy struct {
-	At     []netip.Prefix // its addresses: the headers of others count for nothing
-	User   string         // header with the name
-	Groups string         // header with the groups, with commas between; "": none
+	At     []netip.Prefix // its addresses; the headers are ignored from any other
+	User   string         // header with the user's name
+	Groups string         // header with the comma-separated groups; "" for none
 }
 
-// personMax bounds a name, and groupsMax how many groups are looked at.
+// Limits on the length of a user's name and on the number of groups.
 const (
-	personMax = 255
-	groupsMax = 1000
+	maxNameLength = 255
+	maxGroups     = 1000
 )
 
-// isName reports whether a text can be a person's name in a record of changes.
+// isName reports whether text is acceptable as a user name in the audit log.
 func isName(text string) bool {
-	return text != "" && len(text) <= personMax && !strings.ContainsFunc(text, unicode.IsControl)
+	return text != "" && len(text) <= maxNameLength && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
 func (p *Proxy) who(r *http.Request) (who Person, ok bool) {
-	if !p.sends(r) {
+	if !p.sent(r) {
 		return who, false
 	}
 	names := r.Header.Values(p.User)
@@ -40,29 +40,32 @@ func (p *Proxy) who(r *http.Request) (who Person, ok bool) {
 	}
 	lists := r.Header.Values(p.Groups)
 	for group := range strings.SplitSeq(strings.Join(lists, ","), ",") {
-		if group = strings.TrimSpace(group); group != "" {
+		group = strings.TrimSpace(group)
+		if group != "" {
 			who.Groups = append(who.Groups, group)
 		}
-		if len(lists) > 1 || len(who.Groups) > groupsMax { // with only some groups, the wrong rule could match
+		if len(lists) > 1 || len(who.Groups) > maxGroups { // with only some groups, the wrong rule could match
 			return Person{}, false
 		}
 	}
 	return who, true
 }
 
-// sends reports whether a request has come from the proxy itself.
-func (p *Proxy) sends(r *http.Request) bool {
+// sent reports whether a request came from the proxy.
+func (p *Proxy) sent(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
 	return err == nil && slices.ContainsFunc(p.At, func(n netip.Prefix) bool { return n.Contains(from.Addr().Unmap()) })
 }
 
-// From is where a request comes from: of one that a trusted proxy has passed on, what that says of it.
+// From returns the client address of a request. For a request from the trusted proxy, that is the
+// address in X-Forwarded-For.
 func (p *People) From(r *http.Request) string {
-	if p == nil || p.Proxy == nil || !p.Proxy.sends(r) {
+	if p == nil || p.Proxy == nil || !p.Proxy.sent(r) {
 		return r.RemoteAddr
 	}
 	all := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
-	if from, err := netip.ParseAddr(strings.TrimSpace(all[len(all)-1])); err == nil { // the last one is what the proxy itself has seen
+	// only the last entry was added by the proxy
+	if from, err := netip.ParseAddr(strings.TrimSpace(all[len(all)-1])); err == nil {
 		return from.String()
 	}
 	return r.RemoteAddr

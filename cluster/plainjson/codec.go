@@ -1,5 +1,6 @@
-// Package plainjson reads the JSON that people and scripts post to the API. Protobuf's own reader is made for programs that
-// were generated: it passes over a field that it does not know, and a misspelt filter filters nothing.
+// Package plainjson is a strict JSON codec for API requests written by hand or by scripts. The
+// default codec is meant for generated clients and ignores unknown fields, so a misspelled filter
+// would silently match everything. This one rejects them and suggests the right name.
 package plainjson
 
 import (
@@ -15,25 +16,27 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Codec is one of Connect's for JSON, to be given by connect.WithCodec. It writes what Connect's own does.
+// Codec is a Connect codec for JSON, to be passed to connect.WithCodec. Its output is the same as
+// that of Connect's own.
 type Codec struct {
 	name  string
-	snake bool // fields are written as the .proto files and the command line have them: created_ms, not createdMs
+	snake bool // write field names as in the .proto files: created_ms, not createdMs
 }
 
-// Codecs are all names under which Connect looks for one.
+// Codecs returns a codec for each name under which Connect looks up JSON.
 func Codecs() [2]Codec { return [2]Codec{{name: "json"}, {name: "json; charset=utf-8"}} }
 
-// Snake answers calls with the content type application/json; fields=snake: with the names that fanfold -o json prints.
+// Snake returns the codec for the content type "application/json; fields=snake", which writes the
+// field names that `fanfold -o json` prints.
 func Snake() Codec { return Codec{name: "json; fields=snake", snake: true} }
 
-// Name is what comes after application/ in the content type.
+// Name returns the part of the content type after "application/".
 func (c Codec) Name() string { return c.name }
 
-// Marshal writes a message.
+// Marshal encodes a message.
 func (c Codec) Marshal(message any) ([]byte, error) { return c.MarshalAppend(nil, message) }
 
-// MarshalAppend writes a message behind b.
+// MarshalAppend appends an encoded message to b.
 func (c Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 	m, ok := message.(proto.Message)
 	if !ok {
@@ -42,9 +45,10 @@ func (c Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 	return protojson.MarshalOptions{UseProtoNames: c.snake}.MarshalAppend(b, m)
 }
 
-// Unmarshal reads a message. A field that it does not have is an error, which names the nearest that there is. What is a JSON
-// document inside a message, such as a graph or an input, may stand there as it is, in place of its base64; a document that is
-// nothing but a string may not, for it looks the same.
+// Unmarshal decodes a message. An unknown field is an error that suggests the closest known one. A
+// bytes field that holds a JSON document, such as a graph or an input, may be given as that
+// document instead of base64. The exception is a document that is just a string, which is
+// indistinguishable from base64.
 func (Codec) Unmarshal(data []byte, message any) error {
 	m, ok := message.(proto.Message)
 	if !ok {
@@ -55,7 +59,7 @@ func (Codec) Unmarshal(data []byte, message any) error {
 		return errors.New("the body is empty: send {} for a call without fields")
 	}
 	if err := json.Unmarshal(data, new(json.RawMessage)); err != nil {
-		return misplaced(data, err) // protojson would stop at the first document that stands as it is, and call that wrong
+		return syntaxError(data, err) // protojson would blame the first inline document instead
 	}
 	if object := gjson.ParseBytes(data); object.IsObject() {
 		var err error
@@ -70,8 +74,8 @@ func (Codec) Unmarshal(data []byte, message any) error {
 	return err
 }
 
-// misplaced says where a body stops being JSON.
-func misplaced(body []byte, err error) error {
+// syntaxError adds the line and column to a JSON syntax error.
+func syntaxError(body []byte, err error) error {
 	var wrong *json.SyntaxError
 	if !errors.As(err, &wrong) {
 		return err

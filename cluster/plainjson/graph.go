@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Meant continues an error of dag.Decode about an unknown field with the one that was meant; "" if there is nothing to say.
+// Meant returns a "did you mean" suffix for an unknown-field error of dag.Decode, or "" if it has
+// no suggestion.
 func Meant(err error) string {
 	_, quoted, _ := strings.Cut(err.Error(), "unknown field ")
 	name, unquoted := strconv.Unquote(quoted)
@@ -18,14 +19,14 @@ func Meant(err error) string {
 	}
 	var known []string
 	fieldsOf(reflect.TypeFor[dag.Graph](), map[reflect.Type]bool{}, &known)
-	known = slices.DeleteFunc(known, func(k string) bool { return k == name }) // it belongs elsewhere
+	known = slices.DeleteFunc(known, func(k string) bool { return k == name }) // the name is valid only elsewhere
 	if best := Nearest(name, known); best != "" {
 		return ": did you mean " + strconv.Quote(best) + "?"
 	}
 	return ""
 }
 
-// fieldsOf collects the names that a type and the types inside of it have in JSON.
+// fieldsOf collects the JSON field names of a type and of the types that it contains.
 func fieldsOf(t reflect.Type, seen map[reflect.Type]bool, names *[]string) {
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
 		t = t.Elem()

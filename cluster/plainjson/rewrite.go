@@ -10,10 +10,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// documents are the fields of type bytes that have a JSON document. The others have ids and sums.
+// documents are the bytes fields that hold a JSON document. The others hold IDs and checksums.
 var documents = map[protoreflect.Name]bool{"graph": true, "inline": true, "data": true, "input": true, "result": true}
 
-// rewrite writes a valid object anew as protojson wants to have a message of type d.
+// rewrite converts a valid JSON object to the form that protojson expects for a message of type d.
 func rewrite(d protoreflect.MessageDescriptor, object gjson.Result) ([]byte, error) {
 	out := make([]byte, 0, len(object.Raw))
 	out = append(out, '{')
@@ -24,7 +24,7 @@ func rewrite(d protoreflect.MessageDescriptor, object gjson.Result) ([]byte, err
 			f = d.Fields().ByTextName(key.String())
 		}
 		if f == nil {
-			err = unknown(d, key.String())
+			err = unknownField(d, key.String())
 			return false
 		}
 		if len(out) > 1 {
@@ -76,8 +76,8 @@ func appendValue(out []byte, f protoreflect.FieldDescriptor, value gjson.Result)
 	return append(out, value.Raw...), nil
 }
 
-// unknown names the field that was meant, or those that there are.
-func unknown(d protoreflect.MessageDescriptor, name string) error {
+// unknownField returns an error that suggests the closest field, or lists all fields.
+func unknownField(d protoreflect.MessageDescriptor, name string) error {
 	var all []string
 	for i := range d.Fields().Len() {
 		all = append(all, string(d.Fields().Get(i).Name()))
@@ -91,22 +91,24 @@ func unknown(d protoreflect.MessageDescriptor, name string) error {
 	return fmt.Errorf("unknown field %q: %s has %s", name, d.Name(), strings.Join(all, ", "))
 }
 
-// Nearest is the one of known that name is a misspelling of; "" if it resembles none.
+// Nearest returns the element of known of which name is most likely a misspelling, or "" if none is
+// similar.
 func Nearest(name string, known []string) string {
 	best, distance := "", max(2, len(name)/3)+1
 	for _, k := range known {
-		if n := edits(strings.ToLower(name), k); n < distance {
+		if n := editDistance(strings.ToLower(name), k); n < distance {
 			best, distance = k, n
 		}
 	}
 	if at := slices.IndexFunc(known, func(k string) bool { return strings.Contains(k, strings.ToLower(name)) }); best == "" && len(name) > 3 && at >= 0 {
-		best = known[at] // since_ms for since
+		best = known[at] // as in since_ms for since
 	}
 	return best
 }
 
-// edits is how many letters have to be added, taken out or changed to make b of a. Names are short, and a longer one is none.
-func edits(a, b string) int {
+// editDistance returns the Levenshtein distance of a and b. For an a too long to be a name, it
+// returns len(a).
+func editDistance(a, b string) int {
 	if len(a) > 64 {
 		return len(a)
 	}

@@ -17,8 +17,8 @@ type damaged struct {
 	fs    *vfs.MemFS
 	want  []*raft.Log // from the first one on
 	last  int         // how many of them are of the last append
-	ends  spot        // of the log
-	tail  spot        // of the last append
+	ends  position    // of the log
+	tail  position    // of the last append
 	first uint64      // segment
 }
 
@@ -52,7 +52,7 @@ func build(t *testing.T, rng *rand.Rand) *damaged {
 	}
 	d.ends, d.first = l.end(), l.segments[0].number
 	if d.ends.segment != d.tail.segment {
-		d.tail = spot{d.ends.segment, headerBytes}
+		d.tail = position{d.ends.segment, headerBytes}
 	}
 	if rng.IntN(2) == 0 { // else the process was killed
 		do(t, l.Close())
@@ -75,7 +75,8 @@ func (d *damaged) change(t *testing.T, path string, with func([]byte) []byte) {
 	do(t, err, f.Sync(), f.Close())
 }
 
-// check opens the log, and reports whether it is refused. Where it is not, it lacks no entry but the last `lost`.
+// check opens the log, and reports whether it is refused. Where it is not, it lacks no entry but
+// the last `lost`.
 func (d *damaged) check(t *testing.T, lost int) (refused bool) {
 	t.Helper()
 	l, err := Open(d.fs, "log", Options{SegmentBytes: 20_000})
@@ -116,8 +117,8 @@ var damages = []struct {
 	{"zeros until the end", func(b []byte, at int64) []byte { clear(b[at:]); return b }},
 }
 
-// TestDamage_WhatWasAcknowledgedIsNeverLeftOut damages a log whose process has ended, or was killed, anywhere: in
-// headers, in data, in the last append. It is refused, or nothing is missing.
+// TestDamage_WhatWasAcknowledgedIsNeverLeftOut damages a log whose process has ended, or was
+// killed, anywhere: in headers, in data, in the last append. It is refused, or nothing is missing.
 func TestDamage_WhatWasAcknowledgedIsNeverLeftOut(t *testing.T) {
 	for _, damage := range damages {
 		t.Run(damage.name, func(t *testing.T) {
@@ -173,7 +174,8 @@ func TestDamage_AMissingSegmentIsRefused(t *testing.T) {
 	}
 }
 
-// A mark that is not whole, or gone, says nothing: the segments tell all but damage of the last append.
+// A mark that is not whole, or gone, says nothing: the segments tell all but damage of the last
+// append.
 func TestDamage_WithoutTheMarkTheLastAppendAloneIsLeftOut(t *testing.T) {
 	for _, spoil := range []func(t *testing.T, d *damaged){
 		func(t *testing.T, d *damaged) { do(t, d.fs.Remove("log/"+markName)) },
@@ -195,7 +197,7 @@ func TestDamage_WithoutTheMarkTheLastAppendAloneIsLeftOut(t *testing.T) {
 					to = d.ends.at
 				}
 				at := rng.Int64N(to)
-				if reach := (spot{segment, at + 4096}); damage.name != "a bit" && d.tail.before(reach) {
+				if reach := (position{segment, at + 4096}); damage.name != "a bit" && d.tail.before(reach) {
 					continue // more than one append is damaged, the last one among them
 				}
 				d.change(t, d.path(segment), func(b []byte) []byte { return damage.do(b, at) })
@@ -205,16 +207,17 @@ func TestDamage_WithoutTheMarkTheLastAppendAloneIsLeftOut(t *testing.T) {
 	}
 }
 
-// The mark that outlives a power failure is any that was ever set, and says too much of no log that was acknowledged.
+// The mark that outlives a power failure is any that was ever set, and says too much of no log that
+// was acknowledged.
 func TestDamage_AnOlderMarkIsNone(t *testing.T) {
 	fs := fresh(t)
 	l := open(t, fs, Options{SegmentBytes: 5000})
-	var marks []spot
+	var marks []position
 	for i := range uint64(30) {
 		do(t, l.StoreLogs(entries(1+2*i, 2+2*i, 1)))
 		marks = append(marks, l.mark.last)
 	}
-	if !slices.IsSortedFunc(marks, func(a, b spot) int {
+	if !slices.IsSortedFunc(marks, func(a, b position) int {
 		if a.before(b) {
 			return -1
 		}

@@ -14,8 +14,9 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzOpen takes its input for a mark with a segment behind it, and opens them as they are, and with checksums that fit. A log that opens
-// has every entry between its ends, and can be written on.
+// FuzzOpen takes its input for a mark with a segment behind it, and opens them as they are, and
+// with checksums that fit. A log that opens has every entry between its ends, and can be written
+// on.
 func FuzzOpen(f *testing.F) {
 	options := Options{SegmentBytes: 4096}
 	fs := vfs.NewMem()
@@ -34,7 +35,10 @@ func FuzzOpen(f *testing.F) {
 	if err = errors.Join(err, l.Close()); err != nil {
 		f.Fatal(err)
 	}
-	seeds := [][]byte{slices.Concat(l.mark.buf[:], written), slices.Concat(make([]byte, markBytes), written), slices.Concat(l.mark.buf[:markBytes-1], []byte{0xff}, written)}
+	seeds := [][]byte{
+		slices.Concat(l.mark.buf[:], written), slices.Concat(make([]byte, markBytes), written),
+		slices.Concat(l.mark.buf[:markBytes-1], []byte{0xff}, written),
+	}
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		if len(b) >= markBytes {
 			goOn(t, b[:markBytes], b[markBytes:], options)
@@ -68,7 +72,7 @@ func goOn(t *testing.T, mark, segment []byte, options Options) {
 }
 
 func allOf(t *testing.T, l *Log) []raft.Log {
-	all := make([]raft.Log, len(l.places))
+	all := make([]raft.Log, len(l.locations))
 	for i := range all {
 		do(t, l.GetLog(l.first+uint64(i), &all[i]))
 	}
@@ -84,7 +88,7 @@ func makeSumsFit(mark, segment []byte) {
 		h := parseHeader(rest)
 		le.PutUint32(rest[40:], crc32.Checksum(rest[headerBytes:min(len(rest), headerBytes+h.size())], castagnoli))
 		le.PutUint32(rest[44:], chain)
-		chain = spot{1, int64(at)}.sumOf(rest)
+		chain = position{1, int64(at)}.sumOf(rest)
 		le.PutUint32(rest, chain)
 		at += headerBytes + h.size()
 	}

@@ -9,22 +9,23 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// mark is a file beside the segments that says how far the log went at least: a log that ends before has been
-// damaged, and not torn.
+// mark is the high-water mark: a file beside the segments that records a position up to which the
+// log was synced. A log that ends before it is corrupt, not torn.
 //
-// It is written after each append has reached the disk, in place, and not synced itself: that would cost as much
-// again as the append. So it is exact when the process has died or ended, and after a power failure as old as the
-// system lets a written page become, which is half a minute.
+// It is overwritten in place after each append is synced. It is not synced itself, because that
+// would double the cost of an append. So it is exact after the process exits or crashes, and after
+// a power failure it is as stale as the page cache allows, about half a minute.
 //
 //	 0  checksum of bytes 4 to 23
-//	 4  version of this format, 4 bytes
-//	 8  number of the segment
-//	16  offset in it
+//	 4  format version, 4 bytes
+//	 8  segment number
+//	16  offset in the segment
 //
-// One that is not whole says nothing: a sector that the power failed under may be anything.
+// A mark with a bad checksum is ignored, because a power failure can leave anything in the sector
+// being written.
 type mark struct {
-	file vfs.File // nil: opened for reading only, or not at all
-	last spot
+	file vfs.File // nil if the log is read-only or the file is not open
+	last position
 	buf  [markBytes]byte
 }
 
@@ -34,12 +35,12 @@ const (
 	markVersion = 1
 )
 
-// before reports whether a place comes before another one.
-func (p spot) before(q spot) bool {
+// before reports whether p precedes q.
+func (p position) before(q position) bool {
 	return p.segment < q.segment || p.segment == q.segment && p.at < q.at
 }
 
-// openMark reads the mark, and makes the file where there is none.
+// openMark reads the mark, and creates the file if it is missing.
 func (l *Log) openMark() error {
 	path := l.fs.PathJoin(l.dir, markName)
 	file, err := l.fs.Open(path)
@@ -65,22 +66,22 @@ func (l *Log) openMark() error {
 	return nil
 }
 
-func parseMark(b []byte) (spot, error) {
+func parseMark(b []byte) (position, error) {
 	if len(b) < markBytes || crc32.Checksum(b[4:markBytes], castagnoli) != le.Uint32(b) {
-		return spot{}, nil
+		return position{}, nil
 	}
 	if v := le.Uint32(b[4:]); v != markVersion {
-		return spot{}, fmt.Errorf("wal: %s has format %d; this binary supports %d", markName, v, markVersion)
+		return position{}, fmt.Errorf("wal: %s has format %d; this binary supports %d", markName, v, markVersion)
 	}
-	p := spot{le.Uint64(b[8:]), int64(le.Uint64(b[16:]))}
+	p := position{le.Uint64(b[8:]), int64(le.Uint64(b[16:]))}
 	if p.at < 0 {
-		return spot{}, fmt.Errorf("%w: %s has the invalid offset %d", ErrCorrupt, markName, p.at)
+		return position{}, fmt.Errorf("%w: %s has the invalid offset %d", ErrCorrupt, markName, p.at)
 	}
 	return p, nil
 }
 
-// set says that the log is on the disk until a place.
-func (m *mark) set(to spot) error {
+// set records that the log is synced up to a position.
+func (m *mark) set(to position) error {
 	b := &m.buf
 	le.PutUint32(b[4:], markVersion)
 	le.PutUint64(b[8:], to.segment)
@@ -100,7 +101,7 @@ func (m *mark) sync() error {
 	return nil
 }
 
-// close syncs, so that the mark of a log that was closed is exact.
+// close syncs the mark, so that it is exact after a clean shutdown.
 func (m *mark) close() error {
 	if m.file == nil {
 		return nil

@@ -10,8 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Open reads the log in dir, which exists, and makes one where there is none. A torn end, which nobody was
-// told about, is left out. Damage is ErrCorrupt, as far as it can be told from a torn end (docs/decisions/0022).
+// Open opens or creates the log in dir, which must exist. It drops a torn tail, which was never
+// acknowledged. It returns ErrCorrupt for any damage that can be distinguished from a torn tail
+// (docs/decisions/0022).
 func Open(fs vfs.FS, dir string, o Options) (l *Log, err error) {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = 16 << 20
@@ -48,17 +49,18 @@ func Open(fs vfs.FS, dir string, o Options) (l *Log, err error) {
 	if len(l.segments) == 0 {
 		return l, l.roll()
 	}
-	if err := l.renew(); err != nil {
+	if err := l.resyncTail(); err != nil {
 		return l, err
 	}
 	return l, l.mark.set(l.end())
 }
 
-// renew brings to the disk what was read and may not be there. The process may have ended between write and sync, or
-// because a sync had failed. A system may take what it could not write for written then: it is read again, the next sync
-// has nothing to do and says that all is well, and the power takes it. So what the mark does not vouch for is written once more.
-// That is in the last segment: a next one is begun when all before it is on the disk.
-func (l *Log) renew() error {
+// resyncTail makes durable what was just read but may not be on disk. The process may have exited
+// between a write and its sync, or after a failed sync. After a failed sync the kernel may mark the
+// pages clean: they read back correctly and the next sync succeeds, but a power failure loses them.
+// So everything past the mark is written again. All of that is in the last segment, because a
+// segment starts only when the earlier ones are on disk.
+func (l *Log) resyncTail() error {
 	tail, from := l.segments[len(l.segments)-1], int64(0)
 	if l.mark.last.segment == tail.number {
 		from = l.mark.last.at
@@ -78,13 +80,13 @@ func (l *Log) renew() error {
 	return nil
 }
 
-// end is where the log ends; zero where there is none.
-func (l *Log) end() spot {
+// end returns the position of the log's end, or zero if there are no segments.
+func (l *Log) end() position {
 	if len(l.segments) == 0 {
-		return spot{}
+		return position{}
 	}
 	tail := l.segments[len(l.segments)-1]
-	return spot{tail.number, tail.end}
+	return position{tail.number, tail.end}
 }
 
 func (l *Log) list() (numbers []uint64, err error) {
@@ -120,29 +122,32 @@ func (l *Log) load(number uint64, newest bool) error {
 	}
 	s.filled = int64(len(content))
 
-	h, chain, ok := whole(content, spot{number, 0})
+	h, chain, ok := validHeader(content, position{number, 0})
 	ok = ok && h.kind == kindSegment && h.index == number
-	switch _, begun := begunFrom(content, spot{number, headerBytes}); {
+	switch _, begun := findAppendStart(content, position{number, headerBytes}); {
 	case !ok && isFormat1(content):
 		err = fmt.Errorf("wal: %s has format 1; this binary supports %d", s.name, version)
 	case !ok && newest && !begun && (number == 1 || len(l.segments) > 0):
-		return l.unbegun(s)
+		return l.removeUnstarted(s)
 	case !ok:
 		err = fmt.Errorf("%w: %s has no header", ErrCorrupt, s.name)
 	case h.detail != version:
 		err = fmt.Errorf("wal: %s has format %d; this binary supports %d", s.name, h.detail, version)
-	case len(l.segments) > 0 && h.before != l.chain:
+	case len(l.segments) > 0 && h.previous != l.chain:
 		err = fmt.Errorf("%w: %s does not continue from the end of %s", ErrCorrupt, s.name, l.segments[len(l.segments)-1].name)
 	}
 	if err != nil {
 		return errors.Join(err, s.file.Close())
 	}
-	l.segments, l.chain, s.end = append(l.segments, s), chain, headerBytes
+	l.segments = append(l.segments, s)
+	l.chain = chain
+	s.end = headerBytes
 	return l.replay(s, content)
 }
 
-// unbegun removes a segment of which the power failed while it was begun. Nothing can be in it yet.
-func (l *Log) unbegun(s *segment) error {
+// removeUnstarted removes a segment whose creation was interrupted by a power failure. It cannot
+// contain entries.
+func (l *Log) removeUnstarted(s *segment) error {
 	if l.mark.last.segment >= s.number {
 		return errors.Join(fmt.Errorf("%w: %s has no header, although entries were written to it", ErrCorrupt, s.name), s.file.Close())
 	}
@@ -164,20 +169,20 @@ func isFormat1(b []byte) bool {
 func (l *Log) replay(s *segment, content []byte) error {
 	for {
 		rest := content[s.end:]
-		h, sum, ok := whole(rest, spot{s.number, s.end})
-		if !ok || h.before != l.chain || !h.fits(rest[headerBytes:]) {
-			return torn(s, content)
+		h, sum, ok := validHeader(rest, position{s.number, s.end})
+		if !ok || h.previous != l.chain || !h.matches(rest[headerBytes:]) {
+			return checkTornTail(s, content)
 		}
 		switch h.kind {
 		case kindCut:
 			l.keepUntil(h.index)
 		case kindEntry:
-			if len(l.places) == 0 {
+			if len(l.locations) == 0 {
 				l.first = h.index
 			} else if h.index != l.last()+1 {
 				return fmt.Errorf("%w: in %s, entry %d follows entry %d", ErrCorrupt, s.name, h.index, l.last())
 			}
-			l.places = append(l.places, place{s, s.end, uint32(headerBytes + h.size())})
+			l.locations = append(l.locations, location{s, s.end, uint32(headerBytes + h.size())})
 			s.top = max(s.top, h.index)
 		default:
 			return fmt.Errorf("wal: %s has a record of unknown kind %d", s.name, h.kind)
@@ -187,10 +192,11 @@ func (l *Log) replay(s *segment, content []byte) error {
 	}
 }
 
-// torn tells a torn end from damage. It is the end, unless a later header says that another append was begun,
-// which happens only when what is before it was on the disk.
-func torn(s *segment, content []byte) error {
-	if h, ok := begunFrom(content, spot{s.number, s.end + 1}); ok {
+// checkTornTail distinguishes a torn tail from corruption. An invalid record is the end of the log,
+// unless a later header starts another append, which happens only after everything before it was
+// synced.
+func checkTornTail(s *segment, content []byte) error {
+	if h, ok := findAppendStart(content, position{s.number, s.end + 1}); ok {
 		return fmt.Errorf("%w: at byte %d of %s, before entry %d", ErrCorrupt, s.end, s.name, h.index)
 	}
 	return nil

@@ -9,25 +9,27 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A record is a header and, for an entry, its data and then its extensions. All numbers are little endian:
+// A record is a header followed, for an entry, by its data and its extensions. All numbers are
+// little endian:
 //
-//	 0  checksum of the segment's number and the header's offset (8 bytes each), and then of bytes 4 to 47
+//	 0  checksum of the segment number and the header's offset (8 bytes each), and of bytes 4 to 47
 //	 4  kind
-//	 5  entry: Raft's type; segment: version of this format
-//	 6  1: this record begins an append, so everything before it was on the disk
+//	 5  entry: Raft's log type; segment: format version
+//	 6  1 if this record starts an append, so that everything before it was synced
 //	 7  0
-//	 8  entry: index; cut: the last index that stays, 0 for none; segment: its number
+//	 8  entry: index; cut: the last index to keep, 0 for none; segment: its number
 //	16  entry: term
-//	24  entry: when the leader appended it, unix ns; 0: not known
-//	32  bytes of data
-//	36  bytes of extensions
+//	24  entry: when the leader appended it, in Unix ns; 0 if unknown
+//	32  length of the data
+//	36  length of the extensions
 //	40  checksum of data and extensions
-//	44  checksum of the header before, which is in the segment before where this one is the first
+//	44  checksum of the previous header, which for a segment's first is in the previous segment
 //
-// The checksums are CRC-32C. Numbers of kinds are on disk: append only.
+// Checksums are CRC-32C. The values of the kinds are stored on disk, so they may only be added to.
 //
-// A header tells by itself whether it was written for its place, so that what was acknowledged is found behind
-// damage, and by the one before whether it belongs to what is before. Version 1 could only tell the latter.
+// A header's own checksum proves that it was written at its position, which lets Open find
+// acknowledged records after a damaged one. The previous header's checksum proves that it continues
+// the records before it. Version 1 had only the latter.
 const headerBytes = 48
 
 const version = 2
@@ -41,13 +43,13 @@ const (
 )
 
 type header struct {
-	kind         kind
-	detail       byte
-	fresh        bool
-	index, term  uint64
-	at           int64
-	data, extras uint32
-	sum, before  uint32
+	kind          kind
+	detail        byte
+	startsAppend  bool
+	index, term   uint64
+	at            int64
+	data, extras  uint32
+	sum, previous uint32
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -66,11 +68,11 @@ func headerOf(log *raft.Log) header {
 	return h
 }
 
-// append writes a header that is not sealed yet.
+// append encodes the header without the two checksums that seal fills in.
 func (h *header) append(b []byte) []byte {
 	from := len(b)
 	b = append(b, 0, 0, 0, 0, byte(h.kind), h.detail, 0, 0)
-	if h.fresh {
+	if h.startsAppend {
 		b[from+6] = 1
 	}
 	b = le.AppendUint64(b, h.index)
@@ -82,22 +84,23 @@ func (h *header) append(b []byte) []byte {
 	return le.AppendUint32(b, 0)
 }
 
-// spot is a place in the log.
-type spot struct {
+// position is a byte position in the log.
+type position struct {
 	segment uint64
 	at      int64
 }
 
-// sumOf is the checksum of a header at its place.
-func (p spot) sumOf(h []byte) uint32 {
+// sumOf returns the checksum of a header at position p.
+func (p position) sumOf(h []byte) uint32 {
 	var place [16]byte
 	le.PutUint64(place[:], p.segment)
 	le.PutUint64(place[8:], uint64(p.at))
 	return crc32.Update(crc32.Checksum(place[:], castagnoli), castagnoli, h[4:headerBytes])
 }
 
-// seal makes records follow on the header of a checksum, at a place, and returns the checksum of their last header.
-func seal(records []byte, p spot, chain uint32) uint32 {
+// seal fills in the checksums of records that will be written at p, after a header whose checksum
+// is chain. It returns the checksum of the last header.
+func seal(records []byte, p position, chain uint32) uint32 {
 	for len(records) > 0 {
 		le.PutUint32(records[44:], chain)
 		chain = p.sumOf(records)
@@ -111,13 +114,14 @@ func seal(records []byte, p spot, chain uint32) uint32 {
 
 func parseHeader(b []byte) header {
 	return header{
-		kind: kind(b[4]), detail: b[5], fresh: b[6] == 1, index: le.Uint64(b[8:]), term: le.Uint64(b[16:]),
-		at: int64(le.Uint64(b[24:])), data: le.Uint32(b[32:]), extras: le.Uint32(b[36:]), sum: le.Uint32(b[40:]), before: le.Uint32(b[44:]),
+		kind: kind(b[4]), detail: b[5], startsAppend: b[6] == 1, index: le.Uint64(b[8:]), term: le.Uint64(b[16:]),
+		at: int64(le.Uint64(b[24:])), data: le.Uint32(b[32:]), extras: le.Uint32(b[36:]), sum: le.Uint32(b[40:]), previous: le.Uint32(b[44:]),
 	}
 }
 
-// whole reports whether b begins with a header that was written for this place, and returns its checksum.
-func whole(b []byte, p spot) (h header, sum uint32, ok bool) {
+// validHeader parses the header at the start of b, and reports whether it was written at position
+// p.
+func validHeader(b []byte, p position) (h header, sum uint32, ok bool) {
 	if len(b) < headerBytes || b[4] == 0 {
 		return header{}, 0, false
 	}
@@ -125,17 +129,17 @@ func whole(b []byte, p spot) (h header, sum uint32, ok bool) {
 	return parseHeader(b), sum, sum == le.Uint32(b)
 }
 
-// begunFrom looks for a header that begins an append, from an offset of a segment on. There is one only where
-// everything before it was on the disk.
-func begunFrom(content []byte, p spot) (h header, ok bool) {
-	const flag = 6 // of the header
+// findAppendStart searches a segment from p for a header that starts an append. Such a header
+// proves that everything before it was synced.
+func findAppendStart(content []byte, p position) (h header, ok bool) {
+	const flag = 6 // offset of the flag in a header
 	for p.at+headerBytes <= int64(len(content)) {
 		skip := bytes.IndexByte(content[p.at+flag:], 1)
 		if skip < 0 {
 			return header{}, false
 		}
 		p.at += int64(skip)
-		if h, _, ok := whole(content[p.at:], p); ok && h.fresh {
+		if h, _, ok := validHeader(content[p.at:], p); ok && h.startsAppend {
 			return h, true
 		}
 		p.at++
@@ -143,15 +147,15 @@ func begunFrom(content []byte, p spot) (h header, ok bool) {
 	return header{}, false
 }
 
-// size is the bytes after the header.
+// size returns the number of bytes that follow the header.
 func (h *header) size() int { return int(h.data) + int(h.extras) }
 
-// fits reports whether what comes after the header is what was written.
-func (h *header) fits(after []byte) bool {
+// matches reports whether the bytes after the header have the right length and checksum.
+func (h *header) matches(after []byte) bool {
 	return len(after) >= h.size() && crc32.Checksum(after[:h.size()], castagnoli) == h.sum
 }
 
-// entry is the entry of a record. It keeps the slice.
+// entry returns the log entry of a record. It aliases after.
 func (h *header) entry(after []byte) raft.Log {
 	log := raft.Log{Index: h.index, Term: h.term, Type: raft.LogType(h.detail), Data: after[:h.data:h.data]}
 	if h.extras > 0 {

@@ -12,9 +12,9 @@ type segment struct {
 	number uint64
 	name   string
 	file   vfs.File
-	end    int64  // of the records
-	filled int64  // size of the file: what is between is zeros, or of the segment that the file was before
-	top    uint64 // the highest index of an entry that was ever in it; 0: none
+	end    int64  // end of the records
+	filled int64  // file size; the bytes after end are zeros, or left from before the file was recycled
+	top    uint64 // highest entry index ever written to it; 0 if none
 }
 
 const suffix = ".wal"
@@ -29,7 +29,7 @@ func segmentNumber(name string) (number uint64, ok bool) {
 
 var zeros [fillBytes]byte
 
-// append writes at the end and waits for the disk.
+// append writes records at the end, and syncs them.
 func (s *segment) append(records []byte, limit int64) error {
 	end := s.end + int64(len(records))
 	if end > s.filled {
@@ -53,8 +53,8 @@ func (s *segment) append(records []byte, limit int64) error {
 	return nil
 }
 
-// roll begins the next segment, in a spare file if there is one. Its header is on the disk before anything
-// follows in it.
+// roll starts the next segment, in a spare file if there is one. Its header is synced before any
+// record follows.
 func (l *Log) roll() (err error) {
 	next := &segment{number: 1}
 	if n := len(l.segments); n > 0 {
@@ -73,13 +73,13 @@ func (l *Log) roll() (err error) {
 	if next.file, err = l.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified); err != nil {
 		return fmt.Errorf("wal: create %s: %w", next.name, err)
 	}
-	// The name comes first: an old segment's name must not be found on what is written now.
+	// Sync the rename first, so that new content never appears under an old segment's name.
 	if err := syncDir(l.fs, l.dir); err != nil {
 		return errors.Join(err, next.file.Close())
 	}
-	h := header{kind: kindSegment, detail: version, fresh: true, index: next.number}
+	h := header{kind: kindSegment, detail: version, startsAppend: true, index: next.number}
 	record := h.append(nil)
-	l.chain = seal(record, spot{next.number, 0}, l.chain)
+	l.chain = seal(record, position{next.number, 0}, l.chain)
 	l.segments = append(l.segments, next)
 	if err := next.append(record, l.o.SegmentBytes); err != nil {
 		return err
@@ -90,9 +90,9 @@ func (l *Log) roll() (err error) {
 	return errors.Join(l.mark.set(l.end()), l.mark.sync())
 }
 
-// dropSpares removes the oldest spare files that are too many.
+// dropSpares removes the oldest spare files beyond maxSpares.
 func (l *Log) dropSpares() error {
-	for ; len(l.spares) > spareMax; l.spares = l.spares[1:] {
+	for ; len(l.spares) > maxSpares; l.spares = l.spares[1:] {
 		spare := l.spares[0]
 		if err := spare.file.Close(); err != nil {
 			return fmt.Errorf("wal: close %s: %w", spare.name, err)
@@ -100,7 +100,7 @@ func (l *Log) dropSpares() error {
 		if err := l.fs.Remove(l.fs.PathJoin(l.dir, spare.name)); err != nil {
 			return fmt.Errorf("wal: remove %s: %w", spare.name, err)
 		}
-		// The numbers must have no gap after a crash: one removal is on the disk before the next.
+		// Sync each removal before the next, so that a crash leaves no gap in the numbers.
 		if err := syncDir(l.fs, l.dir); err != nil {
 			return err
 		}

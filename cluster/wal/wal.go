@@ -1,28 +1,30 @@
-// Package wal is a log for Raft: an append is one write and one fdatasync.
+// Package wal is a write-ahead log for Raft in which an append is one write and one fdatasync.
 //
-// bolt, which had this place, costs two fdatasyncs in series for an append and rewrites the pages of its
-// tree; both are paid by the leader and again by a follower before anything is acknowledged. What a log
-// needs is less than a tree: it is appended to, read by index, and cut at either end.
+// The alternative, bolt, needs two sequential fdatasyncs per append and rewrites pages of its tree,
+// on the leader and again on a follower, before anything is acknowledged. A log needs less than a
+// tree: it is appended to, read by index, and truncated at either end.
 //
-// The log is a row of files ("segments"), numbered from 1 without gaps. A segment is written from its start
-// and never again where it was written, until it is recycled as a later one:
+// The log is a sequence of files (segments), numbered from 1 without gaps. A segment is written
+// sequentially, and is never overwritten until it is recycled as a later one:
 //
 //	| segment n, chain so far | entry 41 | entry 42 | cut to 40 | entry 41 | ... | not written yet |
 //
-// Each record begins with a header (record.go) that has the checksum of the header before it, over the borders
-// of segments too. So a record is one of this log only if all before it are those that were there when it
-// was written: what a recycled file held before, or what stood behind a torn end, never passes for a part of
-// the log. Open reads everything once, and ends the log at the first record that is not whole.
+// Each record starts with a header (record.go) that contains the checksum of the previous header,
+// also across segments. A record is therefore valid only after the records that preceded it when it
+// was written, so the old content of a recycled file, or data after a torn tail, is never mistaken
+// for part of the log. Open reads everything once, and ends the log at the first invalid record.
 //
-// That end is a torn one, or damage, which must not pass for it: a node that forgets what it has acknowledged may
-// take a committed entry back. Two things tell. An append is begun when all before it is on the disk, so the
-// header of a later one proves damage. And the mark (mark.go) says how far the log went at least.
+// That record is either a torn write or corruption. The two must not be confused, because a node
+// that forgets an acknowledged entry can undo a commit. There are two checks. An append starts only
+// after everything before it is synced, so the header of a later append proves corruption. And the
+// high-water mark (mark.go) records a position that the log must reach.
 //
-// Nothing is taken back by overwriting. Removing the end writes a record that says so; removing the front
-// makes whole segments spare. After a restart some of a removed front may be there again, which Raft does not mind.
+// Nothing is removed by overwriting. Truncating the tail appends a cut record, and truncating the
+// head turns whole segments into spares. Part of a truncated head may reappear after a restart,
+// which Raft tolerates.
 //
-// Space ahead of the end is filled with zeros a piece at a time, and files are recycled: fdatasync is twice as
-// fast when it need not make blocks a part of the file (docs/decisions/0022-own-log.md).
+// Space past the end is filled with zeros in chunks, and files are recycled, because fdatasync is
+// twice as fast when it does not have to allocate blocks (docs/decisions/0022-own-log.md).
 package wal
 
 import (
@@ -37,36 +39,37 @@ import (
 
 // Options configure a Log. Zero means default.
 type Options struct {
-	// SegmentBytes is how large a segment becomes; one append is never split. Default 16 MiB.
+	// SegmentBytes is the size at which a new segment starts. An append is never split. Default 16
+	// MiB.
 	SegmentBytes int64
-	// ReadOnly: nothing is written, and an end that is torn is not repaired.
+	// ReadOnly prevents all writes, including the repair of a torn tail.
 	ReadOnly bool
 }
 
 const (
-	// fillBytes is how far the zeros reach beyond the end.
+	// fillBytes is how far past the end a segment is filled with zeros.
 	fillBytes = 256 << 10
-	// spareMax is how many segments that are not needed any more wait to be used again.
-	spareMax = 4
-	// bufferMax is how much memory is kept from one append to the next.
-	bufferMax = 1 << 20
+	// maxSpares is how many unused segments are kept for recycling.
+	maxSpares = 4
+	// maxBuffer limits the buffer that is kept between appends.
+	maxBuffer = 1 << 20
 )
 
 var (
-	// ErrCorrupt means that the log is damaged where it had been acknowledged. It is not a torn end.
+	// ErrCorrupt means that an acknowledged part of the log is damaged, as opposed to a torn tail.
 	ErrCorrupt  = errors.New("wal: the log is corrupt")
 	errFailed   = errors.New("wal: an earlier write failed, so the contents of the disk are unknown")
 	errReadOnly = errors.New("wal: opened read-only")
 )
 
-// Log is a raft.LogStore. Its methods are safe for concurrent use; appends and cuts wait for each other,
-// reads wait for neither. After an error of a write it takes no more.
+// Log is a raft.LogStore. It is safe for concurrent use. Appends and truncations are serialized,
+// and reads do not wait for their disk writes. After a write error it rejects all writes.
 type Log struct {
 	fs  vfs.FS
 	dir string
 	o   Options
 
-	write    sync.Mutex // held by who writes; guards what follows
+	write    sync.Mutex // serializes writers; guards the following fields
 	segments []*segment // oldest first; the last one is written to
 	spares   []*segment // older than all of segments, oldest first
 	chain    uint32     // checksum of the last header
@@ -74,31 +77,31 @@ type Log struct {
 	buf      []byte
 	failed   error
 
-	read   sync.RWMutex // held to change what follows, and shared by a read until it ends
-	first  uint64       // index of places[0]
-	places []place
+	read      sync.RWMutex // guards the following fields; a read holds it until it has finished
+	first     uint64       // index of locations[0]
+	locations []location
 }
 
 var _ raft.LogStore = (*Log)(nil)
 
-// place is where an entry lies.
-type place struct {
+// location is where an entry is stored.
+type location struct {
 	in   *segment
 	at   int64
 	size uint32 // header and data
 }
 
-// FirstIndex is 0 when the log is empty.
+// FirstIndex returns the first index, or 0 if the log is empty.
 func (l *Log) FirstIndex() (uint64, error) {
 	l.read.RLock()
 	defer l.read.RUnlock()
-	if len(l.places) == 0 {
+	if len(l.locations) == 0 {
 		return 0, nil
 	}
 	return l.first, nil
 }
 
-// LastIndex is 0 when the log is empty.
+// LastIndex returns the last index, or 0 if the log is empty.
 func (l *Log) LastIndex() (uint64, error) {
 	l.read.RLock()
 	defer l.read.RUnlock()
@@ -106,26 +109,27 @@ func (l *Log) LastIndex() (uint64, error) {
 }
 
 func (l *Log) last() uint64 {
-	if len(l.places) == 0 {
+	if len(l.locations) == 0 {
 		return 0
 	}
-	return l.first + uint64(len(l.places)) - 1
+	return l.first + uint64(len(l.locations)) - 1
 }
 
-// GetLog reads an entry, and checks it. It returns raft.ErrLogNotFound where there is none.
+// GetLog reads an entry and verifies its checksum. It returns raft.ErrLogNotFound for an index
+// outside the log.
 func (l *Log) GetLog(index uint64, log *raft.Log) error {
 	l.read.RLock()
 	defer l.read.RUnlock()
-	if index < l.first || index > l.last() || len(l.places) == 0 {
+	if index < l.first || index > l.last() || len(l.locations) == 0 {
 		return raft.ErrLogNotFound
 	}
-	p := l.places[index-l.first]
+	p := l.locations[index-l.first]
 	record := make([]byte, p.size)
 	if _, err := p.in.file.ReadAt(record, p.at); err != nil {
 		return fmt.Errorf("wal: read entry %d: %w", index, err)
 	}
 	h := parseHeader(record)
-	if h.index != index || !h.fits(record[headerBytes:]) {
+	if h.index != index || !h.matches(record[headerBytes:]) {
 		return fmt.Errorf("%w: entry %d in %s", ErrCorrupt, index, p.in.name)
 	}
 	*log = h.entry(record[headerBytes:])
@@ -135,8 +139,8 @@ func (l *Log) GetLog(index uint64, log *raft.Log) error {
 // StoreLog appends one entry.
 func (l *Log) StoreLog(log *raft.Log) error { return l.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs appends entries, which go on from the last one; an empty log begins anywhere. When it returns
-// nil they are on the disk. After a crash in the middle a part of them, from the first one on, may be there.
+// StoreLogs appends entries, which must continue from the last index; an empty log may start at
+// any. When it returns nil, they are durable. A crash during the call may leave a prefix of them.
 func (l *Log) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
@@ -154,7 +158,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 			return fmt.Errorf("wal: entry %d cannot follow entry %d", log.Index, next+uint64(i)-1)
 		}
 		h := headerOf(log)
-		h.fresh = i == 0
+		h.startsAppend = i == 0
 		buf = append(append(h.append(buf), log.Data...), log.Extensions...)
 		ends[i] = len(buf)
 	}
@@ -165,19 +169,18 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	in.top = max(in.top, logs[len(logs)-1].Index)
 	l.read.Lock()
 	defer l.read.Unlock()
-	if len(l.places) == 0 {
+	if len(l.locations) == 0 {
 		l.first = logs[0].Index
 	}
 	from := 0
 	for _, end := range ends {
-		l.places = append(l.places, place{in, at + int64(from), uint32(end - from)})
+		l.locations = append(l.locations, location{in, at + int64(from), uint32(end - from)})
 		from = end
 	}
 	return nil
 }
 
-// append writes records and waits for the disk. Where they do not fit, they begin a new segment.
-// Precondition: write is held.
+// append writes and syncs records, in a new segment if they do not fit. The caller holds write.
 func (l *Log) append(records []byte) (*segment, int64, error) {
 	switch {
 	case l.o.ReadOnly:
@@ -193,14 +196,15 @@ func (l *Log) append(records []byte) (*segment, int64, error) {
 		tail = l.segments[len(l.segments)-1]
 	}
 	at := tail.end
-	l.chain = seal(records, spot{tail.number, at}, l.chain)
+	l.chain = seal(records, position{tail.number, at}, l.chain)
 	if err := tail.append(records, l.o.SegmentBytes); err != nil {
 		return nil, 0, l.fail(err)
 	}
 	if err := l.mark.set(l.end()); err != nil {
 		return nil, 0, l.fail(err)
 	}
-	if l.buf = records[:0]; cap(records) > bufferMax {
+	l.buf = records[:0]
+	if cap(records) > maxBuffer {
 		l.buf = nil
 	}
 	return tail, at, nil
@@ -211,7 +215,7 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
-// DeleteRange removes the front of the log, its end, or all of it.
+// DeleteRange removes a prefix of the log, a suffix, or all of it.
 func (l *Log) DeleteRange(low, high uint64) error {
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -230,9 +234,9 @@ func (l *Log) DeleteRange(low, high uint64) error {
 	return fmt.Errorf("wal: entries %d to %d are in the middle of %d to %d", low, high, first, last)
 }
 
-// cut removes what is after an entry; 0 removes all.
+// cut removes the entries after index to; 0 removes all.
 func (l *Log) cut(to uint64) error {
-	h := header{kind: kindCut, fresh: true, index: to}
+	h := header{kind: kindCut, startsAppend: true, index: to}
 	if _, _, err := l.append(h.append(l.buf[:0])); err != nil {
 		return err
 	}
@@ -242,25 +246,25 @@ func (l *Log) cut(to uint64) error {
 	return nil
 }
 
-// keepUntil forgets the entries after one; 0 is before all.
+// keepUntil drops the entries after index to from the in-memory index.
 func (l *Log) keepUntil(to uint64) {
 	if to < l.first {
-		l.places = nil
+		l.locations = nil
 		return
 	}
-	l.places = l.places[:min(uint64(len(l.places)), to-l.first+1)]
+	l.locations = l.locations[:min(uint64(len(l.locations)), to-l.first+1)]
 }
 
-// dropFront removes what is before an entry: the segments that hold nothing else become spare.
+// dropFront removes the entries before index from. Segments that contain only those become spares.
 func (l *Log) dropFront(from uint64) error {
 	if l.o.ReadOnly {
 		return errReadOnly
 	}
 	l.read.Lock()
-	l.places = l.places[from-l.first:]
+	l.locations = l.locations[from-l.first:]
 	l.first = from
-	if cap(l.places) > 2*len(l.places)+1024 {
-		l.places = slices.Clone(l.places)
+	if cap(l.locations) > 2*len(l.locations)+1024 {
+		l.locations = slices.Clone(l.locations)
 	}
 	l.read.Unlock()
 	for len(l.segments) > 1 && l.segments[0].top < from {
@@ -269,14 +273,14 @@ func (l *Log) dropFront(from uint64) error {
 	return l.dropSpares()
 }
 
-// Close closes the files. Nothing is on its way: every append has waited for the disk.
+// Close closes the files. No write is pending, because every append is synchronous.
 func (l *Log) Close() error {
 	l.write.Lock()
 	defer l.write.Unlock()
 	l.read.Lock()
 	defer l.read.Unlock()
 	l.failed = errors.New("wal: closed")
-	l.places = nil
+	l.locations = nil
 	all := []error{l.mark.close()}
 	for _, s := range slices.Concat(l.spares, l.segments) {
 		all = append(all, s.file.Close())

@@ -128,7 +128,7 @@ func TestLog_SegmentsOfARemovedFrontAreUsedAgain(t *testing.T) {
 	}
 	names, err := fs.List("log")
 	do(t, err)
-	if len(names) > spareMax+5 {
+	if len(names) > maxSpares+5 {
 		t.Errorf("%d files: %v", len(names), names)
 	}
 	do(t, l.Close())

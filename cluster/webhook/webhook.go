@@ -1,4 +1,4 @@
-// Package webhook has the names of package sdk/webhook for programs that were written when it was here.
+// Package webhook forwards to package sdk/webhook, for programs that import its former path.
 //
 // Deprecated: import github.com/fanfold/fanfold/sdk/webhook.
 package webhook

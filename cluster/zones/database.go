@@ -15,20 +15,21 @@ import (
 //go:embed release.txt
 var embedded string
 
-// Release is the one of the IANA database that this program has.
+// Release is the release of the IANA database that is embedded in this binary.
 var Release = strings.TrimSpace(embedded)
 
-// Database is a release of the rules of all time zones: that of this program, or a newer one that the machine has.
+// Database is one release of the time zone database: the embedded one, or a newer one on the host.
 type Database struct {
-	Release string // as 2026f; a later one is greater
-	dir     string // of the machine; "" = this program's
+	Release string // such as 2026f; later releases compare greater
+	dir     string // directory on the host; "" for the embedded database
 }
 
-// systemDirs are where systems keep theirs, as package time has it.
+// systemDirs are the system locations of the database, as in package time.
 var systemDirs = []string{"/usr/share/zoneinfo", "/usr/share/lib/zoneinfo", "/usr/lib/locale/TZ", "/etc/zoneinfo"}
 
-// Newest is the database of the machine if it is newer than that of this program. The machine's is in the directory that the environment
-// variable ZONEINFO names, as for all Go programs, or where the system keeps it.
+// Newest returns the host's database if it is newer than the embedded one. It looks in the
+// directory named by the environment variable ZONEINFO, as all Go programs do, or else in the
+// system's locations.
 func Newest() Database {
 	if dir := os.Getenv("ZONEINFO"); dir != "" {
 		return NewestOf(dir)
@@ -36,7 +37,7 @@ func Newest() Database {
 	return NewestOf(systemDirs...)
 }
 
-// NewestOf is the newest of this program's database and those in dirs.
+// NewestOf returns the newest of the embedded database and those in dirs.
 func NewestOf(dirs ...string) Database {
 	newest := Database{Release: Release}
 	for _, dir := range dirs {
@@ -47,13 +48,13 @@ func NewestOf(dirs ...string) Database {
 	return newest
 }
 
-var releaseForm = regexp.MustCompile(`^(?:# version )?([0-9]{4}[a-z]{1,2})\b`)
+var releasePattern = regexp.MustCompile(`^(?:# version )?([0-9]{4}[a-z]{1,2})\b`)
 
-// releaseIn reads which release a directory has; "" when it does not say.
+// releaseIn returns the release of the database in a directory, or "" if it is not recorded.
 func releaseIn(dir string) string {
 	for _, name := range []string{"tzdata.zi", "+VERSION"} {
 		if b, err := readStart(filepath.Join(dir, name), 64); err == nil {
-			if m := releaseForm.FindSubmatch(b); m != nil {
+			if m := releasePattern.FindSubmatch(b); m != nil {
 				return string(m[1])
 			}
 		}
@@ -70,15 +71,16 @@ func readStart(path string, n int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, n))
 }
 
-// rulesMax is above every zone's rules, in bytes.
-const rulesMax = 64 << 10
+// maxRulesBytes exceeds the size of any zone's rules.
+const maxRulesBytes = 64 << 10
 
-// Load returns the rules of a zone as a TZif file, and the release that they are from: what the machine's database leaves out, as some systems
-// do with old names, is this program's.
+// Load returns the rules of a zone as a TZif file, and their release. A zone that the host's
+// database lacks, as some systems omit old names, comes from the embedded one.
 func (d Database) Load(name string) (rules []byte, release string, err error) {
 	first, _, _ := strings.Cut(name, "/")
-	if d.dir != "" && fs.ValidPath(name) && first != "right" && first != "posix" { // these are the same zones, one of them with leap seconds
-		rules, err = readStart(filepath.Join(d.dir, filepath.FromSlash(name)), rulesMax)
+	// those duplicate the zones, "right" with leap seconds
+	if d.dir != "" && fs.ValidPath(name) && first != "right" && first != "posix" {
+		rules, err = readStart(filepath.Join(d.dir, filepath.FromSlash(name)), maxRulesBytes)
 		if err == nil && bytes.HasPrefix(rules, []byte("TZif")) {
 			if _, err := time.LoadLocationFromTZData(name, rules); err == nil {
 				return rules, d.Release, nil

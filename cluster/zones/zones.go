@@ -1,8 +1,9 @@
-// Package zones has the rules of all time zones. Those of the leader come into the log, so that all replicas find the same
-// ticks, whatever their systems say.
+// Package zones provides the rules of all time zones. The leader's rules are written to the log, so
+// that all replicas compute the same scheduled runs regardless of their hosts' databases.
 //
-// zoneinfo.zip is made by update.sh from the IANA time zone database, which is in the public domain, as Debian's package tzdata has it;
-// release.txt says which release that is. Package time/tzdata carries an older one, and gives out locations only, never the bytes.
+// update.sh builds zoneinfo.zip from Debian's tzdata package of the IANA time zone database, which
+// is in the public domain, and records its release in release.txt. Package time/tzdata is no
+// substitute: it has an older release, and does not expose the bytes.
 package zones
 
 import (
@@ -33,8 +34,8 @@ var files = sync.OnceValues(func() (map[string]*zip.File, error) {
 	return all, nil
 })
 
-// Load returns the rules of a zone as this program has them: a TZif file (RFC 9636), for time.LoadLocationFromTZData. An unknown
-// name is an error that says what to write.
+// Load returns the embedded rules of a zone as a TZif file (RFC 9636), for
+// time.LoadLocationFromTZData. The error for an unknown name suggests what to use.
 func Load(name string) ([]byte, error) {
 	all, err := files()
 	if err != nil {

@@ -33,19 +33,24 @@ func TestLoad_EveryZoneIsThere(t *testing.T) {
 }
 
 func TestLoad_AnUnknownNameIsNamed(t *testing.T) {
-	for name, want := range map[string]string{"europe/berlin": "use Europe/Berlin", "Mars/Base": `unknown time zone "Mars/Base"`, "../etc/passwd": "unknown time zone", "Europe/": "unknown time zone", "": "unknown time zone"} {
+	for name, want := range map[string]string{
+		"europe/berlin": "use Europe/Berlin", "Mars/Base": `unknown time zone "Mars/Base"`,
+		"../etc/passwd": "unknown time zone", "Europe/": "unknown time zone", "": "unknown time zone",
+	} {
 		if _, err := Load(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
 }
 
-// TestNewestOf_TakesTheMachinesWhenItIsNewer, and this program's for what that leaves out, or for what is no rules.
+// TestNewestOf_TakesTheMachinesWhenItIsNewer, and this program's for what that leaves out, or for
+// what is no rules.
 func TestNewestOf_TakesTheMachinesWhenItIsNewer(t *testing.T) {
 	tokyo, _ := Load("Asia/Tokyo")
 	dir := t.TempDir()
 	write := func(name, text string) {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o777), os.WriteFile(filepath.Join(dir, name), []byte(text), 0o666)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o777),
+			os.WriteFile(filepath.Join(dir, name), []byte(text), 0o666)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -53,7 +58,10 @@ func TestNewestOf_TakesTheMachinesWhenItIsNewer(t *testing.T) {
 		write(name, string(tokyo))
 	}
 	write("Europe/Rome", "no rules")
-	for text, want := range map[string]string{"# version 2001a\n": Release, "# version 2099b\n": "2099b", "2099c": "2099c", "# version ./etc\n": Release, "": Release} {
+	for text, want := range map[string]string{
+		"# version 2001a\n": Release, "# version 2099b\n": "2099b", "2099c": "2099c", "# version ./etc\n": Release,
+		"": Release,
+	} {
 		name := "tzdata.zi"
 		if strings.HasPrefix(text, "2") {
 			name = "+VERSION"

@@ -41,7 +41,8 @@ func NewSpaceGuard(fs vfs.FS, path string) SpaceGuard { return SpaceGuard{fs: fs
 
 // Use is called before so many bytes are written.
 func (r *SpaceGuard) Use(bytes int) error {
-	if r.left -= bytes; r.left > 0 {
+	r.left -= bytes
+	if r.left > 0 {
 		return nil
 	}
 	r.left = checkEvery

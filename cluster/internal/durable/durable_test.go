@@ -23,7 +23,8 @@ func (d *deadly) OpenDir(name string) (vfs.File, error) {
 	return d.FS.OpenDir(name)
 }
 
-// TestMakeDir_EveryLevelOutlivesThePower: also when the process that began to make them has ended at any step.
+// TestMakeDir_EveryLevelOutlivesThePower: also when the process that began to make them has ended
+// at any step.
 func TestMakeDir_EveryLevelOutlivesThePower(t *testing.T) {
 	const path = "/srv/fanfold/n1/raft/log"
 	for syncs := range 7 {

@@ -34,9 +34,9 @@ type Store struct {
 
 // data is what the file holds.
 type data struct {
-	Cluster string // its ID
-	Index   uint64 // of the last log entry that is included
-	Term    uint64 // of the last leader seen
+	Cluster string // ID of the cluster
+	Index   uint64 // last log entry that is included
+	Term    uint64 // term of the last leader seen
 	Series  map[Key]*series
 }
 
@@ -59,7 +59,8 @@ func (s *Store) series(k Key, nowMS int64) *series {
 				victim, idleSince = key, other.LastMS
 			}
 		}
-		if s.full = victim == (Key{}); s.full {
+		s.full = victim == (Key{})
+		if s.full {
 			return nil
 		}
 		delete(all, victim)
@@ -80,7 +81,8 @@ func keysOf(r fsm.Route) []Key {
 func (s *Store) add(now Moment, r *fsm.Reading, backlog map[Key]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.full, s.data.Index, s.data.Cluster = false, r.Index, cmp.Or(now.Cluster, s.data.Cluster)
+	s.full = false
+	s.data.Index, s.data.Cluster = r.Index, cmp.Or(now.Cluster, s.data.Cluster)
 	with := func(k Key, do func(*series)) {
 		if found := s.series(k, now.WallMS); found != nil {
 			do(found)
@@ -184,7 +186,9 @@ func (s *Store) Totals(namespace string) (all []Total) {
 		}
 		t := Total{Key: k, Version: one.latest(Version)}
 		for _, p := range one.Tracks[0].Points {
-			t.Started, t.Succeeded, t.Failed = t.Started+p.Started, t.Succeeded+p.Succeeded, t.Failed+p.Failed
+			t.Started += p.Started
+			t.Succeeded += p.Succeeded
+			t.Failed += p.Failed
 			t.Backlog = max(t.Backlog, p.Backlog)
 			t.WaitP50, t.WaitP99 = max(t.WaitP50, p.WaitP50), max(t.WaitP99, p.WaitP99)
 			t.RunP50, t.RunP99 = max(t.RunP50, p.RunP50), max(t.RunP99, p.RunP99)

@@ -67,7 +67,8 @@ func TestHistory_CountsAndPercentiles(t *testing.T) {
 	for _, span := range []time.Duration{time.Minute, time.Hour, 24 * time.Hour, 30 * 24 * time.Hour} {
 		for k, backlog := range map[Key]uint64{{}: 101, {Namespace: "default"}: 101, {Namespace: "default", Queue: "default"}: 101, task("t"): 100} {
 			r := n.Store.Get(k, span, n.Wall())
-			if got := sum(r); got.Started != 100 || got.Succeeded != 90 || got.Failed != 10 || got.Backlog != backlog || time.Duration(r.StepMS)*time.Millisecond*time.Duration(len(r.Points)) < span {
+			if got := sum(r); got.Started != 100 || got.Succeeded != 90 || got.Failed != 10 || got.Backlog != backlog ||
+				time.Duration(r.StepMS)*time.Millisecond*time.Duration(len(r.Points)) < span {
 				t.Errorf("%v over %v: %+v", k, span, got)
 			}
 		}
@@ -81,7 +82,8 @@ func TestHistory_CountsAndPercentiles(t *testing.T) {
 	n.Now += 2 * time.Hour.Milliseconds()
 	n.Apply()
 	n.record()
-	if hour, day := sum(n.Store.Get(task("t"), time.Hour, n.Wall())), sum(n.Store.Get(task("t"), 24*time.Hour, n.Wall())); hour.Succeeded != 0 || day.Succeeded != 90 {
+	if hour, day := sum(n.Store.Get(task("t"), time.Hour, n.Wall())),
+		sum(n.Store.Get(task("t"), 24*time.Hour, n.Wall())); hour.Succeeded != 0 || day.Succeeded != 90 {
 		t.Errorf("two hours later: %+v in the hour, %+v in the day", hour, day)
 	}
 }

@@ -29,7 +29,8 @@ type Recorder struct {
 // Follow starts sampling in a machine, for the entries after an index, unless it has started there.
 func (r *Recorder) Follow(m *fsm.Machine, after uint64) {
 	if m != r.machine {
-		r.machine, r.offsets, r.recountedMS = m, nil, 0
+		r.machine = m
+		r.offsets, r.recountedMS = nil, 0
 		m.StartSampling(after)
 	}
 }

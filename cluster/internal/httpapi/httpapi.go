@@ -85,7 +85,8 @@ func post[Q, R any](h *handler, call func(context.Context, *Q) (*R, error)) http
 	})
 }
 
-// decode reads a request's body. Requiring its content type keeps web pages from posting forms here.
+// decode reads a request's body. Requiring its content type keeps web pages from posting forms
+// here.
 func (h *handler) decode(w http.ResponseWriter, r *http.Request, into any) (release func(), err error) {
 	release = func() {}
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
@@ -103,7 +104,9 @@ func (h *handler) decode(w http.ResponseWriter, r *http.Request, into any) (rele
 			return release, r.Context().Err()
 		}
 		if _, err = io.CopyN(&body, r.Body, bodyMax-smallBody); err == nil {
-			return release, &apiError{&apiv1.ErrorInfo{Code: "TOO_LARGE", Message: "the request exceeds 65 MiB: store large values elsewhere and pass a reference"}}
+			return release, &apiError{&apiv1.ErrorInfo{
+				Code: "TOO_LARGE", Message: "the request exceeds 65 MiB: store large values elsewhere and pass a reference",
+			}}
 		}
 	}
 	if !errors.Is(err, io.EOF) {
@@ -139,10 +142,12 @@ func (h *handler) value(ctx context.Context, namespace string, doc json.RawMessa
 	if len(doc) <= inlineMax {
 		return &apiv1.Value{Inline: doc}, nil
 	}
-	if namespace = cmp.Or(namespace, "default"); !dag.ValidName(namespace) { // it goes into a header
+	namespace = cmp.Or(namespace, "default")
+	if !dag.ValidName(namespace) { // it goes into a header
 		return nil, invalid("namespace must be a name of 1 to 255 letters, digits and ._/-")
 	}
-	blob, sums, index := &apiv1.Blob{Id: make([]byte, 16), Size: uint64(len(doc))}, sha256.New(), uint32(0)
+	blob := &apiv1.Blob{Id: make([]byte, 16), Size: uint64(len(doc))}
+	sums, index := sha256.New(), uint32(0)
 	_, _ = rand.Read(blob.Id) // never fails
 	for chunk := range slices.Chunk(doc, inlineMax) {
 		req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: blob.Id, Index: index, Data: chunk, Result: result})

@@ -231,7 +231,8 @@ func (h *handler) nextReports(ctx context.Context, namespace string, outcomes []
 			r.Outcome = &apiv1.Report_Result{Result: value}
 		}
 		work.Reports = append(work.Reports, r)
-		if size += r.SizeVT(); size > smallBody {
+		size += r.SizeVT()
+		if size > smallBody {
 			break
 		}
 	}

@@ -21,7 +21,8 @@ func (w *world) check(t *testing.T, x *Index, job, queue, want string) fsm.Activ
 		t.Fatalf("job %s: got %q, %v; want %q", job, got, err, want)
 	}
 	for other := fsm.ActivityPaused; other <= fsm.ActivityScheduled; other++ {
-		ids, _, _, err := x.candidates(NewMatcher(w.M, Filter{Namespace: "default", Queue: queue, Activity: other}), fsm.JobID{}, 100, (*Matcher).selectsTimeless)
+		ids, _, _, err := x.candidates(NewMatcher(w.M, Filter{Namespace: "default", Queue: queue, Activity: other}),
+			fsm.JobID{}, 100, (*Matcher).selectsTimeless)
 		if err != nil || slices.Contains(ids, id) != (other == a.Activity) {
 			t.Fatalf("job %s is %s, and the index has %v under %s (%v)", job, a.Activity, ids, other, err)
 		}
@@ -89,7 +90,8 @@ func TestActivity_ThrottledTenantCountsInTheQueuesLatency(t *testing.T) {
 	w := newWorld(t)
 	x := New(func() *fsm.Machine { return w.M })
 	w.Apply(fsmtest.OpenWorker("w", 10, "t"), fsmtest.SetLimitOf(&fsmpb.Limit{
-		Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", PerPartition: true, Kind: fsmpb.LimitKind_LIMIT_KIND_WINDOW, N: 1, PeriodMs: 60_000,
+		Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", PerPartition: true,
+		Kind: fsmpb.LimitKind_LIMIT_KIND_WINDOW, N: 1, PeriodMs: 60_000,
 	}))
 	g := fsmtest.Build(t, "mail", func(b *dag.Builder) {
 		b.Output(b.Task("s", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{PartitionBy: "/tenant"}}))

@@ -4,8 +4,8 @@
 // queried builds one on demand, newest job first and within a memory limit, and drops it after ten
 // minutes without a query. Lists and searches read jobs that did not fit from the state.
 //
-// Index serves queries by state, activity, queue, task, fairness key and time. The machine's feed of
-// changed jobs keeps it exact: each query first rereads what has changed since the previous one.
+// Index serves queries by state, activity, queue, task, fairness key and time. The machine's feed
+// of changed jobs keeps it exact: each query first rereads what has changed since the previous one.
 //
 // TextIndex serves substring searches. Its table is contiguous text that cannot be updated in
 // place, so it is rebuilt periodically instead, and each search reads the jobs that were submitted

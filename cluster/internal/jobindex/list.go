@@ -11,11 +11,12 @@ import (
 // full by then.
 const scanFirst = 2000
 
-// List returns up to limit jobs below after (zero: the newest), newest first, and the ID after which
-// the next page begins, or zero. The jobs match the filter in v.
+// List returns up to limit jobs below after (zero: the newest), newest first, and the ID after
+// which the next page begins, or zero. The jobs match the filter in v.
 func (x *Index) List(v *fsm.View, f Filter, after fsm.JobID, limit int) (ids []fsm.JobID, next fsm.JobID, err error) {
 	q, z := NewMatcher(x.machine(), f), v.Summarizer()
-	// scan reads up to n jobs from the state, or all if n is negative, and reports whether the list is done.
+	// scan reads up to n jobs from the state, or all if n is negative, and reports whether the list
+	// is done.
 	scan := func(n int) (done bool, err error) {
 		err = z.Each(after, func(s *fsm.Summary) bool {
 			if q.Selects(s) {
@@ -63,8 +64,8 @@ func (x *Index) Retrying(namespace, queue, task string, limit int) (ids []fsm.Jo
 	return ids, !last.IsZero(), err
 }
 
-// candidates returns up to n matching jobs below after, and the last ID that it looked at. With end,
-// the index has no more: last is then zero if it holds every job.
+// candidates returns up to n matching jobs below after, and the last ID that it looked at. With
+// end, the index has no more: last is then zero if it holds every job.
 func (x *Index) candidates(q *Matcher, after fsm.JobID, n int,
 	selects func(*Matcher, *fsm.Summary) bool) (ids []fsm.JobID, last fsm.JobID, end bool, err error) {
 	x.mu.Lock()

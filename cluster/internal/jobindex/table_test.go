@@ -231,7 +231,9 @@ func TestIndex_Speed(t *testing.T) {
 			like = rare
 		}
 		id := binary.BigEndian.AppendUint64(make([]byte, 8), uint64(i+1))
-		cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id, Namespace: like.Namespace, Graph: like.Graph, Input: like.Input}}})
+		cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{
+			Job: id, Namespace: like.Namespace, Graph: like.Graph, Input: like.Input,
+		}}})
 		if len(cmds) == 1000 || i == *manyJobs-1 {
 			w.Apply(cmds...)
 			w.Log, cmds = nil, nil

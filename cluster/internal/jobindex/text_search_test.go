@@ -72,7 +72,8 @@ func (s *textWorld) search(f *TextIndex, text string, limit int) (found []int) {
 	}
 }
 
-// A search finds the same whether the index has all jobs, some or none, and however long its pages are.
+// A search finds the same whether the index has all jobs, some or none, and however long its pages
+// are.
 func TestFind_IsTheSameWithAndWithoutAnIndex(t *testing.T) {
 	s := newTextWorld(t)
 	const n = 300

@@ -76,7 +76,8 @@ func (b *boltFile) check() error {
 		if flags&boltMeta == 0 || binary.NativeEndian.Uint32(body) != boltMagic || sum.Sum64() != binary.NativeEndian.Uint64(body[boltMetaSum:]) {
 			return durable.Corruptf("invalid meta page %d", i)
 		}
-		if b.pageSize = int64(binary.NativeEndian.Uint32(body[8:])); b.pageSize < 512 || b.pageSize > 1<<16 {
+		b.pageSize = int64(binary.NativeEndian.Uint32(body[8:]))
+		if b.pageSize < 512 || b.pageSize > 1<<16 {
 			return durable.Corruptf("invalid page size of %d bytes", b.pageSize)
 		}
 		if newest == nil || txid(body) > txid(newest) {

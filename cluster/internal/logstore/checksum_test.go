@@ -14,8 +14,8 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
-// Whatever becomes of the bytes of a log, reading it gives what was written, or says that it is damaged. Bolt
-// by itself panics, faults, or gives another entry.
+// Whatever becomes of the bytes of a log, reading it gives what was written, or says that it is
+// damaged. Bolt by itself panics, faults, or gives another entry.
 func TestChecksumLog_ADamagedFileNeverGivesAnotherEntry(t *testing.T) {
 	dir := t.TempDir()
 	stores, err := boltStores(dir)
@@ -129,8 +129,9 @@ func (s *interrupted) GetLog(index uint64, l *raft.Log) error {
 func (s *interrupted) FirstIndex() (uint64, error) { s.before(); return s.LogStore.FirstIndex() }
 func (s *interrupted) LastIndex() (uint64, error)  { s.before(); return s.LogStore.LastIndex() }
 
-// TestChecksumLog_WhatIsCutBesideAReadIsNoDamage lets a deposed leader cut its log, and write it anew, at every moment of a read.
-// The entries of before have no checksums, as an old program wrote them.
+// TestChecksumLog_WhatIsCutBesideAReadIsNoDamage lets a deposed leader cut its log, and write it
+// anew, at every moment of a read. The entries of before have no checksums, as an old program wrote
+// them.
 func TestChecksumLog_WhatIsCutBesideAReadIsNoDamage(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		for cut := 1; cut <= 7; cut++ {
@@ -206,7 +207,8 @@ func (h holed) GetLog(index uint64, l *raft.Log) error {
 func TestChecksumStable_AVoteThatWasDamagedIsNoVote(t *testing.T) {
 	memory := raft.NewInmemStore()
 	stable := &ChecksumStable{memory}
-	if err := errors.Join(memory.SetUint64([]byte("LastVoteTerm"), 6), stable.SetUint64([]byte("CurrentTerm"), 7), stable.Set([]byte("LastVoteCand"), []byte("n1"))); err != nil {
+	if err := errors.Join(memory.SetUint64([]byte("LastVoteTerm"), 6), stable.SetUint64([]byte("CurrentTerm"), 7),
+		stable.Set([]byte("LastVoteCand"), []byte("n1"))); err != nil {
 		t.Fatal(err)
 	}
 	if term, err := stable.GetUint64([]byte("CurrentTerm")); err != nil || term != 7 {

@@ -80,7 +80,8 @@ func (l *LeaderLog) write() {
 		l.mu.Unlock()
 		err := l.LogStore.StoreLogs(some)
 		l.mu.Lock()
-		if l.err = err; err == nil {
+		l.err = err
+		if err == nil {
 			l.unwritten = slices.Delete(l.unwritten, 0, len(some))
 		}
 		l.changed.Broadcast()

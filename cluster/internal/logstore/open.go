@@ -54,7 +54,8 @@ func kindIn(dir string, fallback Kind) (Kind, error) {
 	}
 	switch {
 	case files && bolt:
-		return "", fmt.Errorf("cluster: %s: %w", dir, durable.Corruptf("it contains two logs, %s and %s, and the node cannot tell which is its own: move away the one that was added", logFile, logDir))
+		return "", fmt.Errorf("cluster: %s: %w", dir, durable.Corruptf(
+			"it contains two logs, %s and %s, and the node cannot tell which is its own: move away the one that was added", logFile, logDir))
 	case files:
 		return WAL, nil
 	case bolt:

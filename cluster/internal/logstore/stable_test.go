@@ -36,8 +36,9 @@ func giveVote(s raft.StableStore, term uint64, candidate string, between func())
 	return errors.Join(err, s.Set([]byte("LastVoteCand"), []byte(candidate)))
 }
 
-// crashImages returns the file as a crash after each transaction of a vote would leave it. Bolt keeps
-// the meta page of the previous transaction, so invalidating the newer one undoes the last write.
+// crashImages returns the file as a crash after each transaction of a vote would leave it. Bolt
+// keeps the meta page of the previous transaction, so invalidating the newer one undoes the last
+// write.
 func crashImages(t *testing.T, path string, store raft.StableStore) (images [][]byte) {
 	keep := func() {
 		content, err := os.ReadFile(path)
@@ -161,7 +162,8 @@ func TestStable_IsCompatibleWithOlderReleases(t *testing.T) {
 	}
 }
 
-// FuzzVotes: the bolt file of the votes is called damaged, or has the term and the vote that were written.
+// FuzzVotes: the bolt file of the votes is called damaged, or has the term and the vote that were
+// written.
 func FuzzVotes(f *testing.F) {
 	path := filepath.Join(f.TempDir(), StableFile)
 	file, err := openStable(path)

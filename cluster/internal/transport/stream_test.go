@@ -115,14 +115,18 @@ func TestStreamLayer_CloseEndsEveryConnection(t *testing.T) {
 	var _ raft.StreamLayer = server
 }
 
-// FuzzPreamble: Raft gets what comes behind the preamble of this cluster, or of a node that has none yet, and nothing else.
+// FuzzPreamble: Raft gets what comes behind the preamble of this cluster, or of a node that has
+// none yet, and nothing else.
 func FuzzPreamble(f *testing.F) {
 	ours := strings.Repeat("ab", 16)
 	seeds := fuzz.Texts(string(preamble(ours))+"a call", string(preamble(""))+"a call", string(preamble(strings.Repeat("ac", 16))), "GET / HTTP/1.1\r\n\r\n")
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, sent []byte) {
 		idle, _ := net.Pipe()
 		defer idle.Close()
-		got, _ := io.ReadAll(&inboundConn{Conn: recordedConn{idle, bytes.NewReader(sent)}, clusterID: func() string { return ours }, release: func() {}, onPeerClosed: func() {}})
+		got, _ := io.ReadAll(&inboundConn{
+			Conn: recordedConn{idle, bytes.NewReader(sent)}, clusterID: func() string { return ours },
+			release: func() {}, onPeerClosed: func() {},
+		})
 		var want []byte
 		if bytes.HasPrefix(sent, preamble(ours)) || bytes.HasPrefix(sent, preamble("")) {
 			want = sent[len(preamble("")):]

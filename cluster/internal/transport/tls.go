@@ -87,7 +87,8 @@ func (s *TLS) Identify(chain []*x509.Certificate) (certs.Identity, error) {
 	}
 	who := certs.Of(chain[0])
 	if who.Role == "" {
-		return certs.Identity{}, fmt.Errorf("the certificate of %s has no URI SAN such as %s", chain[0].Subject, certs.Identity{Role: certs.Client, Name: "NAME"}.URL())
+		return certs.Identity{}, fmt.Errorf("the certificate of %s has no URI SAN such as %s", chain[0].Subject,
+			certs.Identity{Role: certs.Client, Name: "NAME"}.URL())
 	}
 	return who, nil
 }
@@ -115,7 +116,8 @@ func (s *TLS) Watch(ctx context.Context, isListed, isRevoked func(id string) boo
 	for {
 		if ends := s.folder.Current().Cert.Leaf.NotAfter; time.Until(ends) < expiresSoon && time.Since(reminded) > remindEvery {
 			reminded = time.Now()
-			s.logger.Warn("this node's certificate expires soon, after which all connections will fail: renew it with `fanfold tls renew`", "expires", ends, "folder", s.folder.Dir())
+			s.logger.Warn("this node's certificate expires soon, after which all connections will fail: renew it with `fanfold tls renew`",
+				"expires", ends, "folder", s.folder.Dir())
 		}
 		select {
 		case <-ctx.Done():

@@ -48,7 +48,8 @@ func secureOf(t *testing.T, dir string) *TLS {
 	return &TLS{folder: folder, logger: slog.New(slog.DiscardHandler), open: map[*peerConn]bool{}}
 }
 
-// TestStreamLayer_OnlyItsNodesSpeakRaft: a certificate of the CA is not enough, it has to be that of a node, of this cluster, and of the one that is to be there.
+// TestStreamLayer_OnlyItsNodesSpeakRaft: a certificate of the CA is not enough, it has to be that
+// of a node, of this cluster, and of the one that is to be there.
 func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 	ours, _ := newCA(t)
 	theirs, _ := newCA(t)
@@ -105,7 +106,8 @@ func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 	}
 }
 
-// TestTLS_ARemovedNodeLosesItsConnections: it was let in while it was a member. One that the list does not have yet stays.
+// TestTLS_ARemovedNodeLosesItsConnections: it was let in while it was a member. One that the list
+// does not have yet stays.
 func TestTLS_ARemovedNodeLosesItsConnections(t *testing.T) {
 	dir, _ := newCA(t)
 	s := secureOf(t, dir+"/n1")

@@ -28,6 +28,7 @@ func (r *resolver) dial(from, name string) (net.Conn, error) {
 }
 
 func TestNode_RecoversFromStaleDNS(t *testing.T) {
+	t.Parallel() // it mostly waits, in real time
 	ids := []string{"a", "b", "c"}
 	var peers []Peer
 	for _, id := range ids {

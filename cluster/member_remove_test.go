@@ -94,7 +94,7 @@ func TestRemoveNode_ThreeBecomeOneStepByStep(t *testing.T) {
 			t.Error("the job is lost")
 		}
 
-		// Started again, a removed node says so at once. With an empty disk it is a new one.
+		// A removed node refuses to restart. With an empty disk it joins as a new one.
 		var exit *ExitError
 		if _, err := w.open(last); !errors.As(err, &exit) || exit.Code != ExitRemoved {
 			t.Errorf("it starts again: %v", err)

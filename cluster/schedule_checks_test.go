@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// machineZones is a machine whose database is of the given release, and has the rules of another zone for Berlin.
+// machineZones returns a host database of the given release, in which Berlin has the rules of the
+// zone like.
 func machineZones(t *testing.T, release, like string) func() zones.Database {
 	rules, err := zones.Load(like)
 	if err != nil {
@@ -29,8 +30,8 @@ func machineZones(t *testing.T, release, like string) func() zones.Database {
 	return func() zones.Database { return zones.NewestOf(dir) }
 }
 
-// TestZones_SchedulesFollowTheNewestRulesOfALeader, although each node's machine has others: the states stay the same, and a leader with
-// older rules changes nothing.
+// Each host has different rules. The states must stay equal, and a leader with older rules must
+// change nothing.
 func TestZones_SchedulesFollowTheNewestRulesOfALeader(t *testing.T) {
 	databases := map[string]func() zones.Database{
 		"n1": machineZones(t, "2001a", "Asia/Tokyo"), "n2": machineZones(t, "2098a", "Europe/London"), "n3": machineZones(t, "2099a", "Europe/Athens"),
@@ -43,7 +44,7 @@ func TestZones_SchedulesFollowTheNewestRulesOfALeader(t *testing.T) {
 		}
 		lead := func(id string) *testNode {
 			for w.leader(ids...).cfg.NodeID != id {
-				_ = w.leader(ids...).TransferLeadership(w.ctx, id) // again, if it did not come to it
+				_ = w.leader(ids...).TransferLeadership(w.ctx, id) // retried if it fails
 			}
 			return w.leader(ids...)
 		}

@@ -14,14 +14,14 @@ import (
 	"github.com/fanfold/fanfold/engine"
 )
 
-// delayingNet holds up what is on its way to one node: answers to its heartbeats, which the others have given already, and the
-// others' calls.
+// delayingNet delays messages to one node: the responses that others have already given to its
+// heartbeats, and their calls.
 type delayingNet struct {
 	to raft.ServerAddress
 
 	mu      sync.Mutex
 	waiting int
-	answers chan struct{} // closed when they may arrive; nil: nothing is held up
+	answers chan struct{} // closed to release them; nil if nothing is delayed
 	calls   chan struct{}
 }
 
@@ -85,9 +85,9 @@ func (t delayingTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, 
 	return t.InmemTransport.RequestVote(id, to, args, resp)
 }
 
-// TestVerifyLeader_AnswersToWhatWasSentBeforeDoNotCount lets a leader find answers to its heartbeats that are older than the
-// next leader's election: that one was made by hand, and all is over within the old leader's lease. To a machine that has
-// slept it looks the same, however long it was.
+// A leader receives heartbeat responses that predate the next leader's election. The test uses a
+// leadership transfer, so that everything happens within the old leader's lease. A host that slept
+// for any length of time sees the same.
 func TestVerifyLeader_AnswersToWhatWasSentBeforeDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}

@@ -19,7 +19,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
-// hookSink is a real HTTP server on a network in memory, which all nodes reach as hook.example.
+// hookSink is a real HTTP server on an in-memory network, which all nodes reach as hook.example.
 type hookSink struct {
 	t      *testing.T
 	key    []byte
@@ -35,7 +35,10 @@ type hookSink struct {
 }
 
 func newSink(t *testing.T, answer func(n int, w http.ResponseWriter, r *http.Request)) *hookSink {
-	s := &hookSink{t: t, key: []byte("a key of some length"), listen: newPipeListener("sink"), got: map[string]int{}, jobs: map[string]string{}, bodies: map[string]string{}, answer: answer}
+	s := &hookSink{
+		t: t, key: []byte("a key of some length"), listen: newPipeListener("sink"), got: map[string]int{},
+		jobs: map[string]string{}, bodies: map[string]string{}, answer: answer,
+	}
 	s.server = &http.Server{Handler: http.HandlerFunc(s.serve)}
 	go func() { _ = s.server.Serve(s.listen) }()
 	t.Cleanup(func() { _ = s.server.Close() })
@@ -63,7 +66,7 @@ func (s *hookSink) serve(w http.ResponseWriter, r *http.Request) {
 	s.answer(n, w, r)
 }
 
-// all are the times of all attempts.
+// all returns the times of all attempts.
 func (s *hookSink) all() []time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -115,8 +118,8 @@ func (w *world) delivery(n *testNode, id string) *fsm.DeliveryView {
 	return d
 }
 
-// TestEgress_BacksOffAndHearsTheReceiver: backoff, Retry-After and 410, in virtual time. (That three days are the end of it is
-// fsm.TestReportDelivery_IsTriedForThreeDaysAndThenGivenUp.)
+// Deliveries honor backoff, Retry-After and status 410, in virtual time. The three-day limit is
+// tested by fsm.TestReportDelivery_IsTriedForThreeDaysAndThenGivenUp.
 func TestEgress_BacksOffAndHearsTheReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -155,7 +158,7 @@ func TestEgress_BacksOffAndHearsTheReceiver(t *testing.T) {
 		s.times = nil
 		s.mu.Unlock()
 		id = w.test(n)
-		other := w.test(n) // goes to an endpoint that asked for quiet, unless it left before that
+		other := w.test(n) // delayed by Retry-After too, unless it was already sent
 		time.Sleep(time.Minute)
 		answers(204, "")
 		w.untilIn(4*time.Hour, "it is delivered after the quiet", func() bool {
@@ -182,7 +185,7 @@ func TestEgress_BacksOffAndHearsTheReceiver(t *testing.T) {
 	})
 }
 
-// untilIn is until, with more patience.
+// untilIn is like until, with a timeout of d.
 func (w *world) untilIn(d time.Duration, what string, holds func() bool) {
 	w.t.Helper()
 	for begin := time.Now(); time.Since(begin) < d; time.Sleep(time.Minute) {
@@ -194,7 +197,7 @@ func (w *world) untilIn(d time.Duration, what string, holds func() bool) {
 	w.t.Fatalf("%v have passed, and not: %s", d, what)
 }
 
-// TestEgress_AReceiverThatHangsHoldsNobodyElse: its attempts end by their timeout, and no more than its share is under way.
+// Attempts to a hanging receiver time out, and never exceed the endpoint's concurrency.
 func TestEgress_AReceiverThatHangsHoldsNobodyElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -226,7 +229,7 @@ func TestEgress_AReceiverThatHangsHoldsNobodyElse(t *testing.T) {
 		if !began[2].Equal(began[0]) {
 			t.Errorf("three are allowed at once; the third began %v after the first", began[2].Sub(began[0]))
 		}
-		// An attempt is over for its sender after 15 s; the receiver hears of it at some time in that instant.
+		// The sender times out after 15 s, and the receiver notices at the same virtual instant.
 		for i := 3; i < len(began); i++ {
 			if d := began[i].Sub(began[i-3]); d < 15*time.Second {
 				t.Errorf("attempt %d began %v after attempt %d: four were under way at once, 3 are allowed", i, d, i-3)
@@ -236,8 +239,8 @@ func TestEgress_AReceiverThatHangsHoldsNobodyElse(t *testing.T) {
 	})
 }
 
-// TestEgress_FailoverLosesNoDelivery: leaders stop and are cut off while the receiver hangs and fails; each job's end
-// arrives, under one id, and is known to have arrived.
+// Leaders stop and are isolated while the receiver hangs and fails. Each job's event must still
+// arrive, under one delivery ID, and be recorded as delivered.
 func TestEgress_FailoverLosesNoDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}

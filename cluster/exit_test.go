@@ -1,6 +1,9 @@
 package cluster
 
 import (
+	"context"
+	"fmt"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -8,6 +11,11 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/wal"
 )
 
 // hangingLog hangs until hang is closed, once hanging is set.
@@ -63,4 +71,47 @@ func TestWatchdog_AHangingLogEndsTheProcess(t *testing.T) {
 		}
 		n.run = nil
 	})
+}
+
+// unreadLog blocks every caller until free is closed.
+type unreadLog struct {
+	slog.Handler
+	free chan struct{}
+}
+
+func (l unreadLog) Enabled(context.Context, slog.Level) bool { return true }
+
+func (l unreadLog) Handle(context.Context, slog.Record) error { <-l.free; return nil }
+
+// The process must exit even if its final log message blocks, because the log's reader may be
+// waiting for the stalled disk.
+func TestWatchdog_ItsLastWordsDoNotHoldIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		free := make(chan struct{})
+		logger := slog.New(unreadLog{slog.DiscardHandler, free})
+		exits := make(chan int, 1)
+		n := &Node{logger: logger, cfg: Config{Exit: func(code int) { exits <- code }}, stop: func(error) {}}
+		n.watch = diskguard.NewWatchdog(10*time.Second, logger, n.fail)
+		ctx, cancel := context.WithCancel(t.Context())
+		go n.watch.Run(ctx)
+		end := n.watch.Begin("append to the log", ExitLogStore)
+		start := time.Now()
+		if code := <-exits; code != ExitLogStore || time.Since(start) > 20*time.Second {
+			t.Errorf("it ends with %d after %v", code, time.Since(start))
+		}
+		end()
+		close(free)
+		cancel()
+	})
+}
+
+func TestStoreErrors_HaveTheirExitCodes(t *testing.T) {
+	for err, want := range map[error]int{
+		errDisk: ExitLogStore, logstore.ErrApplied: ExitInvariant, wal.ErrCorrupt: ExitCorruption,
+		durable.ErrCorrupt: ExitCorruption,
+	} {
+		if got := storeExitCode(fmt.Errorf("read: %w", err)); got != want {
+			t.Errorf("%v: code %d, want %d", err, got, want)
+		}
+	}
 }

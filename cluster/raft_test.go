@@ -3,24 +3,70 @@ package cluster
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
+
+// A few large entries exceed the size limit but not the count limit. The log must be compacted, and
+// the node must restart from what is left.
+func TestNode_LogIsCutByBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rng := rand.New(rand.NewPCG(1, 1))
+		w := newWorld(t, "n1")
+		small := func(c *Config) { c.LogBytes = 1 << 20 }
+		w.start("n1", small)
+		n := w.leader("n1")
+		doc := []byte(`"` + strings.Repeat("x", 200_000) + `"`)
+		for i := range doc[1 : len(doc)-1] {
+			doc[1+i] = 'a' + byte(rng.IntN(26)) // incompressible
+		}
+		var jobs []fsm.JobID
+		for range 40 { // 8 MB
+			e, _ := n.Leading()
+			id := fsm.JobID(ulid.Make())
+			_, _, err := e.Submit(w.ctx, []*fsmpb.SubmitJob{{Job: id[:], Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: doc}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			jobs = append(jobs, id)
+			synctest.Wait()
+		}
+		w.until("the log is cut", func() bool {
+			s := n.Status()
+			return (s.LastLogIndex-s.FirstLogIndex)*200_000 < 2<<20
+		})
+		w.checkLog("n1")
+		if err := w.stop("n1"); err != nil {
+			t.Fatal(err)
+		}
+		w.start("n1", small)
+		w.leader("n1")
+		for _, id := range jobs {
+			if !w.hasJob("n1", id) {
+				t.Errorf("job %s is lost", id)
+			}
+		}
+	})
+}
 
 var errDisk = errors.New("input/output error")
 
-// slowDisk takes a while for each write, and takes nothing any more once it has failed.
+// slowDisk delays each write, and rejects writes once it has failed.
 type slowDisk struct {
 	raft.LogStore
 	delay   atomic.Int64
 	failed  atomic.Bool
-	appends []int // entries of each
+	appends []int // number of entries in each append
 }
 
 func newSlowDisk(store raft.LogStore, delay time.Duration) *slowDisk {
@@ -38,7 +84,7 @@ func (d *slowDisk) StoreLogs(logs []*raft.Log) error {
 	return d.LogStore.StoreLogs(logs)
 }
 
-// slowWorld is a cluster with such disks, and its leader.
+// slowWorld starts a cluster with slowDisks.
 func slowWorld(t *testing.T, ids ...string) (w *world, leader *testNode, disks map[string]*slowDisk) {
 	w, disks = newWorld(t, ids...), map[string]*slowDisk{}
 	for _, id := range ids {
@@ -58,8 +104,8 @@ func slowWorld(t *testing.T, ids ...string) (w *world, leader *testNode, disks m
 	return w, leader, disks
 }
 
-// TestLeaderLog_OneChangeOfMembersAtATime: were a change counted before it is on the leader's disk, the next could begin, and a crash of
-// the leader could take both back: the nodes would have two majorities without one in common.
+// If a membership change counted before it was on the leader's disk, the next could start, and a
+// crash of the leader could undo both. That would allow two disjoint majorities.
 func TestLeaderLog_OneChangeOfMembersAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3", "n4", "n5"}

@@ -45,7 +45,7 @@ func TestAddNode_WhatDoesNotAnswerLeavesNothingBehind(t *testing.T) {
 	})
 }
 
-// A person adds a node: it is asked who it is before anything is changed.
+// When an operator adds a node, its identity is checked before anything changes.
 func TestAddNode_APersonsSlipsAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -53,7 +53,7 @@ func TestAddNode_APersonsSlipsAreRefused(t *testing.T) {
 		leader := w.leader("n1")
 		w.start("n2", joining("n1:2"))
 		w.until("n2 is a voter", func() bool { return w.voters("n1") == 2 })
-		w.start("other") // founds a cluster of its own
+		w.start("other") // bootstraps its own cluster
 		w.leader("other")
 		w.start("idle", joining("nobody:2"))
 		add := func(id, raftAddress, apiAddress string) error {
@@ -71,14 +71,15 @@ func TestAddNode_APersonsSlipsAreRefused(t *testing.T) {
 		if nodes := leader.Status().Nodes; len(nodes) != 2 {
 			t.Errorf("members %v", nodes)
 		}
-		w.start("n3", joining("n1:2")) // it comes by itself, and is waited for
+		w.start("n3", joining("n1:2")) // it joins by itself, and AddNode waits for that
 		if err := add("n3", "n3:1", "n3:2"); err != nil || w.voters("n1") != 3 {
 			t.Errorf("%d voters: %v", w.voters("n1"), err)
 		}
 	})
 }
 
-// A node that was started with the loopback address of its own machine would have the leader talk to itself.
+// A node that was started with the loopback address of its own machine would have the leader talk
+// to itself.
 func TestAddNode_AnAddressThatIsAnothersFromHereIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -93,7 +94,7 @@ func TestAddNode_AnAddressThatIsAnothersFromHereIsRefused(t *testing.T) {
 	})
 }
 
-// copyOf makes a place with a copy of a node's disk.
+// copyOf creates a test node named place with a copy of a node's disk.
 func (w *world) copyOf(id, place string) {
 	w.t.Helper()
 	from := w.nodes[id]
@@ -134,7 +135,8 @@ func TestRun_ACopiedDataDirectoryIsRefused(t *testing.T) {
 		}
 		w.stop("copy")
 
-		// While the first one is down, the copy is the node, at another address. The first one does not come back then.
+		// While the original is down, the copy counts as the same node at a new address. The
+		// original then cannot return.
 		w.stop(id)
 		w.copyOf(id, "copy")
 		w.start("copy", as(id))
@@ -157,7 +159,7 @@ func TestRun_ACopiedDataDirectoryIsRefused(t *testing.T) {
 	})
 }
 
-// No address of the cluster's list is right any more, and only a leader can change it.
+// Every address in the configuration is stale, and only a leader can change it.
 func TestRun_AllNodesComeBackWithNewAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "n1", "n2", "n3")

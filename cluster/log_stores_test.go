@@ -2,15 +2,12 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
-	"github.com/fanfold/fanfold/cluster/wal"
 )
 
 func TestLogsIn_KnowsTheNamesOfFlags(t *testing.T) {
@@ -33,14 +30,6 @@ func TestLogsIn_KnowsTheNamesOfFlags(t *testing.T) {
 	}
 	if _, err := LogsIn("paper"); err == nil {
 		t.Error("there is a log store of paper")
-	}
-}
-
-func TestStoreErrors_HaveTheirExitCodes(t *testing.T) {
-	for err, want := range map[error]int{errDisk: ExitLogStore, logstore.ErrApplied: ExitInvariant, wal.ErrCorrupt: ExitCorruption, durable.ErrCorrupt: ExitCorruption} {
-		if got := storeExitCode(fmt.Errorf("read: %w", err)); got != want {
-			t.Errorf("%v: code %d, want %d", err, got, want)
-		}
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// fuzzFile has a small file of the data directory written, and read after any change of it.
+// fuzzFile writes a small file of the data directory, and reads mutations of it.
 func fuzzFile(f *testing.F, name string, write func(vfs.FS) error, read func(*testing.T, vfs.FS, []byte)) {
 	fs := vfs.NewMem()
 	if err := write(fs); err != nil {
@@ -33,7 +33,8 @@ func fuzzFile(f *testing.F, name string, write func(vfs.FS) error, read func(*te
 	})
 }
 
-// FuzzReadIdentity: node.json is called damaged or too new, or says what was written, or is one of before there were checksums.
+// node.json must be reported as corrupt or too new, read back unchanged, or have no checksum, as in
+// older versions.
 func FuzzReadIdentity(f *testing.F) {
 	want := datadir.Identity{Format: datadir.IdentityFormat, Node: "n1", Cluster: strings.Repeat("ab", 16), Joining: true, Removed: true}
 	want.Sum = want.Checksum()
@@ -45,18 +46,19 @@ func FuzzReadIdentity(f *testing.F) {
 	})
 }
 
-// FuzzCurrent: the same of CURRENT.
+// CURRENT must be reported as corrupt, read back unchanged, or have no checksum.
 func FuzzCurrent(f *testing.F) {
 	want := datadir.Current{Number: 12, Installed: 3456}
-	fuzzFile(f, datadir.CurrentFile, func(fs vfs.FS) error { return (&datadir.StateDir{FS: fs, Path: "/"}).SetCurrent(want) }, func(t *testing.T, fs vfs.FS, content []byte) {
-		got, err := (&datadir.StateDir{FS: fs, Path: "/"}).Current()
-		if !errors.Is(err, durable.ErrCorrupt) && got != want && (got.Number == 0 || len(bytes.Fields(content)) != 2) {
-			t.Fatalf("%+v, %v", got, err)
-		}
-	})
+	fuzzFile(f, datadir.CurrentFile, func(fs vfs.FS) error { return (&datadir.StateDir{FS: fs, Path: "/"}).SetCurrent(want) },
+		func(t *testing.T, fs vfs.FS, content []byte) {
+			got, err := (&datadir.StateDir{FS: fs, Path: "/"}).Current()
+			if !errors.Is(err, durable.ErrCorrupt) && got != want && (got.Number == 0 || len(bytes.Fields(content)) != 2) {
+				t.Fatalf("%+v, %v", got, err)
+			}
+		})
 }
 
-// FuzzReadAmendments: amended.json is called damaged or too new, or says what was written.
+// amended.json must be reported as corrupt or too new, or read back unchanged.
 func FuzzReadAmendments(f *testing.F) {
 	var want *datadir.Overrides
 	fuzzFile(f, datadir.OverridesFile, func(fs vfs.FS) (err error) {

@@ -4,6 +4,8 @@ import (
 	"encoding/base64"
 	"math"
 	"math/rand/v2"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +17,84 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
+
+func TestIntake_EndsBeforeTheDisksOfMostNodesAreFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		full := map[string]*atomic.Bool{}
+		for _, id := range ids {
+			full[id] = new(atomic.Bool)
+			w.start(id, func(c *Config) {
+				c.FS = smallDisk{c.FS, full[id], new(atomic.Bool), new(atomic.Int64)}
+			})
+		}
+		leader := w.leader(ids...)
+		w.submit(leader)
+		first := fsm.JobID(ulid.Make())
+		submit := func(id fsm.JobID) *fsm.Refusal {
+			e, leads := leader.Leading()
+			if !leads {
+				t.Fatal("the leader has changed")
+			}
+			answers, _, err := e.Submit(w.ctx, []*fsmpb.SubmitJob{{Job: id[:], Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: []byte(`1`)}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return answers[0].Refusal
+		}
+		for _, step := range []struct {
+			full    []string
+			refused bool
+		}{{[]string{"n2"}, false}, {[]string{"n2", "n3"}, true}, {ids, true}, {[]string{"n1"}, false}, {nil, false}} {
+			for id, disk := range full {
+				disk.Store(strings.Contains(strings.Join(step.full, " "), id))
+			}
+			time.Sleep(3 * peerPollInterval)
+			if r := submit(first); r != nil {
+				t.Errorf("with full disks of %v a repeated submission is answered with %v", step.full, r)
+			}
+			r := submit(fsm.JobID(ulid.Make()))
+			if (r != nil) != step.refused {
+				t.Errorf("with full disks of %v a submission is answered with %v", step.full, r)
+			}
+			if r != nil && (r.Code != fsm.CodeOverloaded || !strings.Contains(r.Message, "("+strings.Join(step.full, ", ")+"): make room")) {
+				t.Errorf("with full disks of %v the refusal is %v", step.full, r)
+			}
+			if e, _ := leader.Leading(); e != nil {
+				if _, err := e.HashState(w.ctx); err != nil {
+					t.Errorf("with full disks of %v the rest ends, too: %v", step.full, err)
+				}
+			}
+		}
+	})
+}
+
+func TestIntake_AVoterThatDoesNotAnswerIsNoneOfThoseWithRoom(t *testing.T) {
+	servers := []raft.Server{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4", Suffrage: raft.Nonvoter}}
+	for _, c := range []struct {
+		name    string
+		self    bool
+		said    []peerStatus
+		refused bool
+	}{
+		{"nobody has answered yet", false, nil, false},
+		{"one has room, one is silent", true, []peerStatus{{id: "n2"}, {id: "n4"}}, true},
+		{"one is full, one is silent", false, []peerStatus{{id: "n3", diskLow: true}}, true},
+		{"one is full", true, []peerStatus{{id: "n2"}, {id: "n3"}}, false},
+		{"one without a vote is full", false, []peerStatus{{id: "n2"}, {id: "n4", diskLow: true}}, false},
+	} {
+		n := &Node{cfg: Config{NodeID: "n1"}}
+		n.diskLow.Store(c.self)
+		for _, one := range c.said {
+			one.at = time.Now()
+			n.peers.put(one)
+		}
+		if r := n.intakeRefusal(servers); (r != nil) != c.refused {
+			t.Errorf("%s: %v", c.name, r)
+		}
+	}
+}
 
 // tinyDisk reports the space that its files leave of 64 MiB.
 type tinyDisk struct {
@@ -64,7 +144,9 @@ func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
 		accepts := func() bool {
 			_, _ = random.Read(raw)
 			id, input := fsm.JobID(ulid.Make()), `"`+base64.StdEncoding.EncodeToString(raw)+`"`
-			answers, _, err := e.Submit(w.ctx, []*fsmpb.SubmitJob{{Job: id[:], Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: []byte(input)}}})
+			answers, _, err := e.Submit(w.ctx, []*fsmpb.SubmitJob{{
+				Job: id[:], Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: []byte(input)},
+			}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// newCA makes the certificates of nodes n1 and n2 and of the client alice, in a folder.
+// newCA creates a directory with certificates for nodes n1 and n2 and the client alice.
 func newCA(t *testing.T) (dir string, ca *authority.Authority) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "certs")
@@ -46,7 +47,7 @@ func openTLS(t *testing.T, dir string) *transport.TLS {
 	return s
 }
 
-// serveBehindTLS serves one answer as a node does, and returns the address.
+// serveBehindTLS serves a fixed response with a node's TLS setup, and returns the address.
 func serveBehindTLS(t *testing.T, s *transport.TLS, any bool) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -66,7 +67,7 @@ func serveBehindTLS(t *testing.T, s *transport.TLS, any bool) string {
 	return listener.Addr().String()
 }
 
-// browser calls by the certificates of a folder; dir "": none, without TLS.
+// browser returns a client that uses the certificates in dir, or no TLS if dir is "".
 func browser(t *testing.T, dir string) *http.Client {
 	t.Helper()
 	base := &http.Transport{}
@@ -100,7 +101,7 @@ func get(c *http.Client, url string) string {
 	return fmt.Sprint(res.StatusCode, " ", strings.TrimSpace(string(body)))
 }
 
-// TestTLS_SaysWhatIsMissing: who is not let in learns why, in words.
+// A rejected client gets an error that explains why.
 func TestTLS_SaysWhatIsMissing(t *testing.T) {
 	ours, ca := newCA(t)
 	theirs, _ := newCA(t)
@@ -136,7 +137,8 @@ func TestTLS_SaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-// TestTLS_ConnectionsEndWithTheirCA goes through the three steps to a new CA, beside a connection of the old one.
+// The test goes through the three stages of a CA rotation while a connection with the old CA is
+// open.
 func TestTLS_ConnectionsEndWithTheirCA(t *testing.T) {
 	dir, ca := newCA(t)
 	s := openTLS(t, dir+"/n1")
@@ -161,5 +163,55 @@ func TestTLS_ConnectionsEndWithTheirCA(t *testing.T) {
 	}
 	if stale[authority.Trusted] != 0 || stale[authority.Signed] != 0 || stale[authority.Replaced] != 2 {
 		t.Errorf("connections closed by step: %v, want at the last those by certificates of the old CA: the first, and that of step 1", stale)
+	}
+}
+
+// With a limit of four open files, three idle connections may stay. A connection with a call in
+// flight is never closed, however old it is.
+func TestIdlers_MakeRoomAndCallsGoOn(t *testing.T) {
+	for _, http2 := range []bool{false, true} {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		end := make(chan struct{})
+		server := (&Node{cfg: Config{OpenFiles: 4}}).newServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/stream" {
+				w.(http.Flusher).Flush()
+				<-end
+			}
+		}))
+		go func() { _ = server.Serve(listener) }()
+		t.Cleanup(func() { _ = server.Close() })
+		protocols := new(http.Protocols)
+		protocols.SetHTTP1(!http2)
+		protocols.SetUnencryptedHTTP2(http2)
+		stream, err := (&http.Client{Transport: &http.Transport{Protocols: protocols}}).Get("http://" + listener.Addr().String() + "/stream")
+		if err != nil {
+			t.Fatal(err)
+		}
+		closed := make(chan error, 10)
+		for range cap(closed) {
+			conn, err := net.Dial("tcp", listener.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = conn.SetDeadline(time.Now().Add(time.Minute)) // shorter than the server's idle timeout
+			fmt.Fprint(conn, "GET /livez HTTP/1.1\r\nHost: node\r\n\r\n")
+			_, _ = conn.Read(make([]byte, 1))
+			go func() {
+				_, err := io.ReadAll(conn)
+				closed <- errors.Join(err, conn.Close())
+			}()
+		}
+		for range cap(closed) - 3 {
+			if err := <-closed; errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatal("more than three stay")
+			}
+		}
+		close(end)
+		if _, err := io.ReadAll(stream.Body); err != nil {
+			t.Errorf("the call by %s: %v", stream.Proto, err)
+		}
 	}
 }

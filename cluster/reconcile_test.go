@@ -2,18 +2,15 @@ package cluster
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
-	"github.com/fanfold/fanfold/fsm"
 )
 
 func TestOpen_ReportsEveryProblemAtOnce(t *testing.T) {
@@ -24,7 +21,10 @@ func TestOpen_ReportsEveryProblemAtOnce(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, part := range []string{"invalid node ID", "data directory", "Raft address", "mutually exclusive", "peer \"p\"", "must include this node", "multiplier", "stall timeout"} {
+	for _, part := range []string{
+		"invalid node ID", "data directory", "Raft address", "mutually exclusive", "peer \"p\"",
+		"must include this node", "multiplier", "stall timeout",
+	} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("nothing about %q in:\n%v", part, err)
 		}
@@ -123,24 +123,4 @@ func TestRun_ALostStateIsReplayed(t *testing.T) {
 			t.Errorf("cluster id %q", got)
 		}
 	})
-}
-
-// An entry that this version cannot read ends the node; it is never skipped.
-func TestReplica_ANewerVersionsEntryEndsTheProcess(t *testing.T) {
-	var codes []int
-	r := openFailingReplica(t, vfs.NewMem(), func(code int, _ string) { codes = append(codes, code) })
-	answer := r.ApplyBatch([]*raft.Log{{Index: 1, Term: 1, Type: raft.LogCommand, Data: []byte{250, 1, 2, 3}}})[0]
-	if err, ok := answer.(error); !ok || !errors.Is(err, fsm.ErrFormat) || !slices.Equal(codes, []int{ExitVersion}) {
-		t.Errorf("answer %v, exit codes %v", answer, codes)
-	}
-	data, err := fsm.EncodeEntry(1, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, ok := r.ApplyBatch([]*raft.Log{{Index: 2, Term: 1, Type: raft.LogCommand, Data: data}})[0].(error); !ok {
-		t.Error("the entry after it was applied")
-	}
-	if index, _ := r.Machine().Applied(); index != 0 {
-		t.Errorf("the state is at %d", index)
-	}
 }

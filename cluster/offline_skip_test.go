@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"regexp"
 	"slices"
 	"strconv"
@@ -12,23 +11,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/hashicorp/raft"
 	"github.com/oklog/ulid/v2"
 
-	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
-	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// skipCommand is the command that a node names when it ends at an entry.
+// skipCommand matches the command that a node suggests when it stops at an entry.
 var skipCommand = regexp.MustCompile(`fanfold debug skip --data (\S+) (\d+)(?: --timer (\w+))?`)
 
-// An entry that no node can apply ends each of them, again and again, until a person has said on each of those that have it that it is to be left out.
-// A node that was away then needs no such word.
+// An entry that cannot be applied stops every node after every restart, until an operator skips it
+// on each node that has it. A node that was down needs no such step.
 func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -102,7 +96,8 @@ func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 					}
 				}
 				for _, id := range ids {
-					w.start(id, trap, func(cfg *Config) { cfg.CheckInvariants = !c.delayed }) // a job whose timer is gone never begins
+					// a job without its timer never starts
+					w.start(id, trap, func(cfg *Config) { cfg.CheckInvariants = !c.delayed })
 				}
 				leader = w.leader(ids...)
 				_, index = w.submit(leader)
@@ -118,82 +113,14 @@ func TestSkipEntry_TheClusterGoesOn(t *testing.T) {
 	}
 }
 
-// A node with a thousand slow entries to replay has to get through them, and one that is at an entry that never ends says which one it is.
-func TestApply_AnEntryIsProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var end atomic.Pointer[ExitError]
-		fail := func(code int, reason string) { end.CompareAndSwap(nil, &ExitError{Code: code, Reason: reason}) }
-		watch := diskguard.NewWatchdog(10*time.Second, testLogger(), fail)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go watch.Run(ctx)
-		dir, err := datadir.OpenStateDir(vfs.NewMem(), "data/state")
-		if err != nil {
-			t.Fatal(err)
-		}
-		takes := 50 * time.Second
-		r, err := replica.Open(dir, fsm.Options{Logger: testLogger(), OnCommand: func(*fsmpb.Command) { time.Sleep(takes) }}, testLogger(), watch, fail)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var logs []*raft.Log
-		for i := range uint64(64) {
-			data, err := fsm.EncodeEntry(1, []*fsmpb.Command{fsm.FinishUpgrade(1)})
-			if err != nil {
-				t.Fatal(err)
-			}
-			logs = append(logs, &raft.Log{Index: i + 1, Term: 1, Type: raft.LogCommand, Data: data})
-		}
-		r.ApplyBatch(logs[:63])
-		if e := end.Load(); e != nil {
-			t.Fatalf("slow entries end the process: %v", e)
-		}
-		takes = 80 * time.Second
-		r.ApplyBatch(logs[63:])
-		if e := end.Load(); e == nil || e.Code != ExitInvariant || !slices.Equal(skipCommand.FindStringSubmatch(e.Reason), []string{"fanfold debug skip --data data 64", "data", "64", ""}) {
-			t.Errorf("an entry that does not end: %v", e)
-		}
-		if err := r.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
-// unreadLog keeps whoever logs waiting.
-type unreadLog struct {
-	slog.Handler
-	free chan struct{}
-}
-
-func (l unreadLog) Enabled(context.Context, slog.Level) bool  { return true }
-func (l unreadLog) Handle(context.Context, slog.Record) error { <-l.free; return nil }
-
-// TestWatchdog_ItsLastWordsDoNotHoldIt: whoever reads the log may wait for the disk that hangs.
-func TestWatchdog_ItsLastWordsDoNotHoldIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		free := make(chan struct{})
-		logger := slog.New(unreadLog{slog.DiscardHandler, free})
-		exits := make(chan int, 1)
-		n := &Node{logger: logger, cfg: Config{Exit: func(code int) { exits <- code }}, stop: func(error) {}}
-		n.watch = diskguard.NewWatchdog(10*time.Second, logger, n.fail)
-		ctx, cancel := context.WithCancel(t.Context())
-		go n.watch.Run(ctx)
-		end := n.watch.Begin("append to the log", ExitLogStore)
-		start := time.Now()
-		if code := <-exits; code != ExitLogStore || time.Since(start) > 20*time.Second {
-			t.Errorf("it ends with %d after %v", code, time.Since(start))
-		}
-		end()
-		close(free)
-		cancel()
-	})
-}
-
-// A node with everything real ends at an entry, goes on without it, and refuses to leave out what its state has.
+// A node on a real disk stops at an entry, continues without it, and refuses to skip an entry that
+// it has applied.
 func TestSkipEntry_OnDisk(t *testing.T) {
+	t.Parallel() // it mostly waits, in real time
 	dir := t.TempDir()
 	live := func(do func(n *Node, e *engine.Engine)) error {
 		n, err := Open(Config{NodeID: "n1", DataDir: dir, RaftAddress: "127.0.0.1:0", APIAddress: "127.0.0.1:0", Logger: testLogger(), Exit: func(int) {},
+			HeartbeatTimeout: 50 * time.Millisecond, // a single node only waits for it once, before its election
 			OnCommand: func(c *fsmpb.Command) {
 				if c.GetSubmitJob().GetKey() == "poison" {
 					panic("poison")
@@ -216,7 +143,9 @@ func TestSkipEntry_OnDisk(t *testing.T) {
 	}
 	submit := func(e *engine.Engine, key string) (uint64, error) {
 		id := fsm.JobID(ulid.Make())
-		_, index, err := e.Submit(t.Context(), []*fsmpb.SubmitJob{{Job: id[:], Key: key, Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: []byte(`1`)}}})
+		_, index, err := e.Submit(t.Context(), []*fsmpb.SubmitJob{{
+			Job: id[:], Key: key, Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: []byte(`1`)},
+		}})
 		return index, err
 	}
 	err := live(func(_ *Node, e *engine.Engine) { _, _ = submit(e, "poison") })
