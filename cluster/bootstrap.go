@@ -106,7 +106,8 @@ func (n *Node) pollSeeds(ctx context.Context) (poll peerPoll, err error) {
 			}
 		case status.ClusterId != "":
 			poll.cluster = true
-			if poll.joined, err = n.prepareJoin(ctx, address); poll.joined || errors.Is(err, ErrMisfit) {
+			poll.joined, err = n.prepareJoin(ctx, address)
+			if poll.joined || errors.Is(err, ErrMisfit) {
 				return poll, err
 			}
 			err = fmt.Errorf("node %s has the data of cluster %s, but joining it failed: %w", status.NodeId, status.ClusterId, err)

@@ -55,8 +55,8 @@ type Config struct {
 	APIAdvertise  string // host:port that clients and other nodes dial; the listener's address
 
 	// Peers bootstrap a new cluster together. Each is started with the same list, which includes
-	// itself. If Peers and Join are both empty, the node bootstraps a single-node cluster. Peers
-	// are not bootstrapped again when the data directory already belongs to a cluster.
+	// itself. If Peers and Join are both empty, the node bootstraps a single-node cluster.
+	// Ignored when the data directory already belongs to a cluster.
 	Peers []Peer
 	// WaitForPeers bootstraps a cluster only when all Peers respond and have no data. By default a
 	// majority is enough, so nodes that lost their disks can start an empty cluster while the node

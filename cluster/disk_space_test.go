@@ -131,7 +131,7 @@ func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
 		disks := map[string]tinyDisk{}
 		for _, id := range ids {
 			w.start(id, func(c *Config) {
-				disks[id] = tinyDisk{c.FS, c.DataDir}
+				disks[id] = tinyDisk{vfs.NewMem(), c.DataDir} // a crashable one would copy a file at each sync
 				c.FS, c.CheckInvariants = disks[id], false
 			})
 		}

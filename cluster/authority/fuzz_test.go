@@ -12,8 +12,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// FuzzFolder changes one file of a node's folder, as text or within its PEM; the first byte says
-// which and how. The node is refused, or has the certificate that the CA has signed.
+// FuzzFolder mutates one file of a node's certificate directory, as text or inside its PEM block;
+// the first byte selects which and how. Loading must fail, or give the certificate that the CA
+// signed.
 func FuzzFolder(f *testing.F) {
 	a, err := Create(f.TempDir())
 	if err != nil {

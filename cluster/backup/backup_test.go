@@ -54,7 +54,7 @@ func read(file, secret []byte) ([]byte, error) {
 	return io.ReadAll(r)
 }
 
-// noise does not get smaller by compression.
+// noise returns incompressible bytes.
 func noise(n int) []byte {
 	all, x := make([]byte, n), uint32(1)
 	for i := range all {
@@ -76,8 +76,7 @@ func TestBackup_IsReadAsItWasWritten(t *testing.T) {
 	}
 }
 
-// TestBackup_WhatWasChangedIsRefused cuts an encrypted backup at many places, changes it, and
-// leaves a piece out.
+// The test truncates an encrypted backup at many offsets, modifies it, and removes a chunk.
 func TestBackup_WhatWasChangedIsRefused(t *testing.T) {
 	secret := []byte("correct horse battery staple")
 	file := write(t, noise(2*chunk+100), secret)

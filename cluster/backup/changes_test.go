@@ -25,7 +25,7 @@ func TestReadChanges_BytesOfFormat1(t *testing.T) {
 	}
 }
 
-// TestKey_FilesThatShareItAreEncryptedEachByItsOwn: their nonces are the same.
+// Files that share a Key use the same nonces, so each needs its own derived key.
 func TestKey_FilesThatShareItAreEncryptedEachByItsOwn(t *testing.T) {
 	key, again := NewKey([]byte("correct horse")), NewKey([]byte("correct horse\n"))
 	begins := map[string]bool{}

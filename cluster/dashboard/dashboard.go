@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -24,6 +25,12 @@ var assets embed.FS
 
 //go:embed pages/*.html
 var templates embed.FS
+
+// parsedTemplates parses the templates on first use, so that a node that serves no page does not
+// pay for them.
+var parsedTemplates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(functions).ParseFS(templates, "pages/*.html"))
+})
 
 // Path is the URL prefix of the dashboard.
 const Path = "/ui/"
@@ -88,10 +95,9 @@ type dashboard struct {
 	api   apiv1connect.FanfoldHandler
 	pages map[string]page // by file name
 	order []string
-	tmpl  *template.Template
 	live  chan struct{} // semaphore that limits the live streams
 
-	streams apiv1connect.FanfoldClient
+	streams func() apiv1connect.FanfoldClient
 	clocks  clocks
 }
 
@@ -135,7 +141,6 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 	} {
 		d.pages[p.name], d.order = p.page, append(d.order, p.name)
 	}
-	d.tmpl = template.Must(template.New("").Funcs(functions).ParseFS(templates, "pages/*.html"))
 	files, err := fs.Sub(assets, "assets")
 	if err != nil {
 		panic(err) // the directory is embedded
@@ -261,7 +266,7 @@ func (d *dashboard) load(r *http.Request, name string, p page, state *pageState)
 
 func (d *dashboard) render(w interface{ Write([]byte) (int, error) }, name string, f *frame) {
 	var out bytes.Buffer // so that a failing template sends no partial page
-	if err := d.tmpl.ExecuteTemplate(&out, name, f); err != nil {
+	if err := parsedTemplates().ExecuteTemplate(&out, name, f); err != nil {
 		out.Reset()
 		out.WriteString("cannot render this page: " + template.HTMLEscapeString(err.Error()))
 	}

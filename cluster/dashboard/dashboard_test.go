@@ -24,12 +24,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// evil is a text of a user that would be markup, if pages let it.
+// evil is user data that would be markup if a page failed to escape it.
 const evil = `<script>alert("x")</script>`
 
 const id = "01ARZ3NDEKTSV4RRFFQ69G5FAV"
 
-// node answers as a node with some of everything, and notes what it was told to do.
+// node is a fake API that has one of everything, and records the changes requested.
 type node struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	address string
@@ -189,7 +189,7 @@ func (n *node) ListSaved(context.Context, *connect.Request[apiv1.ListSavedReques
 	return answer(&apiv1.ListSavedResponse{Saved: []*apiv1.Saved{{Slot: 1, Name: evil, Data: []byte(evil)}}})
 }
 
-// ListLogs has a line more with each call.
+// ListLogs returns one more line with each call.
 func (n *node) ListLogs(_ context.Context, r *connect.Request[apiv1.ListLogsRequest]) (*connect.Response[apiv1.ListLogsResponse], error) {
 	line := &apiv1.LogLine{Text: fmt.Sprintf("line %d %s", r.Msg.GetAfter(), evil)}
 	return answer(&apiv1.ListLogsResponse{Entries: []*apiv1.TaskLogEntry{{Line: line}}, Next: r.Msg.GetAfter() + 1})
@@ -359,8 +359,7 @@ func TestPages_SayWhyTheyShowNothing(t *testing.T) {
 	}
 }
 
-// A page goes on at a node that can be reached, and only when the browser uses the addresses of the
-// nodes.
+// A page fails over to a reachable node, and only if the browser uses the nodes' own addresses.
 func TestPages_KnowWhereToGoOn(t *testing.T) {
 	n, at := serve(t)
 	if _, body := get(t, at+"jobs"); !strings.Contains(body, `data-asked="`+n.address+`" data-nodes="http://n3:7400/ui/ "`) {
@@ -425,8 +424,8 @@ func TestActions_TakeTheTokenOfThePage(t *testing.T) {
 	}
 }
 
-// The secret of a new token is in the answer to the form and nowhere else: no address, and no page
-// that is asked for again, has it.
+// A new token's secret appears only in the response to the form, not in a URL or on a reloaded
+// page.
 func TestActions_ATokenIsShownOnce(t *testing.T) {
 	n, at := serve(t)
 	_, body := get(t, at+"tokens")
@@ -482,7 +481,7 @@ func TestWebhooks_AreSetByForms(t *testing.T) {
 	}
 }
 
-// What destroys names the number that it hits.
+// A destructive action says how many jobs it affects.
 func TestActions_AskFirst(t *testing.T) {
 	_, at := serve(t)
 	if _, body := get(t, at+"dead"); !strings.Contains(body, "<summary>Delete…</summary><div><p>12 jobs will be deleted") {
@@ -542,7 +541,7 @@ func TestActions_HaveTheirControls(t *testing.T) {
 	}
 }
 
-// An act on a filter hits the jobs that were counted, and none that came later.
+// A bulk action affects the jobs that were counted, and none submitted later.
 func TestBulk_HitsWhatItHasNamed(t *testing.T) {
 	n, at := serve(t)
 	if _, body := get(t, at+"bulk?do=retry&state=FAILURE"); !strings.Contains(body, "1 job will be retried") || !strings.Contains(body, "Retry 1</button>") {
@@ -612,8 +611,8 @@ func TestForms_SayWhatTheyCannotRead(t *testing.T) {
 	}
 }
 
-// The policy allows the decoder that the browser's user has named, and nothing that a wrong address
-// could smuggle in.
+// The content security policy allows the user's decoder, and nothing that a malformed URL could
+// inject.
 func TestDecoder_IsAllowedByThePolicy(t *testing.T) {
 	_, at := serve(t)
 	defer submit(t, at, "jobs", url.Values{"do": {"decoder.set"}}) // the other tests share the browser
@@ -764,7 +763,7 @@ func TestTimeline_TheLongestWayIsMarked(t *testing.T) {
 	}
 }
 
-// The picture of a map travels as what has changed in it.
+// A map's grid is sent as changes.
 func TestMap_SendsItsPicture(t *testing.T) {
 	_, at := serve(t)
 	res, err := client.Get(at + "map?live=1&id=" + id + "&step=" + url.QueryEscape(evil))
@@ -785,7 +784,7 @@ func TestMap_SendsItsPicture(t *testing.T) {
 	t.Error("the stream has ended")
 }
 
-// A log is read on from where the last look has ended, and the page has its last lines.
+// Each refresh continues reading the log, and the page shows its last lines.
 func TestTask_ShowsTheEndOfItsLog(t *testing.T) {
 	d := &dashboard{api: &node{}}
 	seen := new(pageState)
@@ -839,8 +838,7 @@ func TestWaits_AreThoseForSignals(t *testing.T) {
 	}
 }
 
-// What ran before can be started again, as it was or with another input. What was typed stays when
-// it is refused.
+// A job can be run again with the same or another input. A rejected form keeps what was typed.
 func TestStart_IsFilledAsTheLastJobWas(t *testing.T) {
 	n, at := serve(t)
 	for page, want := range map[string]string{
@@ -898,8 +896,7 @@ func (b *busy) GetJob(context.Context, *connect.Request[apiv1.GetJobRequest]) (*
 	return answer(&apiv1.GetJobResponse{Job: j})
 }
 
-// The first answer of a large map that runs has what costs nothing to know; the stream brings the
-// rest.
+// The first response for a large running map has only the cheap parts; the stream sends the rest.
 func TestMap_ALargeOneIsThereAtOnce(t *testing.T) {
 	d := &dashboard{api: new(busy)}
 	for alone, want := range map[bool]int{true: 0, false: 1} {

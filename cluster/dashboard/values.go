@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"sync"
 
 	"connectrpc.com/connect"
 
@@ -16,10 +17,13 @@ import (
 // maxValueBytes is how much of a value a page shows.
 const maxValueBytes = 64 << 10
 
-// streams returns an in-process client of the node's own API, for streaming calls.
-func streams(api apiv1connect.FanfoldHandler) apiv1connect.FanfoldClient {
-	_, handler := apiv1connect.NewFanfoldHandler(api)
-	return apiv1connect.NewFanfoldClient(&http.Client{Transport: localTransport{handler}}, "http://inside")
+// streams returns a function that gives an in-process client of the node's own API, for streaming
+// calls. The client is created on first use.
+func streams(api apiv1connect.FanfoldHandler) func() apiv1connect.FanfoldClient {
+	return sync.OnceValue(func() apiv1connect.FanfoldClient {
+		_, handler := apiv1connect.NewFanfoldHandler(api)
+		return apiv1connect.NewFanfoldClient(&http.Client{Transport: localTransport{handler}}, "http://inside")
+	})
 }
 
 // localTransport serves requests by calling a handler. It buffers the response, and cuts it off at
@@ -66,7 +70,7 @@ type value struct {
 // read reads up to limit bytes of a job's document.
 func (d *dashboard) read(ctx context.Context, q *apiv1.ReadValueRequest, limit int) (value, error) {
 	q.Consistency = stale
-	stream, err := d.streams.ReadValue(context.WithValue(ctx, limitKey{}, limit), connect.NewRequest(q))
+	stream, err := d.streams().ReadValue(context.WithValue(ctx, limitKey{}, limit), connect.NewRequest(q))
 	if err != nil {
 		return value{}, err
 	}

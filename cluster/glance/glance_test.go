@@ -16,7 +16,7 @@ func TestMeter_RatesAreOfEachSecondSinceTheLastLook(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		got := m.Next(&apiv1.Counters{JobsSubmitted: 110, JobsSucceeded: 4, JobsFailed: 2, Failures: 1})
-		if want := (Rates{Submitted: 5, Ended: 3}); *got != want { // less than before is another cluster's
+		if want := (Rates{Submitted: 5, Ended: 3}); *got != want { // a lower count comes from another cluster
 			t.Errorf("%+v, want %+v", *got, want)
 		}
 	})

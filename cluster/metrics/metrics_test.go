@@ -136,7 +136,7 @@ func TestMetrics_NoCounterIsForgotten(t *testing.T) {
 	}
 }
 
-// restarted is a follower whose state is one of the past.
+// restarted is a follower that has not caught up.
 type restarted struct {
 	node
 	status *api.Status
@@ -144,7 +144,7 @@ type restarted struct {
 
 func (n restarted) Status() api.Status { return *n.status }
 
-// Prometheus takes a total that has become lower for one that began anew, and adds all of it again.
+// Prometheus takes a lower total for a counter reset, and counts all of it again.
 func TestMetrics_ANodeThatCatchesUpTellsNoTotals(t *testing.T) {
 	s := api.Status{NodeID: "n2", AppliedIndex: 3}
 	h := metrics.New(restarted{newNode(t), &s})

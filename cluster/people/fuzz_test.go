@@ -9,8 +9,7 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzTake: of all that a browser may send, only a cookie counts that was written here, under this
-// name, and has not run out.
+// A cookie is accepted only if it was signed with this key, under this name, and has not expired.
 func FuzzTake(f *testing.F) {
 	now := func() time.Time { return time.Unix(1_800_000_000, 0) }
 	ours := newCookieSigner("secret", true, now)

@@ -21,7 +21,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 )
 
-// provider is one on loopback, at which everybody is signed in at once with these claims.
+// provider is a fake identity provider on loopback that signs everyone in with these claims.
 type provider struct {
 	*httptest.Server
 	keys      oidctest.Server
@@ -78,7 +78,7 @@ func newProvider(t *testing.T) *provider {
 	return p
 }
 
-// pages are a node's: who is signed in is told, and who is not is refused.
+// pages serves a node's pages, which name a signed-in user and reject others.
 func pages(t *testing.T, p *People) (address string, browser *http.Client) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/ui/{page}", func(w http.ResponseWriter, r *http.Request) {
@@ -119,8 +119,8 @@ func get(t *testing.T, browser *http.Client, address string) string {
 	return strings.TrimSpace(text.String() + string(body[:n]))
 }
 
-// TestProvider_SignsPeopleIn: the browser comes back to the page that it was at, signed in, at
-// whichever node, until the session is over.
+// The browser returns to its original page, and stays signed in on every node until the session
+// expires.
 func TestProvider_SignsPeopleIn(t *testing.T) {
 	at := newProvider(t)
 	at.claims = map[string]any{"email": "ann@example.com", "email_verified": true, "groups": []string{"staff", "ops", "others"}}
@@ -185,8 +185,8 @@ func TestProvider_AsksUserInfoForWhatTheTokenLacks(t *testing.T) {
 	}
 }
 
-// TestProvider_BelievesNothingElse: what was not asked for in this browser, what was not verified
-// or not signed, and cookies of somebody's own.
+// The node rejects a sign-in that this browser did not start, unverified or unsigned claims, and
+// forged cookies.
 func TestProvider_BelievesNothingElse(t *testing.T) {
 	at := newProvider(t)
 	p := &People{

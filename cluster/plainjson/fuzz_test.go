@@ -13,8 +13,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// FuzzUnmarshal: only JSON is taken, what protobuf's own reader takes means the same here, and what
-// was read comes back.
+// Only valid JSON is accepted, whatever protojson accepts decodes the same, and decoded messages
+// round-trip.
 func FuzzUnmarshal(f *testing.F) {
 	fuzz.Batch{Mutations: 5000, Seeds: fuzz.Texts(
 		`{"jobs":[{"graph":{"v":1,"name":"w","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"}}]},"input":{"inline":[1,{"a":"\u00e9"}]},"not_before_ms":5}]}`,

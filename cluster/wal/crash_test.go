@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cutting is a file system whose power may fail at each step of an operation: between a write and
-// the sync after it, and around a rename, a removal and the sync of a directory.
+// cutting is a file system that can lose power at each step of an operation: between a write and
+// its sync, and around a rename, a removal and the sync of a directory.
 type cutting struct {
 	*vfs.MemFS
 	step func()
@@ -51,8 +51,8 @@ type model struct {
 	floor   uint64      // what is before was removed from the front; it may be there again
 }
 
-// TestCrash_NothingAcknowledgedIsLost loses power, with a random part of what was not synced, in
-// the middle of random operations, opens what is left, and goes on with it, for many lives.
+// The test repeatedly cuts the power during random operations, keeping a random part of the
+// unsynced data, reopens the log, and continues.
 func TestCrash_NothingAcknowledgedIsLost(t *testing.T) {
 	torn, lives := 0, 0
 	for seed := uint64(0); seed < 60 || torn < 3 && seed < 600; seed++ { // a crash of a disk in memory is by chance, whatever the seed
@@ -126,8 +126,8 @@ func (m *model) step(l *Log, rng *rand.Rand, cut func() bool) error {
 	return nil
 }
 
-// settle compares what is left with what was acknowledged, and takes it for the truth from now on.
-// partial: an append was hit, and a part of it is there.
+// settle compares the reopened log with what was acknowledged, and adopts it as the model. partial
+// reports that part of an interrupted append survived.
 func (m *model) settle(l *Log) (partial bool, err error) {
 	first, _ := l.FirstIndex()
 	last, _ := l.LastIndex()

@@ -99,7 +99,7 @@ func (d *damaged) check(t *testing.T, lost int) (refused bool) {
 	return false
 }
 
-// damages are all that is done to a log. at is where, within what is used of a segment.
+// damages are the kinds of corruption. at is an offset within the used part of a segment.
 var damages = []struct {
 	name string
 	do   func(content []byte, at int64) []byte
@@ -117,8 +117,8 @@ var damages = []struct {
 	{"zeros until the end", func(b []byte, at int64) []byte { clear(b[at:]); return b }},
 }
 
-// TestDamage_WhatWasAcknowledgedIsNeverLeftOut damages a log whose process has ended, or was
-// killed, anywhere: in headers, in data, in the last append. It is refused, or nothing is missing.
+// The test corrupts a closed or crashed log anywhere: in headers, in data, in the last append. Open
+// must fail, or lose nothing.
 func TestDamage_WhatWasAcknowledgedIsNeverLeftOut(t *testing.T) {
 	for _, damage := range damages {
 		t.Run(damage.name, func(t *testing.T) {
@@ -174,8 +174,7 @@ func TestDamage_AMissingSegmentIsRefused(t *testing.T) {
 	}
 }
 
-// A mark that is not whole, or gone, says nothing: the segments tell all but damage of the last
-// append.
+// Without a valid mark, the segments still reveal all corruption except in the last append.
 func TestDamage_WithoutTheMarkTheLastAppendAloneIsLeftOut(t *testing.T) {
 	for _, spoil := range []func(t *testing.T, d *damaged){
 		func(t *testing.T, d *damaged) { do(t, d.fs.Remove("log/"+markName)) },
@@ -207,8 +206,8 @@ func TestDamage_WithoutTheMarkTheLastAppendAloneIsLeftOut(t *testing.T) {
 	}
 }
 
-// The mark that outlives a power failure is any that was ever set, and says too much of no log that
-// was acknowledged.
+// After a power failure the mark may be any earlier value, and none of those may reject an intact
+// log.
 func TestDamage_AnOlderMarkIsNone(t *testing.T) {
 	fs := fresh(t)
 	l := open(t, fs, Options{SegmentBytes: 5000})

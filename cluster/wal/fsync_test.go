@@ -10,9 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// forgetful is a file system behind a cache as Linux has it: who reads, reads the cache. A sync
-// that fails says so once and calls the pages clean, so that the next one has nothing to write and
-// says that all is well, in a new process too. Names are on the disk at once.
+// forgetful is a file system with a page cache like Linux's. Reads come from the cache. A failed
+// sync reports its error once and marks the pages clean, so the next sync succeeds without writing
+// them, even in a new process. Directory entries are durable at once.
 type forgetful struct {
 	vfs.FS
 	disk     map[string]*platter
@@ -102,9 +102,8 @@ func (f *forgetful) loseCache(t *testing.T) *forgetful {
 	return left
 }
 
-// TestFsync_WhatARestartFindsSurvivesAPowerFailure makes a sync fail in the middle of random
-// operations, which ends the process. What the next process finds it may acknowledge, so it has to
-// be on the disk when Open returns.
+// A sync fails during random operations, which ends the process. The next process may acknowledge
+// what it finds, so that must be on disk when Open returns.
 func TestFsync_WhatARestartFindsSurvivesAPowerFailure(t *testing.T) {
 	lost := 0
 	for seed := range uint64(60) {

@@ -14,9 +14,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzOpen takes its input for a mark with a segment behind it, and opens them as they are, and
-// with checksums that fit. A log that opens has every entry between its ends, and can be written
-// on.
+// FuzzOpen treats its input as a mark followed by a segment, and opens them both unchanged and with
+// corrected checksums. A log that opens must have no gap, and must accept appends.
 func FuzzOpen(f *testing.F) {
 	options := Options{SegmentBytes: 4096}
 	fs := vfs.NewMem()

@@ -213,7 +213,7 @@ func TestSegmentNumber(t *testing.T) {
 	}
 }
 
-// The bytes of a log are those of today: change the version when you change them.
+// The on-disk format is pinned. Changing these bytes requires a new version.
 func TestFormat_IsPinned(t *testing.T) {
 	fs := fresh(t)
 	l := open(t, fs, Options{})

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// TestLoad_EveryZoneIsThere: what Load gives is what package time reads.
+// Package time can read every zone that Load returns.
 func TestLoad_EveryZoneIsThere(t *testing.T) {
 	all, err := files()
 	if err != nil || len(all) < 500 {
@@ -43,8 +43,7 @@ func TestLoad_AnUnknownNameIsNamed(t *testing.T) {
 	}
 }
 
-// TestNewestOf_TakesTheMachinesWhenItIsNewer, and this program's for what that leaves out, or for
-// what is no rules.
+// A newer host database is used, except for zones that it lacks or whose files are invalid.
 func TestNewestOf_TakesTheMachinesWhenItIsNewer(t *testing.T) {
 	tokyo, _ := Load("Asia/Tokyo")
 	dir := t.TempDir()

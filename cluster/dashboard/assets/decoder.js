@@ -1,4 +1,4 @@
-// Shows values that a program has encoded as the decoder of this browser's user reads them.
+// Decodes application-encoded values by calling the user's decoder service.
 "use strict";
 {
 	const address = document.body.dataset.decoder;

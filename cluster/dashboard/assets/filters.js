@@ -1,4 +1,4 @@
-// Filters of the jobs that this browser keeps, as links: an address has all of a filter.
+// Saves job filters in this browser as links, because a URL holds the whole filter.
 "use strict";
 {
 	const box = document.getElementById("filters");

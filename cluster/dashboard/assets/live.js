@@ -1,8 +1,8 @@
-// Puts what has changed in the place of what is shown. Without it the page is what it was when it was opened.
+// Applies live updates to the page. Without this script the page stays as it was loaded.
 "use strict";
 const main = document.querySelector("main");
 const button = document.getElementById("live");
-// a proxy may have asked the node by an address that this browser does not reach
+// a proxy may have reached the node at an address that this browser cannot
 const nodes = location.host === document.body.dataset.asked ? document.body.dataset.nodes.trim().split(/\s+/).filter(Boolean) : [];
 const fields = () => [...main.querySelectorAll("input, select, textarea")].map((e) => `${e.value} ${e.checked}`).join("\n");
 let empty = fields(); // as the page came
@@ -11,7 +11,7 @@ let failures = 0;
 let stream, again;
 
 function show(html) {
-	// who answers a question or fills in a form is not disturbed
+	// do not disturb a user who is confirming an action or filling in a form
 	const at = document.activeElement;
 	if (paused || fields() !== empty || main.querySelector("details[open]:not(.json *)") || (main.contains(at) && at.matches("input:not([type=checkbox]), select, textarea"))) return;
 	const reachable = () => [...main.querySelectorAll("a, button, summary, input, [tabindex]")];
@@ -34,7 +34,7 @@ function connect() {
 	stream.onmessage = (message) => { failures = 0; show(JSON.parse(message.data)); };
 	stream.addEventListener("cells", (message) => document.dispatchEvent(new CustomEvent("cells", { detail: { news: JSON.parse(message.data), paused } }))); // for map.js
 	stream.onerror = () => {
-		// a browser gives up after an answer that is no stream, so it is asked again by hand
+		// browsers do not reconnect after a response that is not a stream, so retry here
 		stream.close();
 		failures++;
 		if (failures > 2 && nodes.length > 0) {
@@ -45,7 +45,7 @@ function connect() {
 	};
 }
 
-// A page that nobody sees needs no news, and a browser has six connections to a server: the seventh tab would wait for ever.
+// Hidden tabs close their streams: a browser allows six connections per server, so a seventh tab would hang.
 function follow() {
 	clearTimeout(again);
 	stream?.close();

@@ -1,4 +1,4 @@
-// Draws the items of a map, a point or a square each, from what the page's stream says has changed.
+// Draws the items of a map, a pixel or a square each, from the changes in the page's stream.
 "use strict";
 {
 	const names = ["is waiting", "is done", "was discarded", "is running", "is waiting to retry", "is dead"];
@@ -33,7 +33,7 @@
 
 	let drawing = false, again = false;
 
-	// A million items take some time to draw, so it is done in bands, and the browser has its turn between them.
+	// A million items take some time to draw, so draw in bands, and yield to the browser between them.
 	async function draw() {
 		again = true;
 		if (drawing) return;

@@ -15,8 +15,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// node has a map in the way that a cluster has it: records of some items, in their order, and
-// results of those that are done.
+// node is a fake API with one map: ordered records of some items, and attempts of the finished
+// ones.
 type node struct {
 	tasks    []*apiv1.TaskStatus
 	attempts []*apiv1.Attempt
@@ -88,7 +88,7 @@ func TestPicture_ItemsWithoutRecordsAreDoneUpToOneAndWaitFromThere(t *testing.T)
 	}
 }
 
-// Whoever applies the changes has the newest picture.
+// Applying the changes to the old picture gives the new one.
 func TestPicture_ChangesLeadFromOneToTheNext(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	const total = 60
@@ -166,7 +166,7 @@ func TestClock_KnowsAllOnceItHasBeenThrough(t *testing.T) {
 	}
 }
 
-// The quantiles are those of a sorted list, within the part of a time that is not kept.
+// The quantiles match those of a sorted list, within the resolution of the buckets.
 func TestSums_QuantilesAreNear(t *testing.T) {
 	var s sums
 	var all []int64
@@ -187,7 +187,7 @@ func TestSums_QuantilesAreNear(t *testing.T) {
 	}
 }
 
-// fast is a map that begins a page of items while one is read.
+// fast is a map that starts a page of items while one is read.
 type fast struct {
 	node
 	pages int

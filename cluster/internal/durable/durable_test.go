@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// deadly ends the process before a directory is synced.
+// deadly simulates a crash before a directory is synced.
 type deadly struct {
 	vfs.FS
 	syncs int
@@ -23,8 +23,7 @@ func (d *deadly) OpenDir(name string) (vfs.File, error) {
 	return d.FS.OpenDir(name)
 }
 
-// TestMakeDir_EveryLevelOutlivesThePower: also when the process that began to make them has ended
-// at any step.
+// Every level must be durable, even if an earlier process crashed at any step of creating them.
 func TestMakeDir_EveryLevelOutlivesThePower(t *testing.T) {
 	const path = "/srv/fanfold/n1/raft/log"
 	for syncs := range 7 {

@@ -14,8 +14,8 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
-// Whatever becomes of the bytes of a log, reading it gives what was written, or says that it is
-// damaged. Bolt by itself panics, faults, or gives another entry.
+// After any corruption, reading the log must return what was written or report corruption. Bolt
+// alone panics, faults, or returns another entry.
 func TestChecksumLog_ADamagedFileNeverGivesAnotherEntry(t *testing.T) {
 	dir := t.TempDir()
 	stores, err := boltStores(dir)
@@ -72,12 +72,12 @@ func TestChecksumLog_ADamagedFileNeverGivesAnotherEntry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if refused < 15 || read < 15 { // of what is not in use nobody cares
+	if refused < 15 || read < 15 { // unused bytes do not matter
 		t.Errorf("of 150 damages %d were found, %d did not matter", refused, read)
 	}
 }
 
-// readWhole reads a log as a node does that starts, and returns what is wrong with it.
+// readWhole reads a log as a starting node does, and returns the first problem.
 func readWhole(path string) error {
 	if err := checkBolt(path, checkLogKey); err != nil {
 		return err
@@ -129,9 +129,8 @@ func (s *interrupted) GetLog(index uint64, l *raft.Log) error {
 func (s *interrupted) FirstIndex() (uint64, error) { s.before(); return s.LogStore.FirstIndex() }
 func (s *interrupted) LastIndex() (uint64, error)  { s.before(); return s.LogStore.LastIndex() }
 
-// TestChecksumLog_WhatIsCutBesideAReadIsNoDamage lets a deposed leader cut its log, and write it
-// anew, at every moment of a read. The entries of before have no checksums, as an old program wrote
-// them.
+// A deposed leader truncates and rewrites its log at every point of a concurrent read. The earlier
+// entries have no checksums, as if an older binary wrote them.
 func TestChecksumLog_WhatIsCutBesideAReadIsNoDamage(t *testing.T) {
 	for _, old := range []bool{false, true} {
 		for cut := 1; cut <= 7; cut++ {

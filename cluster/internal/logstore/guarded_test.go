@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
@@ -175,8 +176,11 @@ func TestBoltLogs_ASecondProcessIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stores.Close()
-	// A lock of the same process excludes too: bolt locks the open file.
-	if _, err := boltStores(dir); err == nil || !strings.Contains(err.Error(), "data directory is in use by another process") {
-		t.Errorf("error %v", err)
-	}
+	// Bolt locks the open file, so a second open in the same process is excluded too. It retries
+	// for three seconds, which pass in virtual time.
+	synctest.Test(t, func(t *testing.T) {
+		if _, err := boltStores(dir); err == nil || !strings.Contains(err.Error(), "data directory is in use by another process") {
+			t.Errorf("error %v", err)
+		}
+	})
 }

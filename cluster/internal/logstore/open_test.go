@@ -139,8 +139,7 @@ func TestWALLogs_DamageIsCorruption(t *testing.T) {
 	}
 }
 
-// BenchmarkAppend compares the two places of a log: an append of one entry, as large as 1, 100 and
-// 1,000 commands.
+// BenchmarkAppend compares the two log stores on appending one entry of 1, 100 and 1,000 commands.
 func BenchmarkAppend(b *testing.B) {
 	for _, kind := range []struct {
 		name string

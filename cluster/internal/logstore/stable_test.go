@@ -162,8 +162,7 @@ func TestStable_IsCompatibleWithOlderReleases(t *testing.T) {
 	}
 }
 
-// FuzzVotes: the bolt file of the votes is called damaged, or has the term and the vote that were
-// written.
+// The stable store's file must be reported as corrupt, or have the term and vote that were written.
 func FuzzVotes(f *testing.F) {
 	path := filepath.Join(f.TempDir(), StableFile)
 	file, err := openStable(path)

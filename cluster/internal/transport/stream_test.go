@@ -115,8 +115,7 @@ func TestStreamLayer_CloseEndsEveryConnection(t *testing.T) {
 	var _ raft.StreamLayer = server
 }
 
-// FuzzPreamble: Raft gets what comes behind the preamble of this cluster, or of a node that has
-// none yet, and nothing else.
+// Raft must get only the bytes after a preamble of this cluster, or of a node without a cluster.
 func FuzzPreamble(f *testing.F) {
 	ours := strings.Repeat("ab", 16)
 	seeds := fuzz.Texts(string(preamble(ours))+"a call", string(preamble(""))+"a call", string(preamble(strings.Repeat("ac", 16))), "GET / HTTP/1.1\r\n\r\n")

@@ -48,8 +48,8 @@ func secureOf(t *testing.T, dir string) *TLS {
 	return &TLS{folder: folder, logger: slog.New(slog.DiscardHandler), open: map[*peerConn]bool{}}
 }
 
-// TestStreamLayer_OnlyItsNodesSpeakRaft: a certificate of the CA is not enough, it has to be that
-// of a node, of this cluster, and of the one that is to be there.
+// A certificate from the CA is not enough: it must belong to a node, to a member, and to the node
+// expected at the address.
 func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 	ours, _ := newCA(t)
 	theirs, _ := newCA(t)
@@ -106,8 +106,8 @@ func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 	}
 }
 
-// TestTLS_ARemovedNodeLosesItsConnections: it was let in while it was a member. One that the list
-// does not have yet stays.
+// A removed node loses the connections that it opened as a member. A node that is not listed yet
+// keeps its own.
 func TestTLS_ARemovedNodeLosesItsConnections(t *testing.T) {
 	dir, _ := newCA(t)
 	s := secureOf(t, dir+"/n1")
@@ -131,7 +131,7 @@ func TestTLS_ARemovedNodeLosesItsConnections(t *testing.T) {
 	}
 }
 
-// TestHandshakes_TheOldestIsClosedAtTheLimit: those who only hold a connection keep nobody out.
+// Stalled handshakes must not lock other clients out.
 func TestHandshakes_TheOldestIsClosedAtTheLimit(t *testing.T) {
 	var s handshakes
 	var ends []net.Conn

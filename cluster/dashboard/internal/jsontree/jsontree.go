@@ -68,10 +68,11 @@ func (r *renderer) value(name string, v gjson.Result, comma string, depth int) b
 		r.out.WriteString("<div>" + name + span(class, line.String()) + comma + "</div>")
 		return true
 	}
-	opening, closing, state := "[", "]", ""
+	opening, closing := "[", "]"
 	if v.IsObject() {
 		opening, closing = "{", "}"
 	}
+	state := ""
 	if depth == 0 || depth < openDepth && len(members) <= openMembers {
 		state = " open"
 	}
