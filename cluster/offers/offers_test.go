@@ -35,7 +35,8 @@ func TestOf_HasEachNeedOnce(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 	g, err = dag.Decode([]byte(`{"v": 1, "name": "w", "steps": [{"name": "a", "kind": "job", "task": "inner", "input": {"op": "input"}, "graph":
-		{"v": 1, "name": "inner", "steps": [{"name": "b", "kind": "task", "task": "x", "input": {"op": "input"}, "options": {"queue": "slow"}}], "output": {"op": "step", "step": "b"}}}],
+		{"v": 1, "name": "inner", "steps": [{"name": "b", "kind": "task", "task": "x", "input": {"op": "input"},
+		"options": {"queue": "slow"}}], "output": {"op": "step", "step": "b"}}}],
 		"output": {"op": "step", "step": "a"}}`))
 	if err != nil {
 		t.Fatal(err)

@@ -43,7 +43,8 @@ func newProvider(t *testing.T) *provider {
 	mux := http.NewServeMux()
 	mux.Handle("/", &p.keys)
 	mux.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `{"issuer":"%[1]s","authorization_endpoint":"%[1]s/auth","token_endpoint":"%[1]s/token","jwks_uri":"%[1]s/keys","userinfo_endpoint":"%[1]s/me"}`, p.URL)
+		fmt.Fprintf(w, `{"issuer":"%[1]s","authorization_endpoint":"%[1]s/auth","token_endpoint":"%[1]s/token",`+
+			`"jwks_uri":"%[1]s/keys","userinfo_endpoint":"%[1]s/me"}`, p.URL)
 	})
 	mux.HandleFunc("GET /me", func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") == "Bearer x" {
@@ -136,7 +137,8 @@ func TestProvider_SignsPeopleIn(t *testing.T) {
 	if got := get(t, browser, address+"jobs"); got != "200  [] false at /ui/jobs" {
 		t.Errorf("before: %s", got)
 	}
-	if got := get(t, browser, address+"oidc?back="+url.QueryEscape("jobs?state=FAILURE")); got != "200 ann@example.com [staff ops] true at /ui/jobs?state=FAILURE" {
+	if got := get(t, browser, address+"oidc?back="+url.QueryEscape("jobs?state=FAILURE")); got !=
+		"200 ann@example.com [staff ops] true at /ui/jobs?state=FAILURE" {
 		t.Errorf("signed in: %s", got)
 	}
 	other, _ := pages(t, people())

@@ -17,7 +17,8 @@ import (
 // round-trip.
 func FuzzUnmarshal(f *testing.F) {
 	fuzz.Batch{Mutations: 5000, Seeds: fuzz.Texts(
-		`{"jobs":[{"graph":{"v":1,"name":"w","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"}}]},"input":{"inline":[1,{"a":"\u00e9"}]},"not_before_ms":5}]}`,
+		`{"jobs":[{"graph":{"v":1,"name":"w","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"}}]},`+
+			`"input":{"inline":[1,{"a":"\u00e9"}]},"not_before_ms":5}]}`,
 		"\ufeff"+`{"jobs":[{"graph":"eyJzdGVwcyI6IFsxXX0=","input":{"inline":true},"notBeforeMs":"5"}, {}]}`,
 		`{"jobs":[{"key":"k","input":{"blob":{"id":"AAAA","size":7}}},{"input":{"inline":"MQ=="}},{"input":null}]}`,
 	)}.Fuzz(f, func(t *testing.T, body []byte) {
