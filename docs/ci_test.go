@@ -6,8 +6,11 @@ import (
 	"testing"
 )
 
-// testCommand is the README's command for the tests, and the last of CI.
-const testCommand = "go test ./..."
+// buildTags is the flag that all Go commands of the README share.
+const buildTags = "-tags pebblegozstd"
+
+// testCommand is the README's command for the tests, and the last command of CI.
+const testCommand = "go test " + buildTags + " ./..."
 
 func TestCI_EndsWithTheReadmesTestCommand(t *testing.T) {
 	script := strings.TrimSpace(read(t, "../.ci/run"))
@@ -19,7 +22,17 @@ func TestCI_EndsWithTheReadmesTestCommand(t *testing.T) {
 	}
 }
 
-// TestCI_GeneratorsHaveTheVersionsOfTheLibraries: generated code belongs to the library it was generated for.
+// A command with other tags would compile everything that depends on Pebble again.
+func TestReadme_CommandsShareTheirTags(t *testing.T) {
+	commands := append(block(t, "../README.md", "go run"), block(t, "quickstart.md", "go install")[0])
+	for _, command := range commands {
+		if !strings.Contains(command, " "+buildTags+" ") {
+			t.Errorf("%q lacks %s", command, buildTags)
+		}
+	}
+}
+
+// Generated code must match the version of the library that it runs with.
 func TestCI_GeneratorsHaveTheVersionsOfTheLibraries(t *testing.T) {
 	for _, module := range []string{"google.golang.org/protobuf", "connectrpc.com/connect"} {
 		version := regexp.MustCompile(`\s` + regexp.QuoteMeta(module) + ` (v\S+)`)
