@@ -11,7 +11,7 @@ import (
 
 var goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
 
-// TestMigrate_CodeIsThatOfTheExamples: what a page shows is compiled and run, in docs/examples/migrate.
+// Each block of Go in a page must appear in docs/examples/migrate, where it is compiled and run.
 func TestMigrate_CodeIsThatOfTheExamples(t *testing.T) {
 	for _, page := range migrations(t) {
 		system := strings.TrimSuffix(path.Base(page), ".md")
@@ -33,13 +33,13 @@ func TestMigrate_CodeIsThatOfTheExamples(t *testing.T) {
 	}
 }
 
-// inSDK is a name of the SDK in a text.
+// inSDK matches a reference to a name in package sdk.
 var inSDK = regexp.MustCompile(`\bsdk\.([A-Z]\w*)`)
 
-// onClient is a method of the client in a text.
+// onClient matches a reference to a method of the client.
 var onClient = regexp.MustCompile(`\bclient\.([A-Z]\w*)`)
 
-// TestMigrate_NamesExist: the tables name what the SDK has.
+// The pages may refer only to names that the SDK has.
 func TestMigrate_NamesExist(t *testing.T) {
 	surface, _, _ := strings.Cut(read(t, "../sdk/testdata/surface.txt"), "\n# sdktest")
 	has := func(pattern, name string) bool {
@@ -60,7 +60,7 @@ func TestMigrate_NamesExist(t *testing.T) {
 	}
 }
 
-// migrations are the pages in docs/migrate.
+// migrations returns the pages in docs/migrate.
 func migrations(t *testing.T) (pages []string) {
 	t.Helper()
 	all, err := filepath.Glob("migrate/*.md")

@@ -13,6 +13,7 @@ import (
 
 // TestPython_AgainstANode runs the tests of the Python package.
 func TestPython_AgainstANode(t *testing.T) {
+	t.Parallel()
 	if out, err := python(t, node(t), "-m", "unittest", "discover", "-s", "tests").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -21,6 +22,7 @@ func TestPython_AgainstANode(t *testing.T) {
 // TestPython_ThePageRuns finds each block of the page in the examples, and runs those that need
 // only the standard library. .ci/python runs the others.
 func TestPython_ThePageRuns(t *testing.T) {
+	t.Parallel()
 	var code string
 	for _, file := range []string{"tasks.py", "submit.py", "shop.py", "test_shop.py"} {
 		code += read(t, "examples/python/"+file)
@@ -50,8 +52,9 @@ func TestPython_ThePageRuns(t *testing.T) {
 	}
 }
 
-// TestPython_AWorkerAndAClientShowTheirToken, which has the end of a line, as in a file.
+// The token ends with a newline, as it does when it is read from a file.
 func TestPython_AWorkerAndAClientShowTheirToken(t *testing.T) {
+	t.Parallel()
 	const program = `
 import base64, hashlib, threading
 from fanfold import Client, Error, Worker, task
@@ -74,6 +77,7 @@ var pythonBlock = regexp.MustCompile("(?s)```python\n(.*?)```")
 
 // TestPython_PipInstallsTheFolder needs no network.
 func TestPython_PipInstallsTheFolder(t *testing.T) {
+	t.Parallel()
 	if err := python(t, "", "-m", "pip", "--version").Run(); err != nil {
 		t.Skip("python3 has no pip")
 	}
@@ -88,7 +92,7 @@ func TestPython_PipInstallsTheFolder(t *testing.T) {
 	}
 }
 
-// python is a run of Python in the package's folder, with the address of a node.
+// python returns a command that runs Python in the SDK's directory, against the node at address.
 func python(t *testing.T, address string, args ...string) *exec.Cmd {
 	t.Helper()
 	path, err := exec.LookPath("python3")

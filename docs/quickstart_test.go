@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -18,15 +19,23 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// TestFirstSteps_AnEmptyFolderBecomesAProgram does what a reader does, outside of this checkout: the commands of the page, and the
-// program of the README pasted. Go gets the module from a proxy of files, made of this checkout, and what it needs from the module cache.
+// TestFirstSteps_AnEmptyFolderBecomesAProgram follows the quickstart outside this checkout: it runs
+// the page's commands and the README's program. Go downloads the module from a file proxy that is
+// built from this checkout, and its dependencies from the module cache.
+//
+// Go would compile the downloaded copy of the SDK from scratch, because its cache is keyed by
+// directory or module version. So unless FANFOLD_TEST_FULL is set, the test only resolves the
+// program's imports in the download, and runs the program against the checkout's packages.
 func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds a program")
 	}
+	t.Parallel()
 	proxy := t.TempDir()
 	serveModule(t, proxy)
-	run := reader(t, fileURL(proxy)+",", "GOMODCACHE="+t.TempDir(), "FANFOLD_ADDR="+node(t)) // the module stays in no cache
+	address := "FANFOLD_ADDR=" + node(t)
+	cache := "GOMODCACHE=" + t.TempDir() // keeps the fake version out of the real cache
+	user := newReader(t, fileURL(proxy)+",", cache, address)
 	steps := block(t, "quickstart.md", "go mod init")
 	if len(steps) != 2 {
 		t.Fatalf("the page has the steps %q", steps)
@@ -35,17 +44,24 @@ func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 		if !strings.Contains(read(t, "../README.md"), "\n    "+step+" ") {
 			t.Errorf("README.md does not have the step %q", step)
 		}
-		run(strings.Fields(step)...)
+		user.run(step)
 	}
-	run("paste")
+	program := user.pasteProgram()
 	last := block(t, "quickstart.md", "$ go run")
 	command, want := strings.TrimPrefix(last[0], "$ "), strings.Join(last[1:], "\n")+"\n"
-	if got := run(strings.Fields(command)...); got != want {
+	var got string
+	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+		got = user.run(command)
+	} else {
+		user.run("go list -deps .")
+		got = output(t, repository, append(buildEnv(t), address), "go", "run", program)
+	}
+	if got != want {
 		t.Errorf("%s printed %q, the page says %q", command, got, want)
 	}
 }
 
-// TestFirstSteps_AClone is the way where the module is in no proxy.
+// TestFirstSteps_AClone follows the quickstart's steps for a module that no proxy has.
 func TestFirstSteps_AClone(t *testing.T) {
 	if testing.Short() {
 		t.Skip("asks Go for all that a program needs")
@@ -54,47 +70,86 @@ func TestFirstSteps_AClone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := reader(t, "")
-	run(strings.Fields(block(t, "quickstart.md", "go mod init")[0])...)
-	run("paste")
+	user := newReader(t, "")
+	user.run(block(t, "quickstart.md", "go mod init")[0])
+	user.pasteProgram()
 	for _, step := range block(t, "quickstart.md", "go mod edit") {
-		run(strings.Fields(strings.Replace(step, "/path/to/the/clone", clone, 1))...)
+		user.run(strings.Replace(step, "/path/to/the/clone", clone, 1))
 	}
-	run("go", "list", "-deps", ".")
+	user.run("go list -deps .")
 }
 
-// reader runs commands in an empty folder. Go has modules from a proxy, if one is given, and from the module cache. The command paste
-// writes the program of the README.
-func reader(t *testing.T, proxy string, env ...string) func(command ...string) string {
+// reader is someone who follows the quickstart in an empty directory.
+type reader struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+// newReader returns a reader whose Go downloads modules from proxy (empty, or a URL and a comma),
+// then from the module cache, and then from the usual proxy: the cache of a fresh machine has only
+// what this module's own build needed.
+func newReader(t *testing.T, proxy string, env ...string) reader {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // a cold cache on a busy machine; a warm one takes seconds
-	t.Cleanup(cancel)
-	folder := t.TempDir()
-	env = append(append(os.Environ(),
-		"GOPROXY="+proxy+fileURL(filepath.Join(goEnv(t, "GOMODCACHE"), "cache", "download"))+
-			","+goEnv(t, "GOPROXY"), // what the cache of a fresh machine lacks: it has what this module's own build asked for
-		"GOSUMDB=off", "GONOPROXY=none", "GOPRIVATE=", "GOWORK=off",
-		"GOFLAGS=-modcacherw -trimpath"), // removable, and compiled once wherever the module cache is
-		env...)
-	return func(command ...string) string {
-		t.Helper()
-		if command[0] == "paste" {
-			if err := os.WriteFile(filepath.Join(folder, "main.go"), []byte(readmeProgram(t)), 0o600); err != nil {
-				t.Fatal(err)
-			}
-			return ""
-		}
-		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-		cmd.Dir, cmd.Env = folder, env
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
-		}
-		return string(out)
-	}
+	cache := fileURL(filepath.Join(goEnv(t, "GOMODCACHE"), "cache", "download"))
+	return reader{t: t, dir: t.TempDir(), env: slices.Concat(
+		buildEnv(t, "-modcacherw"), // a temporary module cache must be removable
+		[]string{
+			"GOPROXY=" + proxy + cache + "," + goEnv(t, "GOPROXY"),
+			"GOSUMDB=off", "GONOPROXY=none", "GOPRIVATE=", "GOWORK=off",
+		},
+		env,
+	)}
 }
 
-// readmeProgram is the program that readers paste.
+// run runs a command, which it splits at spaces, and returns its output.
+func (r reader) run(command string) string {
+	r.t.Helper()
+	return output(r.t, r.dir, r.env, strings.Fields(command)...)
+}
+
+// pasteProgram saves the README's program as main.go and returns the file's path.
+func (r reader) pasteProgram() string {
+	r.t.Helper()
+	path := filepath.Join(r.dir, "main.go")
+	if err := os.WriteFile(path, []byte(readmeProgram(r.t)), 0o600); err != nil {
+		r.t.Fatal(err)
+	}
+	return path
+}
+
+// output runs a command that must succeed, and returns its combined output.
+func output(t *testing.T, dir string, env []string, command ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // enough for a cold cache on a busy machine
+	defer cancel()
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Dir, cmd.Env = dir, env
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
+	}
+	return string(out)
+}
+
+// buildEnv returns an environment in which Go builds with the tags and flags of this test binary,
+// and so reuses the packages that were compiled for it. GOFLAGS also gets the given flags.
+func buildEnv(t *testing.T, flags ...string) []string {
+	t.Helper()
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		t.Fatal("the test binary has no build information")
+	}
+	flags = append(flags, "-buildvcs=false")
+	for _, s := range info.Settings {
+		if s.Key == "-tags" || s.Key == "-trimpath" || s.Key == "-race" {
+			flags = append(flags, s.Key+"="+s.Value)
+		}
+	}
+	return append(os.Environ(), "GOFLAGS="+strings.Join(flags, " "))
+}
+
+// readmeProgram returns the Go program in the README.
 func readmeProgram(t *testing.T) string {
 	t.Helper()
 	m := goBlock.FindStringSubmatch(read(t, "../README.md"))
@@ -104,7 +159,7 @@ func readmeProgram(t *testing.T) string {
 	return m[1]
 }
 
-// block is the indented lines of a page that begin with one that starts so.
+// block returns the lines of an indented block of a page, from the first one with the prefix start.
 func block(t *testing.T, page, start string) []string {
 	t.Helper()
 	lines := strings.Split(read(t, page), "\n")
@@ -123,7 +178,7 @@ func block(t *testing.T, page, start string) []string {
 	return all
 }
 
-// serveModule writes this checkout, without what only its own tests need, to a folder as GOPROXY has it.
+// serveModule writes this checkout's non-test Go files to the directory proxy, in GOPROXY's layout.
 func serveModule(t *testing.T, proxy string) {
 	t.Helper()
 	const module, version = "github.com/fanfold/fanfold", "v0.0.1"
@@ -193,7 +248,7 @@ func goEnv(t *testing.T, name string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// node starts a cluster of one, which ends with the test, and returns where it serves the API.
+// node starts a single-node cluster that stops with the test, and returns its API address.
 func node(t *testing.T, change ...func(*cluster.Config)) string {
 	t.Helper()
 	ports, err := child.Ports(2)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestRelease_EachPieceInstallsAndRuns makes a release for this machine, and does with it what people do.
+// TestRelease_EachPieceInstallsAndRuns builds a release for this machine, and installs and runs it.
 func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	if os.Getenv("CI") == "" || runtime.GOOS != "linux" {
 		t.Skip("builds the program three times, for Linux: .ci/run does")
@@ -69,7 +69,12 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	if got := run(one("root/usr/bin/fanfold"), "version"); got != version {
 		t.Errorf("the package has %q, the archive %q", got, version)
 	}
-	for _, file := range []string{"etc/fanfold.env", "usr/lib/systemd/system/fanfold.service", "usr/lib/systemd/system/fanfold-backup.service", "usr/share/bash-completion/completions/fanfold"} {
+	for _, file := range []string{
+		"etc/fanfold.env",
+		"usr/lib/systemd/system/fanfold.service",
+		"usr/lib/systemd/system/fanfold-backup.service",
+		"usr/share/bash-completion/completions/fanfold",
+	} {
 		if stat, err := os.Stat(filepath.Join(dir, "root", file)); err != nil || stat.Size() == 0 {
 			t.Errorf("%s: %v", file, err)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// secured starts a node that speaks TLS, and returns its address and the folder of a client.
+// secured starts a node with TLS, and returns its address and a client's certificate directory.
 func secured(t *testing.T) (address, folder string) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "certs")
@@ -31,8 +31,8 @@ func secured(t *testing.T) (address, folder string) {
 	return node(t, func(c *cluster.Config) { c.Certificates = filepath.Join(dir, "n1") }), folder
 }
 
-// TestSecurity_GoAndPythonWorkByCertificates: submissions, waiting and workers have connections of different kinds.
-func TestSecurity_GoAndPythonWorkByCertificates(t *testing.T) {
+// Submitting, waiting and working each use a different kind of connection.
+func TestSecurity_GoWorksByCertificates(t *testing.T) {
 	address, folder := secured(t)
 	t.Setenv("FANFOLD_TLS", folder)
 	t.Setenv("FANFOLD_ADDR", address)
@@ -58,7 +58,14 @@ func TestSecurity_GoAndPythonWorkByCertificates(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
-	if out, err := python(t, address, "-m", "unittest", "discover", "-s", "tests", "-p", "test_worker.py").CombinedOutput(); err != nil {
+}
+
+func TestSecurity_PythonWorksByCertificates(t *testing.T) {
+	t.Parallel()
+	address, folder := secured(t)
+	tests := python(t, address, "-m", "unittest", "discover", "-s", "tests", "-p", "test_worker.py")
+	tests.Env = append(tests.Env, "FANFOLD_TLS="+folder)
+	if out, err := tests.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -8,13 +8,14 @@ import (
 	"testing"
 )
 
-// indentedGo finds statements in indented text, which no compiler has seen.
+// indentedGo matches Go statements in indented blocks, which no test compiles.
 var indentedGo = regexp.MustCompile(`(?m)^    +(?:func |var |return |.* := ).*$`)
 
-// fenced is a block that says what language it is in.
+// fenced matches a code block that names its language.
 var fenced = regexp.MustCompile("(?s)```\\w.*?```")
 
-// TestPages_CodeIsThatOfTheExamples: what a page shows is compiled and run, in docs/examples. How far it is indented is the page's choice.
+// Each block of Go in a page must appear in docs/examples, where it is compiled and run. Its
+// indentation may differ.
 func TestPages_CodeIsThatOfTheExamples(t *testing.T) {
 	unindented := func(code string) string { return "\n" + strings.ReplaceAll(code, "\t", "") }
 	var code strings.Builder
