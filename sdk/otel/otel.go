@@ -85,7 +85,8 @@ func (t *Tracer) Submit(ctx context.Context, s *sdk.Submission) error {
 	return nil
 }
 
-// describeGraph names the span after the workflow. The destination is known only if the graph names it.
+// describeGraph names the span after the workflow, and sets its destination if the graph's first
+// step names a queue.
 func describeGraph(span trace.Span, encoded []byte) {
 	var graph struct {
 		Name  string
@@ -142,7 +143,8 @@ func (t *Tracer) Run(ctx context.Context, input []byte, next sdk.Handler) (resul
 var errPanicked = errors.New("the handler panicked; the attempt history has the stack")
 
 func (t *Tracer) start(ctx context.Context, info sdk.TaskInfo, options ...trace.SpanStartOption) (context.Context, trace.Span) {
-	return t.tracer.Start(ctx, info.Task, append(options, trace.WithSpanKind(trace.SpanKindConsumer), messaging("process", "process", info.Job), trace.WithAttributes(
+	options = append(options, trace.WithSpanKind(trace.SpanKindConsumer), messaging("process", "process", info.Job))
+	return t.tracer.Start(ctx, info.Task, append(options, trace.WithAttributes(
 		attribute.String("messaging.destination.name", info.Queue),
 		attribute.String("messaging.client.id", info.Worker),
 		attribute.String("fanfold.job", info.Job),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -116,6 +117,10 @@ func TestBuy_IsAllOrNothing(t *testing.T) {
 }
 
 func TestSubscription(t *testing.T) {
+	wantBills := 2 // an idle node takes more than a second of CPU time for each virtual month
+	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+		wantBills = 10
+	}
 	synctest.Test(t, func(t *testing.T) {
 		cluster := sdktest.NewCluster(t, 1)
 		cluster.StartWorker(sdk.WorkerConfig{}, Subscription)
@@ -123,7 +128,7 @@ func TestSubscription(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(300 * day) // billed ten times
+		time.Sleep(time.Duration(15+30*(wantBills-1)) * day) // the first bill is due after 14 days
 		status, err := job.Status(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -137,7 +142,7 @@ func TestSubscription(t *testing.T) {
 		if err := Left.Send(t.Context(), cluster.Client(), sdk.ToSubject(7), "too dear"); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := job.Await(t.Context()); got != "left" || err != nil || bills != 10 {
+		if got, err := job.Await(t.Context()); got != "left" || err != nil || bills != wantBills {
 			t.Errorf("%s after %d bills, %v", got, bills, err)
 		}
 	})

@@ -27,7 +27,7 @@ func backup(ctx context.Context, files []string) (int, error) {
 	return done, nil
 }
 
-// copyFile stands for the work.
+// copyFile stands in for the real work.
 var copyFile = func(context.Context, string) error { return nil }
 
 func encrypting(newKey, oldKey []byte) (*sdk.Client, error) {

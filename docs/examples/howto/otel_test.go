@@ -1,10 +1,9 @@
-package otel
+package howto_test
 
 import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -17,10 +16,11 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/otel"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// recorder is a provider that keeps the spans of sampled parents.
+// recorder is a tracer provider that records sampled spans.
 type recorder struct {
 	noop.TracerProvider
 	mu    sync.Mutex
@@ -87,18 +87,19 @@ func (r *recorder) named(name string) (found []*span) {
 	return found
 }
 
-// One trace has the caller's span, the submission, each attempt, and some items of a map: the first ones and those that failed.
+// One trace contains the caller's span, the submission, each attempt, and a map's first items and
+// failed items.
 func TestTracer_OneTraceFromTheCallerToEachAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := new(recorder)
-		tracer := New(r, Config{Items: 3})
+		tracer := otel.New(r, otel.Config{Items: 3})
 		var once sync.Once
 		plan := sdk.NewTask("plan", func(_ context.Context, n int) (all []int, err error) {
 			once.Do(func() { err = errors.New("not yet") })
 			return make([]int, n), err
 		}, sdk.Retry(sdk.RetryPolicy{First: time.Second}))
 		item := sdk.NewTask("item", func(ctx context.Context, _ int) (int, error) {
-			_, inner := r.Start(ctx, "query") // what a function calls
+			_, inner := r.Start(ctx, "query") // a span that the handler creates
 			inner.End()
 			if info := sdk.Info(ctx); info.Shard == 7 && info.Attempt == 1 {
 				return 0, errors.New("seven")
@@ -146,11 +147,49 @@ func TestTracer_OneTraceFromTheCallerToEachAttempt(t *testing.T) {
 	})
 }
 
-func ExampleNew() {
-	provider := noop.NewTracerProvider() // the program's own
-	tracer := New(provider, Config{})
-	_ = sdk.ClientConfig{OnSubmit: []sdk.SubmitInterceptor{tracer.Submit}}
-	_ = sdk.WorkerConfig{Interceptors: []sdk.Interceptor{tracer.Run}}
-	fmt.Println("traced")
-	// Output: traced
+func TestTracer_PanicAndFailedSubmitAreErrorsAndSnoozeIsNot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := new(recorder)
+		tracer := otel.New(r, otel.Config{})
+		calls := 0
+		task := sdk.NewTask("moody", func(context.Context, int) (int, error) {
+			calls++
+			switch calls {
+			case 1:
+				return 0, sdk.Snooze(time.Second)
+			case 2:
+				panic("ouch")
+			}
+			return 1, nil
+		})
+		c := sdktest.NewCluster(t, 1)
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.OnSubmit = append(cfg.OnSubmit, tracer.Submit) })
+		c.StartWorker(sdk.WorkerConfig{Interceptors: []sdk.Interceptor{tracer.Run}}, task)
+		job, err := task.Submit(t.Context(), c.Client(), 1)
+		if err == nil {
+			_, err = job.Await(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := sdk.SubmitBatch(t.Context(), c.Client(), task, []int{2}, sdk.JobID(job.ID())); err == nil {
+			t.Fatal("another input under the same ID was accepted")
+		}
+
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		want := []struct{ operation, errorType string }{
+			{"send", ""}, {"process", ""}, {"process", "*sdk.PanicError"}, {"process", ""}, {"send", "CONFLICT"},
+		}
+		if len(r.spans) != len(want) {
+			t.Fatalf("%d spans, want %d", len(r.spans), len(want))
+		}
+		for i, s := range r.spans {
+			a, w := s.attributes, want[i]
+			if !s.ended || (s.failed != "") != (w.errorType != "") || a["error.type"] != w.errorType ||
+				a["messaging.system"] != "fanfold" || a["messaging.operation.type"] != w.operation || a["messaging.message.id"] != job.ID() {
+				t.Errorf("span %d: ended %v, status %q, attributes %v; want %v", i, s.ended, s.failed, a, w)
+			}
+		}
+	})
 }

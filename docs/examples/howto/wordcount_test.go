@@ -1,4 +1,4 @@
-package wordcount
+package howto_test
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/docs/examples/wordcount"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -24,23 +25,23 @@ func TestWordCount(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := sdktest.Run(t, WordCount, Corpus{Root: dir, SplitBytes: 100}, sdktest.Workers(2),
-		sdktest.FailFirst(Count, 3, errors.New("disk is slow")), sdktest.LoseLease(Count, 2))
-	want := Counts{"to": 600, "be": 601, "or": 300, "not": 300, "To": 1}
+	got := sdktest.Run(t, wordcount.WordCount, wordcount.Corpus{Root: dir, SplitBytes: 100}, sdktest.Workers(2),
+		sdktest.FailFirst(wordcount.Count, 3, errors.New("disk is slow")), sdktest.LoseLease(wordcount.Count, 2))
+	want := wordcount.Counts{"to": 600, "be": 601, "or": 300, "not": 300, "To": 1}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
 }
 
 func TestWordCount_OfAFolderThatIsNotThereFailsAtOnce(t *testing.T) {
-	_, err := sdktest.Try(t, WordCount, Corpus{Root: filepath.Join(t.TempDir(), "nothing")})
+	_, err := sdktest.Try(t, wordcount.WordCount, wordcount.Corpus{Root: filepath.Join(t.TempDir(), "nothing")})
 	if !errors.Is(err, sdk.ErrJobFailed) {
 		t.Errorf("the job ended with %v", err)
 	}
 }
 
 func TestMergeCounts_OfNothingIsEmpty(t *testing.T) {
-	got, err := MergeCounts(context.Background(), nil)
+	got, err := wordcount.MergeCounts(context.Background(), nil)
 	if err != nil || got == nil || len(got) != 0 {
 		t.Errorf("got %v, %v", got, err)
 	}

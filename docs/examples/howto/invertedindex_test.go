@@ -1,4 +1,4 @@
-package invertedindex
+package howto_test
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/docs/examples/invertedindex"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -27,7 +28,7 @@ func TestInvertedIndex(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	result := sdktest.Run(t, InvertedIndex, Corpus{Root: dir, SplitBytes: 300}, sdktest.Workers(2))
+	result := sdktest.Run(t, invertedindex.InvertedIndex, invertedindex.Corpus{Root: dir, SplitBytes: 300}, sdktest.Workers(2))
 	if diff := cmp.Diff([]string{"a.txt", "b.txt", "c/d.txt", "empty"}, result.Files); diff != "" {
 		t.Error(diff)
 	}
