@@ -4,6 +4,8 @@ plugins:
   - local: protoc-gen-go
     out: .
     opt: module=github.com/fanfold/fanfold
+  # The stubs instantiate connect.Client for every call, which is slow to compile. They cannot share
+  # one instantiation: Connect hands its type parameter to users' codecs and interceptors.
   - local: protoc-gen-connect-go
     out: .
     opt: module=github.com/fanfold/fanfold

@@ -90,7 +90,9 @@ const maxRowBytes = 16 << 20
 // It takes the options of Submit except [sdk.JobID]. [sdk.RunIn] counts from when the relay submits
 // the job. If [sdk.JobKey] or a unique key resolves the row to an existing job, no job has the
 // returned ID. An encoded job may have 16 MiB.
-func Enqueue[In, Out any](ctx context.Context, o *Outbox, tx *sql.Tx, unit sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) (id string, err error) {
+func Enqueue[In, Out any](
+	ctx context.Context, o *Outbox, tx *sql.Tx, unit sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption,
+) (id string, err error) {
 	return o.enqueue(ctx, unit, unit.Name(), in, opts, func(args ...any) error {
 		_, err := tx.ExecContext(ctx, o.insert, args...)
 		return err
@@ -105,7 +107,9 @@ type PgxTx[Tag any] interface {
 }
 
 // EnqueuePgx is [Enqueue] for a pgx transaction.
-func EnqueuePgx[In, Out, Tag any](ctx context.Context, o *Outbox, tx PgxTx[Tag], unit sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) (id string, err error) {
+func EnqueuePgx[In, Out, Tag any](
+	ctx context.Context, o *Outbox, tx PgxTx[Tag], unit sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption,
+) (id string, err error) {
 	return o.enqueue(ctx, unit, unit.Name(), in, opts, func(args ...any) error {
 		_, err := tx.Exec(ctx, o.insert, args...)
 		return err

@@ -53,7 +53,8 @@ func (o *Outbox) Relay(ctx context.Context, db *sql.DB, cfg RelayConfig) error {
 		n, err := r.step(ctx)
 		pause := cfg.PollInterval
 		if err == nil {
-			if backoff = 0; n > 0 {
+			backoff = 0
+			if n > 0 {
 				continue
 			}
 		} else if ctx.Err() == nil {

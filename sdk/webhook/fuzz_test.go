@@ -14,8 +14,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzVerify takes its input for headers, an empty line and a body. No scheme takes another body than was signed, and any body is taken
-// that is signed, with the type that encoding/json finds in it.
+// FuzzVerify parses its input as headers, an empty line and a body. Every scheme must reject a body
+// that was not signed, and accept a signed one with the event type that encoding/json finds in it.
 func FuzzVerify(f *testing.F) {
 	const stamp, original = "1800000000", `{"id":"evt_1","Type":"x","data":{"type":[1,null]},"type":"paid"}`
 	now, secrets := time.Unix(1_800_000_000, 0), [][]byte{[]byte("old"), []byte("new")}

@@ -12,21 +12,22 @@ import (
 // ErrForbidden means that a receiver's host resolves to an address that deliveries may not go to.
 var ErrForbidden = errors.New("webhook: forbidden address")
 
-// forbidden are the networks that nobody outside may make a node talk to: its own machine, its neighbours, the
-// cloud's metadata service, and the ranges that lead to these by another spelling. (IANA's special-purpose registries.)
+// forbidden lists the networks that a webhook must not reach: loopback, private networks, cloud
+// metadata services, and the ranges that translate to these. It follows IANA's special-purpose
+// address registries.
 var forbidden = prefixes(
 	"0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.0.0.0/24", "192.0.2.0/24",
 	"192.88.99.0/24", "192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/4", "240.0.0.0/4",
-	"192.31.196.0/24", "192.52.193.0/24", "192.175.48.0/24", // answered by whoever is nearest
-	"168.63.129.16/32", // a cloud's own service to its machines, at an address that looks public
+	"192.31.196.0/24", "192.52.193.0/24", "192.175.48.0/24", // anycast services
+	"168.63.129.16/32", // Azure's internal platform service, whose address looks public
 	"2001::/23", "2001:db8::/32", "2002::/16", "2620:4f:8000::/48", "3fff::/20",
 )
 
 var (
-	// public6 is all of IPv6 that is given out to the public. The rest is local, special or reserved.
+	// public6 is IPv6's global unicast range. All other addresses are local, special or reserved.
 	public6 = netip.MustParsePrefix("2000::/3")
-	// nat64 has the whole of IPv4 in its last four bytes: in networks of IPv6 alone, names of receivers that have only an IPv4
-	// address lead there (DNS64, RFC 6052).
+	// nat64 addresses embed an IPv4 address in their last four bytes. On IPv6-only networks, the
+	// names of IPv4-only receivers resolve to them (DNS64, RFC 6052).
 	nat64 = netip.MustParsePrefix("64:ff9b::/96")
 )
 
@@ -98,7 +99,7 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 		dial = (&net.Dialer{Timeout: 5 * time.Second}).DialContext
 	}
 	var failed []error
-	for _, a := range addresses[:min(len(addresses), dialMax)] {
+	for _, a := range addresses[:min(len(addresses), maxDialAttempts)] {
 		conn, err := dial(ctx, network, net.JoinHostPort(a.Unmap().String(), port))
 		if err == nil {
 			return conn, nil
@@ -108,8 +109,8 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 	return nil, errors.Join(failed...)
 }
 
-// dialMax bounds the addresses of one name that are tried.
-const dialMax = 4
+// maxDialAttempts limits how many of a host's addresses are tried.
+const maxDialAttempts = 4
 
 func (g *Guard) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	if a, err := netip.ParseAddr(host); err == nil {

@@ -11,5 +11,6 @@ func Path(namespace, source string) string {
 	return "/hooks/" + url.PathEscape(namespace) + "/" + url.PathEscape(source)
 }
 
-// special names mean something else in a path, escaped or not, to clients, proxies or net/http.
+// special reports whether clients, proxies or net/http treat name specially in a path, even if it
+// is escaped.
 func special(name string) bool { return name == "." || name == ".." || name == "/" }

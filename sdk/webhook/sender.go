@@ -40,8 +40,8 @@ type Outcome struct {
 	RetryAfter time.Duration // the delay that the receiver asked for; 0: none
 }
 
-// answerMax is how much of an answer is read, so that its connection can be used again.
-const answerMax = 64 << 10
+// maxDrainBytes limits how much of a response is read so that its connection can be reused.
+const maxDrainBytes = 64 << 10
 
 // Send makes one delivery attempt: it signs and posts body, and waits up to timeout for a response.
 // It keeps only the status and Retry-After, so that a webhook cannot be used to read other
@@ -64,7 +64,7 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 		return Outcome{Error: err.Error()}
 	}
 	defer res.Body.Close()
-	_, _ = io.CopyN(io.Discard, res.Body, answerMax)
+	_, _ = io.CopyN(io.Discard, res.Body, maxDrainBytes)
 	out := Outcome{Status: res.StatusCode}
 	switch {
 	case res.StatusCode >= 200 && res.StatusCode < 300:
@@ -78,7 +78,7 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 	return out
 }
 
-// retryAfter reads seconds or a date.
+// retryAfter parses a Retry-After header, which holds seconds or a date.
 func retryAfter(text string, now time.Time) time.Duration {
 	if seconds, err := strconv.Atoi(strings.TrimSpace(text)); err == nil && seconds > 0 {
 		return time.Duration(min(seconds, 30*24*3600)) * time.Second

@@ -29,7 +29,7 @@ const (
 
 const (
 	secretPrefix = "whsec_"
-	secretBytes  = 32 // of a secret that is made here
+	secretBytes  = 32 // the size of a generated secret
 )
 
 // NewSecret generates a secret of 32 random bytes, and returns the key and its text form.

@@ -86,7 +86,7 @@ func TestVerify_Standard(t *testing.T) {
 	}
 }
 
-// Svix sends its own names beside the standard's, or alone.
+// Svix sends its own headers, with or without the standard ones.
 func TestVerify_SvixNames(t *testing.T) {
 	now, key := time.Unix(exampleTime, 0), secret(t, Standard, exampleSecret)
 	h := http.Header{"Svix-Id": {exampleID}, "Svix-Timestamp": {fmt.Sprint(exampleTime)}, "Svix-Signature": {exampleSum}}
@@ -175,7 +175,7 @@ func TestParseSecret(t *testing.T) {
 	}
 }
 
-// TestGuard_DialsPublicAddressesOnly: every spelling of an address that is not public.
+// The guard rejects every notation of a non-public address.
 func TestGuard_DialsPublicAddressesOnly(t *testing.T) {
 	g := &Guard{}
 	for _, a := range []string{
@@ -199,7 +199,7 @@ func TestGuard_DialsPublicAddressesOnly(t *testing.T) {
 	}
 }
 
-// TestGuard_LooksAtTheAddressThatItDials: the name is resolved once, and no address of it is private.
+// The guard resolves a name once, and rejects it if any of its addresses is private.
 func TestGuard_LooksAtTheAddressThatItDials(t *testing.T) {
 	resolved, answers := 0, map[string][]string{"good": {"8.8.8.8"}, "metadata": {"169.254.169.254"}, "both": {"8.8.8.8", "127.0.0.1"}, "none": nil}
 	var dialled []string

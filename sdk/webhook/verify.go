@@ -50,11 +50,12 @@ func Verify(scheme string, h http.Header, body []byte, secrets [][]byte, now tim
 
 func verifyStandard(h http.Header, body []byte, secrets [][]byte, now time.Time, tolerance time.Duration) (Message, error) {
 	id, stamp, signatures := h.Get(HeaderID), h.Get(HeaderTimestamp), h.Get(HeaderSignature)
-	if id == "" && stamp == "" && signatures == "" { // Svix signs the same under its own names
+	if id == "" && stamp == "" && signatures == "" { // Svix uses the same scheme with its own headers
 		id, stamp, signatures = h.Get("Svix-Id"), h.Get("Svix-Timestamp"), h.Get("Svix-Signature")
 	}
 	if id == "" || stamp == "" || signatures == "" {
-		return Message{}, fmt.Errorf("%w: the headers webhook-id, webhook-timestamp and webhook-signature (or their svix- equivalents) are required", ErrIncomplete)
+		return Message{}, fmt.Errorf("%w: the headers webhook-id, webhook-timestamp and webhook-signature "+
+			"(or their svix- equivalents) are required", ErrIncomplete)
 	}
 	var sums [][]byte
 	for s := range strings.SplitSeq(signatures, " ") {
@@ -67,7 +68,7 @@ func verifyStandard(h http.Header, body []byte, secrets [][]byte, now time.Time,
 	if !signed(secrets, sums, func(s []byte) []byte { return standardSum(s, id, stamp, body) }) {
 		return Message{}, ErrSignature
 	}
-	if err := inTime(stamp, now, tolerance); err != nil {
+	if err := checkTimestamp(stamp, now, tolerance); err != nil {
 		return Message{}, err
 	}
 	_, event := fields(body)
@@ -78,7 +79,8 @@ func verifyGitHub(h http.Header, body []byte, secrets [][]byte) (Message, error)
 	m := Message{ID: h.Get("X-GitHub-Delivery"), Event: h.Get("X-GitHub-Event")}
 	text, ok := strings.CutPrefix(h.Get("X-Hub-Signature-256"), "sha256=")
 	if m.ID == "" || !ok {
-		return Message{}, fmt.Errorf("%w: the headers X-GitHub-Delivery and X-Hub-Signature-256 are required: configure a secret for the webhook", ErrIncomplete)
+		return Message{}, fmt.Errorf("%w: the headers X-GitHub-Delivery and X-Hub-Signature-256 are required: "+
+			"configure a secret for the webhook", ErrIncomplete)
 	}
 	b, _ := hex.DecodeString(text)
 	if !signed(secrets, [][]byte{b}, func(s []byte) []byte { return sum(s, body) }) {
@@ -107,7 +109,7 @@ func verifyStripe(h http.Header, body []byte, secrets [][]byte, now time.Time, t
 	if !signed(secrets, sums, func(s []byte) []byte { return sum(s, []byte(stamp+"."), body) }) {
 		return Message{}, ErrSignature
 	}
-	if err := inTime(stamp, now, tolerance); err != nil {
+	if err := checkTimestamp(stamp, now, tolerance); err != nil {
 		return Message{}, err
 	}
 	id, event := fields(body)
@@ -117,7 +119,8 @@ func verifyStripe(h http.Header, body []byte, secrets [][]byte, now time.Time, t
 	return Message{ID: id, Event: event}, nil
 }
 
-// signed compares in constant time.
+// signed reports whether any of sums is the signature for one of secrets. It compares in constant
+// time.
 func signed(secrets, sums [][]byte, want func(secret []byte) []byte) bool {
 	for _, s := range secrets {
 		w := want(s)
@@ -130,7 +133,7 @@ func signed(secrets, sums [][]byte, want func(secret []byte) []byte) bool {
 	return false
 }
 
-func inTime(stamp string, now time.Time, tolerance time.Duration) error {
+func checkTimestamp(stamp string, now time.Time, tolerance time.Duration) error {
 	seconds, err := strconv.ParseInt(stamp, 10, 64)
 	if err != nil || seconds < 0 || seconds > 1<<40 {
 		return fmt.Errorf("%w: the timestamp is not a number of seconds", ErrIncomplete)
@@ -141,10 +144,10 @@ func inTime(stamp string, now time.Time, tolerance time.Duration) error {
 	return nil
 }
 
-// fields reads the id and the type of a body, "" where there is none. A name that is written exactly so goes before others:
-// a body may have "Type" and mean something else by it. Where it has only that, it is taken for the type.
+// fields returns the "id" and "type" strings of a JSON body, or "" for a missing one. An exact name
+// takes precedence over one in another case, because a body may also have an unrelated "Type".
 func fields(body []byte) (id, event string) {
-	body = bytes.TrimPrefix(body, []byte("\xef\xbb\xbf")) // some senders mark their UTF-8
+	body = bytes.TrimPrefix(body, []byte("\xef\xbb\xbf")) // some senders add a byte order mark
 	d := json.NewDecoder(bytes.NewReader(body))
 	if t, _ := d.Token(); t != json.Delim('{') || !json.Valid(body) {
 		return "", ""
@@ -160,13 +163,13 @@ func fields(body []byte) (id, event string) {
 	return ids.text, events.text
 }
 
-// field is a text of a body that is looked for.
+// field is a string field that is searched for in a body.
 type field struct {
 	text  string
-	exact bool // its name was written as it is looked for
+	exact bool // the name matched in case too
 }
 
-// read takes the value that comes next if it is under the name that is looked for.
+// read consumes the next value if name matches want, and reports whether it did.
 func (f *field) read(d *json.Decoder, name, want string) bool {
 	exact := name == want
 	if !strings.EqualFold(name, want) || f.exact && !exact {
@@ -179,7 +182,7 @@ func (f *field) read(d *json.Decoder, name, want string) bool {
 	return true
 }
 
-// skipped is a value that nobody wants to have.
+// skipped discards a JSON value.
 type skipped struct{}
 
 func (*skipped) UnmarshalJSON([]byte) error { return nil }

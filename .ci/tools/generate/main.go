@@ -1,7 +1,8 @@
-// Command generate writes the generated code of all .proto files anew, as `buf generate` does, from the
-// Go module proxy alone and in seconds: buf itself takes minutes to build, and protoc is no Go program.
+// Command generate regenerates the code of all .proto files, as `buf generate` does. It needs only
+// the Go module proxy and takes seconds, whereas buf takes minutes to build and protoc is not a Go
+// program.
 //
-//	generate ROOT GOBIN    the repository, and the folder with the plugins
+//	generate ROOT GOBIN    the repository, and the directory with the plugins
 package main
 
 import (
@@ -21,13 +22,13 @@ import (
 	"google.golang.org/protobuf/types/pluginpb"
 )
 
-// sources are the folders of buf.yaml, each with the one folder below it that has .proto files.
+// sources lists the modules of buf.yaml, each with its subdirectory of .proto files.
 var sources = []struct{ dir, files string }{
 	{"fsm", "fsmpb"},
 	{"sdk/api", "v1"},
 }
 
-// plugins and parameter are those of buf.gen.yaml.
+// plugins and parameter must match buf.gen.yaml.
 var plugins = []string{"protoc-gen-go", "protoc-gen-connect-go", "protoc-gen-go-codecs"}
 
 const parameter = "module=github.com/fanfold/fanfold"
@@ -58,7 +59,7 @@ func run(root, bin string) error {
 	return nil
 }
 
-// compile compiles the .proto files of a folder, by name.
+// compile compiles the .proto files in dir/folder, in the order of their names.
 func compile(dir, folder string) (linker.Files, error) {
 	paths, err := filepath.Glob(filepath.Join(dir, folder, "*.proto"))
 	if err != nil {
@@ -108,7 +109,7 @@ func generate(root, plugin string, files linker.Files) error {
 	return nil
 }
 
-// describe adds a file to a request, what it imports before it, each once.
+// describe adds a file to a request, after the files that it imports. It skips those already sent.
 func describe(request *pluginpb.CodeGeneratorRequest, sent map[string]bool, file protoreflect.FileDescriptor) {
 	if sent[file.Path()] {
 		return

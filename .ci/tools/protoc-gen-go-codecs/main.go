@@ -1,5 +1,6 @@
-// Command protoc-gen-go-codecs is a plugin of protoc: protoc-gen-go-vtproto for the messages that are worth it, with a
-// check of their strings. For all messages of the product it would write 100,000 lines, and 4 MB into each binary.
+// Command protoc-gen-go-codecs is a protoc plugin that runs protoc-gen-go-vtproto for the messages
+// on hot paths, and adds a UTF-8 check of their strings. For all messages, vtproto would generate
+// 100,000 lines and add 4 MB to each binary.
 package main
 
 import (
@@ -14,9 +15,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// codecs are what is generated for a proto package.
+// codecs selects the code that is generated for a proto package.
 type codecs struct {
-	messages []protoreflect.Name // and those that are in them
+	// messages implicitly includes the messages that these contain.
+	messages []protoreflect.Name
 	features []string
 }
 
@@ -26,7 +28,7 @@ var wanted = map[protoreflect.FullName]codecs{
 		messages: []protoreflect.Name{"SubmitJob", "CompleteTask", "CompleteItems", "FailTask", "ReleaseTask"},
 		features: []string{"marshal", "size", "unmarshal", "unmarshal_unsafe", "utf8"},
 	},
-	// What each job or task costs a message of, or a part of one.
+	// The messages that are sent for every job or task.
 	"fanfold.v1": {
 		messages: []protoreflect.Name{
 			"SubmitJobsRequest", "SubmitJobsResponse", "AwaitJobsRequest", "AwaitJobsResponse", "WorkRequest", "WorkResponse",
@@ -39,7 +41,9 @@ func main() {
 	protogen.Options{}.Run(func(plugin *protogen.Plugin) error {
 		var want codecs
 		for _, f := range plugin.Files {
-			if f.Generate { // all of one package: buf and .ci/tools/generate go folder by folder
+			// All files to generate are in one package, because buf and .ci/tools/generate run the
+			// plugin once per directory.
+			if f.Generate {
 				want = wanted[f.Desc.Package()]
 			}
 		}
@@ -67,8 +71,9 @@ func main() {
 	})
 }
 
-// include adds a message, and those that its fields hold; outer are those that hold it. One that holds itself is refused:
-// the codecs read to any depth, so a message of a few MB could end a node by its stack.
+// include adds m and the messages in its fields to keep; outer lists the messages that contain m.
+// It rejects recursive messages: the generated codecs have no depth limit, so a message of a few MB
+// could overflow a node's stack.
 func include(keep map[protoreflect.FullName]bool, m *protogen.Message, outer []protoreflect.FullName) error {
 	name := m.Desc.FullName()
 	if slices.Contains(outer, name) {

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// utf8 gives each message a method ValidUTF8. The codecs of vtproto write and read strings as they come, and the
-// protobuf library refuses those that are no UTF-8: whoever uses the codecs asks this method first.
+// utf8 generates a ValidUTF8 method for each message. The protobuf library rejects strings that are
+// not UTF-8, but vtproto's codecs do not check them, so their callers use this method.
 type utf8 struct{ *generator.GeneratedFile }
 
 func init() {
@@ -37,7 +37,8 @@ func (g utf8) message(m *protogen.Message) {
 	}
 }
 
-// field writes the check of a field, if there is something to check. Getters are good for whatever is absent.
+// field generates the check of a field that contains strings. It uses the getter, which accepts a
+// nil message.
 func (g utf8) field(f *protogen.Field) {
 	get := "m.Get" + f.GoName + "()"
 	switch {
@@ -74,7 +75,7 @@ func (g utf8) check(f *protogen.Field, value string) {
 	g.P("}")
 }
 
-// hasStrings reports whether a field is a string, or a message with one somewhere in it.
+// hasStrings reports whether a field is a string, or a message that contains one at any depth.
 func hasStrings(f protoreflect.FieldDescriptor) bool {
 	m := f.Message()
 	if m == nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// in writes files below a new folder, and gives the test a store.
+// in writes files into a new directory, which it returns, and gives the test its own data store.
 func in(t *testing.T, files map[string]string) string {
 	t.Helper()
 	t.Setenv(data.AddressVariable, t.TempDir())
@@ -90,7 +90,7 @@ func TestRevenue(t *testing.T) {
 	}
 }
 
-// TestPageRank compares with the same rounds over maps.
+// TestPageRank compares the job with the same ten rounds computed in memory.
 func TestPageRank(t *testing.T) {
 	dir := in(t, map[string]string{
 		"src/a/a.go": "package a\nimport \"b\"\n", "src/a/c.go": "package a\nimport (\"b\"; \"c\")\n",
@@ -114,7 +114,8 @@ func TestPageRank(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if rows++; math.Abs(row.Value.Rank-want[row.Key]) > 1e-9 {
+		rows++
+		if math.Abs(row.Value.Rank-want[row.Key]) > 1e-9 {
 			t.Errorf("%s has the rank %v, want %v", row.Key, row.Value.Rank, want[row.Key])
 		}
 	}

@@ -26,7 +26,7 @@ type Sales struct {
 	Total  float64
 }
 
-// Revenue joins customers with their orders: both come to the reducer under the customer's id.
+// Revenue joins customers with their orders. The reducer receives both under the customer's ID.
 var Revenue = data.MapReduce("revenue",
 	func(_ context.Context, row data.Either[Customer, Order], emit func(int, data.Either[Customer, Order])) error {
 		if row.A != nil {

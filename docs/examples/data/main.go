@@ -1,5 +1,6 @@
-// Command data has map-reduce programs over files: a word count (its top ten, or CSV files), a sort, a join of two CSV files, and PageRank over the imports of
-// a Go source tree. It is worker and submitter in one process: start `fanfold dev`, then
+// Command data runs map-reduce jobs over files: a word count (the top ten, or CSV files), a sort, a
+// join of two CSV files, and PageRank over the imports of a Go source tree. It is both worker and
+// client. Start `fanfold dev`, then run one of:
 //
 //	go run ./docs/examples/data words 'books/**/*.txt'
 //	go run ./docs/examples/data words 'books/**/*.txt' counts/

@@ -24,7 +24,7 @@ type Page struct {
 	Links []string `json:"links,omitempty"`
 }
 
-// graph makes a page of each folder of Go code, with links to what it imports.
+// graph creates a page for each directory of Go code, with links to the packages that it imports.
 var graph = data.MapReduce("graph",
 	func(ctx context.Context, file data.File, emit func(string, string)) error {
 		text, err := file.Bytes(ctx)
@@ -33,7 +33,7 @@ var graph = data.MapReduce("graph",
 		}
 		parsed, err := parser.ParseFile(token.NewFileSet(), file.Path, text, parser.ImportsOnly)
 		if err != nil {
-			return nil // test data of the compiler is wrong on purpose
+			return nil // the compiler's test data has deliberate syntax errors
 		}
 		_, page, _ := strings.Cut(filepath.ToSlash(filepath.Dir(file.Path)), "/src/")
 		for _, spec := range parsed.Imports {
@@ -51,7 +51,7 @@ var graph = data.MapReduce("graph",
 		return Page{Rank: 1, Links: slices.Sorted(maps.Keys(different))}, nil
 	})
 
-// round gives a part of each page's rank to those that it links to.
+// round is one iteration: it divides each page's rank among the pages that it links to.
 var round = data.MapReduce("round",
 	func(_ context.Context, row data.Row[string, Page], emit func(string, Page)) error {
 		emit(row.Key, Page{Links: row.Value.Links})
@@ -69,12 +69,12 @@ var round = data.MapReduce("round",
 		return p, nil
 	})
 
-// again makes the result of a round the input of the next.
+// again turns the result of a round into the input of the next.
 var again = sdk.NewTask("again", func(_ context.Context, pages data.Table[string, Page]) (data.Source[data.Row[string, Page]], error) {
 	return pages.Source(), nil
 })
 
-// PageRank is one job: a MapReduce is a step like any other.
+// PageRank runs ten rounds in one job. A MapReduce can be a step of a workflow.
 var PageRank = sdk.NewWorkflow("pagerank", func(files sdk.Ref[data.Source[data.File]]) sdk.Ref[data.Table[string, Page]] {
 	pages := sdk.Then(files, graph)
 	for range 10 {

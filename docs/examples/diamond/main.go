@@ -1,6 +1,6 @@
-// Command diamond forks into two steps that run side by side and joins their results in a struct; the
-// fields are chosen by pointer, so a wrong name or type does not compile. Start `fanfold dev`, then
-// `go run ./docs/examples/diamond`.
+// Command diamond runs two steps in parallel and joins their results in a struct. The fields are
+// selected by pointer, so a wrong name or type does not compile. Start `fanfold dev`, then `go run
+// ./docs/examples/diamond`.
 package main
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Extent is where the two branches meet.
+// Extent holds the results of the two branches.
 type Extent struct {
 	Least    int
 	Greatest int

@@ -74,7 +74,8 @@ func TestSizeOfAll_ARetryRepeatsOnlyWhatFailed(t *testing.T) {
 		}
 		attempts := 0
 		for _, err := range c.Client().Attempts(t.Context(), job.ID(), sdk.AttemptFilter{Step: Size.Name()}) {
-			if attempts++; err != nil {
+			attempts++
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -1,6 +1,6 @@
-// Command failures maps over items of which some fail, in three ways: Tolerate leaves a few dead items out of the
-// result, EachSettled makes every error a value, and RunAll has a retry run only again what failed. Start `fanfold dev`,
-// then `go run ./docs/examples/failures`.
+// Command failures shows three ways to handle failed items in a map: Tolerate omits a few from the
+// result, EachSettled returns every error as a value, and RunAll lets a retry repeat only the items
+// that failed. Start `fanfold dev`, then `go run ./docs/examples/failures`.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Parse fails for good on what is not a number.
+// Parse fails permanently if its input is not a number.
 var Parse = sdk.NewTask("failures.parse", func(_ context.Context, text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil {
@@ -23,7 +23,7 @@ var Parse = sdk.NewTask("failures.parse", func(_ context.Context, text string) (
 	return n, nil
 })
 
-// Sum adds numbers up; of none it makes 0.
+// Sum adds numbers. The sum of none is 0.
 var Sum = sdk.NewTask("failures.sum", func(_ context.Context, numbers []int) (int, error) {
 	sum := 0
 	for _, n := range numbers {
@@ -32,7 +32,7 @@ var Sum = sdk.NewTask("failures.sum", func(_ context.Context, numbers []int) (in
 	return sum, nil
 })
 
-// Explain says what became of each item.
+// Explain describes the outcome of each item.
 var Explain = sdk.NewTask("failures.explain", func(_ context.Context, items []sdk.Settled[int]) ([]string, error) {
 	lines := make([]string, len(items))
 	for i, item := range items {
@@ -45,7 +45,7 @@ var Explain = sdk.NewTask("failures.explain", func(_ context.Context, items []sd
 	return lines, nil
 })
 
-// SumOfNumbers leaves out up to two items; a third dead one fails the job.
+// SumOfNumbers tolerates two failed items. A third fails the job.
 var SumOfNumbers = sdk.NewWorkflow("sum-of-numbers", func(texts sdk.Ref[[]string]) sdk.Ref[int] {
 	return sdk.Fold(sdk.Each(texts, Parse, sdk.Tolerate(2)), Sum)
 })
@@ -55,7 +55,7 @@ var Explanation = sdk.NewWorkflow("explanation", func(texts sdk.Ref[[]string]) s
 	return sdk.Then(sdk.EachSettled(texts, Parse), Explain)
 })
 
-// Size fails as long as there is no such file.
+// Size returns a file's size, and fails if the file does not exist.
 var Size = sdk.NewTask("failures.size", func(_ context.Context, path string) (int, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -92,7 +92,7 @@ func main() {
 		fmt.Println(line)
 	}
 
-	stop() // the worker finishes what it has begun, and says goodbye
+	stop() // shut the worker down gracefully
 	working.Wait()
 }
 

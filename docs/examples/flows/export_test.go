@@ -31,7 +31,8 @@ func TestExport_LeavesNoDirectoryBehind(t *testing.T) {
 			if left, err := os.ReadDir(parent); err != nil || len(left) > 0 {
 				t.Fatalf("left behind: %v, %v", left, err)
 			}
-			if Upload = upload; want != nil {
+			Upload = upload
+			if want != nil {
 				if err := job.Retry(t.Context()); err != nil {
 					t.Fatal(err)
 				}

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestExpense_ByALink: a person presses a button on the page that the mail leads to.
+// TestExpense_ByALink approves an expense on the page that the mailed link opens.
 func TestExpense_ByALink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := sdktest.NewCluster(t, 3)
@@ -30,7 +30,7 @@ func TestExpense_ByALink(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(30 * time.Hour)
-		for range 2 { // the program that reads the mail, and the person
+		for range 2 { // a mail scanner opens the link, and then the approver
 			page := read(t)(browser.Get(link))
 			if !strings.Contains(page, "bob has spent 30 EUR. Do we pay that?") || !strings.Contains(page, "Approve") {
 				t.Errorf("the page is\n%s", page)

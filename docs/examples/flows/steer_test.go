@@ -53,8 +53,8 @@ func TestCarry_ShowsWhereItIs(t *testing.T) {
 	})
 }
 
-// Jobs of two releases run side by side, those that are bound to the old one and those that are not, and some are taken over by the new one.
-// JOBS=10000 is how many; by default there are few.
+// Jobs of two releases run side by side: pinned ones, unpinned ones, and some that are rolled to
+// the new release. The environment variable JOBS sets their number, which is 100 by default.
 func TestReleases_NoStepIsStuck(t *testing.T) {
 	each := 25
 	if n, err := strconv.Atoi(os.Getenv("JOBS")); err == nil {

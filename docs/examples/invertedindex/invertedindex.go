@@ -1,6 +1,6 @@
-// Package invertedindex finds for every word the files that hold it, as a map-reduce job over all text
-// files under a folder. Its graph forks: the list of files and the index are made side by side and meet
-// in a Join. Package textfiles says what a text file and a word are.
+// Package invertedindex is a map-reduce job that finds, for every word, the text files under a
+// directory that contain it. It builds the file list and the index in parallel, and combines them
+// with a Join. Package textfiles defines text files and words.
 package invertedindex
 
 import (
@@ -12,22 +12,23 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Corpus is the input: the text files under Root, in splits of about SplitBytes (0: chosen by size).
+// Corpus is the input: the text files under Root, in splits of about SplitBytes. If that is 0, the
+// size of the corpus determines it.
 type Corpus struct {
 	Root       string `json:"root"`
 	SplitBytes int64  `json:"split_bytes,omitempty"`
 }
 
-// Index maps each word to the numbers of the files that hold it.
+// Index maps each word to the numbers of the files that contain it.
 type Index map[string]Postings
 
-// Result is an index with the names of the files that its numbers stand for.
+// Result is an index together with the file names that its numbers refer to.
 type Result struct {
 	Files []string `json:"files"`
 	Words Index    `json:"words"`
 }
 
-// Lookup lists the files that hold a word, in path order.
+// Lookup returns the files that contain a word, in path order.
 func (r Result) Lookup(word string) ([]string, error) {
 	numbers, err := r.Words[word].Files()
 	if err != nil {
@@ -105,8 +106,8 @@ func IndexSplit(ctx context.Context, split textfiles.Split) (Index, error) {
 	return words.index(), nil
 }
 
-// MergeIndexes joins indexes of neighbouring splits, in order. A file that was cut is in two of them
-// and once in the result.
+// MergeIndexes merges the indexes of adjacent splits, which must be in order. A file that spans
+// several splits appears once in the result.
 func MergeIndexes(_ context.Context, parts []Index) (Index, error) {
 	words := make(builder)
 	for _, part := range parts {

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Postings is an ascending list of file numbers in a few characters: each number is stored as its
-// distance from the one before (the first from -1), in digits of base 32, lowest first. The alphabet is
-// that of base64 for URLs; a digit of 32 or more says that another follows. It is the coding that
-// source maps use, without the sign.
+// Postings is a compact, ascending list of file numbers. Each number is stored as its distance from
+// the previous one (the first from -1), in base-32 digits with the lowest first. The alphabet is
+// base64url, and a digit of 32 or more means that another follows. This is the variable-length
+// encoding of source maps, without the sign.
 type Postings string
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
@@ -49,7 +49,7 @@ type postingsBuilder struct {
 	code []byte
 }
 
-// add notes that a file holds a word. Files must come in ascending order for each word.
+// add records that a file contains a word. For each word, files must be added in ascending order.
 func (b builder) add(word []byte, file int) error {
 	p := b[string(word)]
 	if p == nil {

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// gateway is a payment service as seen from here: it may be down, and it remembers idempotency keys.
+// gateway simulates a payment service that can be down and that deduplicates by idempotency key.
 type gateway struct {
 	mu       sync.Mutex
 	failures int // calls that still fail

@@ -1,5 +1,5 @@
-// Command order processes one order durably: the payment service may fail a few times, the worker or
-// the leader may die, and the customer is charged once. Start `fanfold dev`, then run it:
+// Command order processes one order durably. The customer is charged once, even if the payment
+// service fails a few times or the worker or the leader crashes. Start `fanfold dev`, then run:
 //
 //	go run ./docs/examples/order
 package main
@@ -16,24 +16,25 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Order is what the customer sent, Receipt what they get.
+// Order is the input of ProcessOrder, and Receipt its result.
 type (
 	Order   struct{ ID, Cents int }
 	Receipt struct{ Text string }
 )
 
-// ProcessOrder is the task, with its retry policy: after 1 s, 2 s and 4 s, then no more.
+// ProcessOrder charges an order. It is retried after 1 s, 2 s and 4 s.
 var ProcessOrder = sdk.NewTask("orders.process", process,
 	sdk.Retry(sdk.RetryPolicy{MaxAttempts: 4, First: time.Second, Factor: 2}))
 
-// payments stands for a payment service that is down for the first two calls.
+// payments stands in for a payment service that is down for the first two calls.
 var payments = &gateway{failures: 2, charged: make(map[string]int)}
 
 func process(ctx context.Context, order Order) (Receipt, error) {
 	if order.Cents <= 0 {
-		return Receipt{}, sdk.Permanent(fmt.Errorf("order %d costs nothing", order.ID)) // trying again will not help
+		return Receipt{}, sdk.Permanent(fmt.Errorf("order %d costs nothing", order.ID)) // a retry cannot succeed
 	}
-	// The key is the same in every attempt: a service that is asked twice knows that it is the same wish.
+	// The idempotency key is the same in every attempt, so the service can detect a repeated
+	// request.
 	if err := payments.charge(sdk.Key(ctx), order.Cents); err != nil {
 		return Receipt{}, err
 	}
@@ -56,7 +57,7 @@ func main() {
 	})
 
 	receipt, err := pay(ctx, client, Order{ID: 123, Cents: 4599})
-	stop() // also when it went wrong: the worker finishes what it has begun, and says goodbye
+	stop() // shut the worker down gracefully, even after an error
 	working.Wait()
 	if err != nil {
 		log.Fatal(err)

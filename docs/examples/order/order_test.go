@@ -22,8 +22,8 @@ func TestProcessOrder_IsPaidOnceAfterFailures(t *testing.T) {
 	}
 }
 
-// A worker that charges and is cut off before it can report has its order run again elsewhere: the key
-// is the same, so the customer still pays once.
+// If a worker is disconnected after charging but before reporting, the order runs again on another.
+// The idempotency key is the same, so the customer still pays once.
 func TestProcessOrder_IsPaidOnceWhenTheWorkerIsLost(t *testing.T) {
 	payments.failures, payments.charged = 0, make(map[string]int)
 	sdktest.Run(t, ProcessOrder, Order{ID: 123, Cents: 4599}, sdktest.Workers(2), sdktest.LoseLease(ProcessOrder, 1))

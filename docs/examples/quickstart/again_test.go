@@ -14,7 +14,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// TestMain_AgainAndAgain runs the program itself on a real node. What one run left open, the next would wait for.
+// TestMain_AgainAndAgain runs the program repeatedly against a real node. A session or task that one
+// run left open would delay the next.
 func TestMain_AgainAndAgain(t *testing.T) {
 	ports, err := child.Ports(2)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command quickstart is the program of the README: it counts words as a map-reduce job, and is worker and
-// submitter in one process. Start `fanfold dev`, then `go run ./docs/examples/quickstart`.
+// Command quickstart is the README's program. It counts words in a map-reduce job, as both worker
+// and client. Start `fanfold dev`, then `go run ./docs/examples/quickstart`.
 package main
 
 import (

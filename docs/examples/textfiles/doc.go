@@ -1,13 +1,14 @@
-// Package textfiles finds the text files under a folder, cuts them into splits of about equal size,
-// and yields their words. It is what the word count and the inverted index share, and knows nothing
-// of Fanfold.
+// Package textfiles finds the text files under a directory, cuts them into splits of about equal
+// size, and yields their words. The word count and the inverted index share it. It does not depend
+// on Fanfold.
 //
-// A word is a maximal run of the ASCII letters A-Z and a-z, case kept: exactly the tokens of
+// A word is a maximal run of the ASCII letters A-Z and a-z, with its case preserved. Words are
+// exactly the non-empty tokens of
 //
 //	tr -cs 'A-Za-z' '\n' <file
 //
-// under LC_ALL=C, without the empty one. Words never join over the border of two files.
+// under LC_ALL=C. A word never spans two files.
 //
-// A text file is a regular file whose first 8 KiB hold no NUL character: UTF-16 is text too, and its words are
-// those of the same text in UTF-8. Symbolic links are not followed.
+// A text file is a regular file with no NUL character in its first 8 KiB. A UTF-16 file is text
+// too, and has the same words as its UTF-8 equivalent. Symbolic links are not followed.
 package textfiles

@@ -7,27 +7,27 @@ import (
 	"unicode/utf8"
 )
 
-// sniffed is how much of a file decides whether it is text.
-const sniffed = 8 << 10
+// sniffBytes is how much of a file is read to decide whether it is text.
+const sniffBytes = 8 << 10
 
-// Corpus is the list of the text files under one folder, in the order of their paths. A file's
-// position in Files is its number.
+// Corpus lists the text files under one directory, in path order. A file's index in Files is its
+// number.
 type Corpus struct {
-	// Root is the folder, absolute, with symbolic links resolved.
+	// Root is the directory's absolute path, with symbolic links resolved.
 	Root string
-	// Files are slash-separated paths below Root, Sizes their lengths in bytes; those of File, for UTF-16.
+	// Files holds slash-separated paths relative to Root, and Sizes their sizes as [File.Size]
+	// reports them.
 	Files []string
 	Sizes []int64
 	// Bytes is the sum of Sizes.
 	Bytes int64
-	// Unreadable counts the files and folders left out because they could not be opened, or
-	// because their name is not UTF-8 and so could not travel in JSON.
+	// Unreadable counts the files and directories that were skipped because they could not be
+	// opened, or because their names are not UTF-8 and so cannot be encoded in JSON.
 	Unreadable int
 }
 
-// Find walks the folder root, or takes the single file root. It fails when root itself cannot be
-// read; what cannot be read below it is left out and counted. Two calls on an unchanged folder
-// give the same corpus.
+// Find lists the text files under root, which may also be a single file. It fails if root cannot be
+// read, and skips and counts unreadable entries below it. The result is deterministic.
 func Find(root string) (*Corpus, error) {
 	absolute, err := filepath.Abs(root)
 	if err != nil {
@@ -56,7 +56,7 @@ func Find(root string) (*Corpus, error) {
 	return c, nil
 }
 
-// add takes in one regular file if it is text.
+// add adds a regular file to the corpus if it is text.
 func (c *Corpus) add(path string) error {
 	name, err := filepath.Rel(c.Root, path)
 	if err != nil {
@@ -80,7 +80,7 @@ func (c *Corpus) add(path string) error {
 	return nil
 }
 
-// Path returns where a file of the corpus is on this machine.
+// Path returns the local path of a file of the corpus.
 func (c *Corpus) Path(file int) string {
 	return filepath.Join(c.Root, filepath.FromSlash(c.Files[file]))
 }

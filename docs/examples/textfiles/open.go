@@ -8,13 +8,15 @@ import (
 	"os"
 )
 
-// File is a text file, open. Windows and spreadsheets save UTF-16, where a character has two bytes: of such a file, File has one byte
-// for each, so that its words are where they are in others. What is no ASCII is no letter here, and a question mark stands for it.
+// File is an open text file. It presents UTF-16, which Windows and spreadsheets write, as one byte
+// per code unit, so that callers can treat all files alike. Code units outside ASCII are not
+// letters here, and read as question marks.
 type File struct {
 	file *os.File
 	size int64
-	head []byte           // up to 8 KiB, of a file that begins as UTF-16 does: two bytes
-	wide binary.ByteOrder // nil: not UTF-16
+	// head holds the file's first two bytes, or up to 8 KiB if those suggest UTF-16.
+	head      []byte
+	byteOrder binary.ByteOrder // nil: not UTF-16
 }
 
 // Open opens a text file.
@@ -24,36 +26,37 @@ func Open(path string) (*File, error) {
 		return nil, err
 	}
 	f := &File{file: file}
-	if err := f.look(); err != nil {
+	if err := f.detectEncoding(); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return f, nil
 }
 
-// look finds out what the file is in.
-func (f *File) look() error {
+// detectEncoding sets the file's size and, for UTF-16, its byte order.
+func (f *File) detectEncoding() error {
 	info, err := f.file.Stat()
 	if err != nil {
 		return err
 	}
 	f.size = info.Size()
-	if f.head, err = f.begin(2); err != nil || order(f.head, f.size) == nil {
+	f.head, err = f.readHead(2)
+	if err != nil || utf16Order(f.head, f.size) == nil {
 		return err
 	}
-	if f.head, err = f.begin(sniffed); err != nil {
+	if f.head, err = f.readHead(sniffBytes); err != nil {
 		return err
 	}
 	for i := 0; i+1 < len(f.head); i += 2 {
 		if f.head[i] == 0 && f.head[i+1] == 0 {
-			return nil // no text has this character; UTF-32 has it everywhere
+			return nil // a NUL code unit: binary data or UTF-32
 		}
 	}
-	f.wide = order(f.head, f.size)
+	f.byteOrder = utf16Order(f.head, f.size)
 	f.size /= 2
 	return nil
 }
 
-func (f *File) begin(n int) ([]byte, error) {
+func (f *File) readHead(n int) ([]byte, error) {
 	head := make([]byte, n)
 	n, err := f.file.ReadAt(head, 0)
 	if errors.Is(err, io.EOF) {
@@ -62,8 +65,9 @@ func (f *File) begin(n int) ([]byte, error) {
 	return head[:n], err
 }
 
-// order is the byte order of a file that begins as UTF-16 does: with a byte order mark, or a character of ASCII beside a NUL.
-func order(head []byte, size int64) binary.ByteOrder {
+// utf16Order returns the byte order of a file that starts like UTF-16, with a byte order mark or
+// with an ASCII character next to a NUL. It returns nil for other files.
+func utf16Order(head []byte, size int64) binary.ByteOrder {
 	text := func(b byte) bool { return b >= ' ' && b < 0x7f || b == '\t' || b == '\n' || b == '\r' }
 	switch {
 	case bytes.HasPrefix(head, []byte("\xff\xfe")):
@@ -82,26 +86,26 @@ func order(head []byte, size int64) binary.ByteOrder {
 
 // isText reports whether the beginning of the file has no NUL.
 func (f *File) isText() (bool, error) {
-	if f.wide != nil {
+	if f.byteOrder != nil {
 		return true, nil
 	}
-	head, err := f.begin(sniffed)
+	head, err := f.readHead(sniffBytes)
 	return bytes.IndexByte(head, 0) < 0, err
 }
 
-// Size is how many bytes ReadAt has.
+// Size returns the number of bytes that ReadAt can read.
 func (f *File) Size() int64 { return f.size }
 
-// ReadAt is that of io.ReaderAt.
+// ReadAt implements [io.ReaderAt].
 func (f *File) ReadAt(p []byte, at int64) (int, error) {
-	if f.wide == nil {
+	if f.byteOrder == nil {
 		return f.file.ReadAt(p, at)
 	}
 	units := make([]byte, 2*len(p))
 	n, err := f.file.ReadAt(units, 2*at)
 	for i := range n / 2 {
 		p[i] = '?'
-		if c := f.wide.Uint16(units[2*i:]); c < 0x80 {
+		if c := f.byteOrder.Uint16(units[2*i:]); c < 0x80 {
 			p[i] = byte(c)
 		}
 	}

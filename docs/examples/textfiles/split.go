@@ -10,7 +10,7 @@ import (
 const (
 	minSplit = 4 << 10
 	maxSplit = 1 << 20
-	// wantedSplits is how many splits a corpus of middling size is cut into.
+	// wantedSplits is the number of splits for a medium-sized corpus.
 	wantedSplits = 200
 	// partWeight is what one more part adds to a split, in bytes, so that a folder of a
 	// million empty files does not become one split.
@@ -23,9 +23,9 @@ type Split struct {
 	Parts []Part `json:"parts"`
 }
 
-// Part is a range of one file. The words of a part are those that begin in it: the last may reach
-// beyond its end, and letters that continue a word from before it are not its own. So every word
-// of a file belongs to exactly one of its parts, wherever the cuts fall.
+// Part is a byte range of one file. It owns the words that begin in it, even if the last one
+// extends past its end. So every word of a file belongs to exactly one part, wherever the cuts
+// fall.
 type Part struct {
 	File   int    `json:"file"` // the file's number in the corpus
 	Path   string `json:"path"` // below the split's root, slash-separated
@@ -33,7 +33,7 @@ type Part struct {
 	Length int64  `json:"length"`
 }
 
-// SplitSize is a good size of splits, in bytes: about 200 splits of 4 KiB to 1 MiB.
+// SplitSize returns the default split size in bytes. It aims at 200 splits of 4 KiB to 1 MiB.
 func (c *Corpus) SplitSize() int64 {
 	return min(max(c.Bytes/wantedSplits, minSplit), maxSplit)
 }
@@ -51,7 +51,8 @@ func (c *Corpus) Cut(size int64) []Split {
 			length := min(c.Sizes[file]-offset, max(room, 1))
 			open.Parts = append(open.Parts, Part{File: file, Path: path, Offset: offset, Length: length})
 			offset += length
-			if room -= length + partWeight; room <= 0 {
+			room -= length + partWeight
+			if room <= 0 {
 				splits = append(splits, open)
 				open, room = Split{Root: c.Root}, size
 			}
@@ -63,8 +64,8 @@ func (c *Corpus) Cut(size int64) []Split {
 	return splits
 }
 
-// Read returns the bytes of one part's words: the range, without the letters that belong to a word
-// from before it, and with those that end its last word.
+// Read returns the bytes of a part's words: its range, without the end of a word that began before
+// it, and extended to the end of its last word.
 func (s Split) Read(p Part) ([]byte, error) {
 	data, err := readPart(filepath.Join(s.Root, filepath.FromSlash(p.Path)), p.Offset, p.Length)
 	if err != nil {
@@ -91,14 +92,15 @@ func readPart(path string, offset, length int64) ([]byte, error) {
 		for skip < len(data) && letter(data[skip]) {
 			skip++
 		}
-		if data = data[skip:]; len(data) == 0 {
-			return nil, nil // one word covers the whole part: it began before
+		data = data[skip:]
+		if len(data) == 0 {
+			return nil, nil // a word that began earlier covers the whole part
 		}
 	}
 	return finishWord(f, data, offset+length)
 }
 
-// finishWord appends what follows at the given offset of the file until the last word of data ends.
+// finishWord extends data to the end of its last word, reading from the offset at.
 func finishWord(f *File, data []byte, at int64) ([]byte, error) {
 	var more [512]byte
 	for len(data) > 0 && letter(data[len(data)-1]) {

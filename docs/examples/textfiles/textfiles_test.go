@@ -99,7 +99,7 @@ func TestCut_LosesNoWord(t *testing.T) {
 	})
 }
 
-// TestFind_FilesAsWindowsSavesThem: whatever a text is saved in, its words are the same.
+// A text has the same words in every encoding.
 func TestFind_FilesAsWindowsSavesThem(t *testing.T) {
 	text := "name;town\r\nJosé;Köln\r\n" + strings.Repeat("some more words, and a long onethatiscutapart\r\n", 300)
 	wide := func(order binary.AppendByteOrder, text string) string {

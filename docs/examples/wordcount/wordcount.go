@@ -1,8 +1,8 @@
-// Package wordcount counts the words of all text files under a folder as a map-reduce job: the plan
-// cuts the files into splits, a map counts each split, and a tree of merges folds the counts while the
-// map still runs. Package textfiles says what a text file and a word are.
+// Package wordcount is a map-reduce job that counts the words of all text files under a directory.
+// A plan cuts the files into splits, a map counts each split, and a tree of merges adds up the
+// counts while the map is still running. Package textfiles defines text files and words.
 //
-// The workers must see the same folder: it is named in the job, not copied into it.
+// All workers must see the same directory, because the job contains only its path.
 package wordcount
 
 import (
@@ -15,7 +15,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Corpus is the input: the text files under Root, in splits of about SplitBytes (0: chosen by size).
+// Corpus is the input: the text files under Root, in splits of about SplitBytes. If that is 0, the
+// size of the corpus determines it.
 type Corpus struct {
 	Root       string `json:"root"`
 	SplitBytes int64  `json:"split_bytes,omitempty"`
@@ -24,8 +25,8 @@ type Corpus struct {
 // Counts is how often each word occurs.
 type Counts map[string]uint64
 
-// The tasks. A lost worker costs an attempt of its splits and nothing else, so the crash limit is
-// generous: the demo kills workers for sport.
+// The tasks. Losing a worker costs only one attempt of its splits, and the demo kills workers on
+// purpose, so the crash limit is high.
 var (
 	Plan  = sdk.NewTask("wordcount.plan", plan, policy)
 	Count = sdk.NewTask("wordcount.count", CountSplit, policy)
@@ -81,7 +82,7 @@ func CountSplit(ctx context.Context, split textfiles.Split) (Counts, error) {
 	return counts, nil
 }
 
-// MergeCounts adds counts up. It is associative, and of no counts it makes empty ones, as a fold wants.
+// MergeCounts adds up counts. As Fold requires, it is associative and accepts an empty list.
 func MergeCounts(_ context.Context, parts []Counts) (Counts, error) {
 	sum := make(Counts)
 	for _, part := range parts {

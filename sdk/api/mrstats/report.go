@@ -50,7 +50,7 @@ func (m MapReduce) steps() []*apiv1.StepStatus {
 	return []*apiv1.StepStatus{m.Plan, m.Map, m.Shuffle, m.Reduce, m.Finish}
 }
 
-// Report describes a map-reduce as far as its tasks have succeeded.
+// Report summarizes the tasks of a map-reduce that have succeeded so far.
 type Report struct {
 	Name     string   `json:"name"`
 	Phases   []Phase  `json:"phases"` // plan, map, shuffle, reduce, finish
@@ -98,7 +98,7 @@ type Partition struct {
 	Task          // zero until it is done
 }
 
-// item has the members that a report needs from the items of the four lists.
+// item holds the fields that a report reads from the results of plan, map, shuffle and reduce.
 type item struct {
 	N       int   `json:"n"`
 	Bytes   int64 `json:"bytes"`
@@ -110,11 +110,11 @@ type item struct {
 	Mapped Counters `json:"mapped"`
 }
 
-// Results returns the JSON result of a step that has a finished task, as ReadValue does. Partial is
-// to be set in that request if the step's kind is "map".
+// Results returns the JSON result of a step that has a finished task, as ReadValue does. It must
+// set Partial in that request if the step's kind is "map".
 type Results func(step *apiv1.StepStatus) ([]byte, error)
 
-// Report reads up to four step results, and returns only the errors of results.
+// Report builds the report from up to four step results. It fails only if results does.
 func (m MapReduce) Report(results Results) (Report, error) {
 	r := Report{Name: m.Name}
 	var lists [4][]item
@@ -137,7 +137,8 @@ func (m MapReduce) Report(results Results) (Report, error) {
 	}
 	r.addSplits(lists[1])
 	if m.Map.GetTotal() > maxResults {
-		if r.Incomplete = len(lists[2]) == 0; !r.Incomplete {
+		r.Incomplete = len(lists[2]) == 0
+		if !r.Incomplete {
 			r.Counters.Add(lists[2][0].Mapped)
 		}
 	}
@@ -145,7 +146,8 @@ func (m MapReduce) Report(results Results) (Report, error) {
 	return r, nil
 }
 
-// addTasks adds up a phase, and returns the items that have statistics.
+// addTasks adds a phase's counters to r, sets its elapsed time, and returns the items that have
+// statistics.
 func (r *Report) addTasks(phase *Phase, items []item) []item {
 	all := len(items)
 	items = slices.DeleteFunc(items, func(it item) bool { return it.Stats == nil })

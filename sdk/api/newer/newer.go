@@ -1,6 +1,8 @@
-// Package newer is for a client that may be newer than its node. A call that a node does not know fails by itself. A field that it does not know
-// is passed over: the job would run without its signal, the list be one of all jobs. So before the first request with such a field, the node is
-// asked what it knows. Other requests cost nothing more.
+// Package newer is the version check for a client that may be newer than its node (version skew).
+//
+// A node rejects a call that it does not know, but it ignores an unknown field: a job would run
+// without its signal, or a filtered list would contain all jobs. So before the first request that
+// uses such a field, the client asks the node for its version. Other requests cost nothing extra.
 package newer
 
 import (
@@ -15,23 +17,30 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// since is the version of the programs that know all fields below (docs/formats.md).
+// since is the first version that knows the fields checked here, except the job filters
+// (docs/formats.md).
 const since = 3
 
-// sinceJobFilters is the version that filters jobs by queue, task, fairness key and time.
+// sinceJobFilters is the first version that filters jobs by queue, task, fairness key and time.
 const sinceJobFilters = 5
 
+// node is the client of one node, with version checks.
 type node struct {
 	apiv1connect.FanfoldClient
-	version atomic.Uint32 // the newest that it has reported; if too old, it is asked again, for it may have been upgraded
+	// version caches the newest version that the node has reported. If it is too old for a request,
+	// the node is asked again, because it may have been upgraded.
+	version atomic.Uint32
 }
 
-// Than is the API of one node, which refuses with CONFLICT what the node would misunderstand. Who submits by a stream calls CheckJob and Explain.
+// Than wraps the client of one node so that requests which the node would misunderstand fail with
+// CONFLICT. Callers that submit over a stream must call [CheckJob] and [Explain] themselves.
 func Than(api apiv1connect.FanfoldClient) apiv1connect.FanfoldClient {
 	return &node{FanfoldClient: api}
 }
 
-// CheckJob returns the refusal of a job, with connect.CodeFailedPrecondition, or why the node cannot be asked. api is one that Than has made.
+// CheckJob returns an error with connect.CodeFailedPrecondition if the job uses a feature that the
+// node lacks, or the error from asking for the node's version. It checks nothing unless api was
+// returned by [Than].
 func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Job) error {
 	n, ok := api.(*node)
 	switch {
@@ -45,7 +54,8 @@ func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Jo
 	return n.need(ctx, len(job.GetOptions().GetAttributes()) > 0, "attributes of jobs")
 }
 
-// Explain rewords the refusals of graphs by an older node, which calls wrong what it does not know.
+// Explain rewrites the errors in results to suggest an upgrade if an older node rejected a graph.
+// Such a node reports the features that it does not know as invalid.
 func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*apiv1.SubmitResult) {
 	n, ok := api.(*node)
 	older := false
@@ -54,7 +64,8 @@ func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*api
 		if !ok || !ofGraph {
 			continue
 		}
-		if older = older || connect.CodeOf(n.need(ctx, true, "")) == connect.CodeFailedPrecondition; !older {
+		older = older || connect.CodeOf(n.need(ctx, true, "")) == connect.CodeFailedPrecondition
+		if !older {
 			return
 		}
 		r.Error.Message = "the node runs an older version that does not support all of this graph (" + why + "): upgrade the nodes first"
@@ -65,22 +76,24 @@ func (n *node) need(ctx context.Context, used bool, what string) error {
 	return n.needVersion(ctx, since, used, what)
 }
 
+// needVersion returns an error that names the feature what, if it is used and the node is older
+// than version.
 func (n *node) needVersion(ctx context.Context, version uint32, used bool, what string) error {
 	if !used || n.version.Load() >= version {
 		return nil
 	}
 	status, err := n.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
 	switch {
-	case connect.CodeOf(err) == connect.CodePermissionDenied: // not for this token: the call itself may be
+	case connect.CodeOf(err) == connect.CodePermissionDenied: // the token may still allow the request itself
 	case err != nil:
 		return err
 	case status.Msg.GetNewestVersion() < version:
 		text := "node " + status.Msg.GetNodeId() + " runs an older version that does not support " + what + ": upgrade the nodes first"
-		refusal := connect.NewError(connect.CodeFailedPrecondition, errors.New(text))
+		rejection := connect.NewError(connect.CodeFailedPrecondition, errors.New(text))
 		if detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: "CONFLICT", Message: text}); err == nil {
-			refusal.AddDetail(detail)
+			rejection.AddDetail(detail)
 		}
-		return refusal
+		return rejection
 	}
 	if err == nil {
 		version = status.Msg.GetNewestVersion()

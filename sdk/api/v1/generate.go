@@ -1,5 +1,5 @@
-// Package apiv1 holds the generated protobuf messages of a Fanfold node's API: no behaviour.
-// fanfold.proto beside this file is the reference.
+// Package apiv1 contains the generated protobuf messages of a Fanfold node's API. The reference is
+// fanfold.proto in this directory.
 package apiv1
 
 //go:generate sh -c "cd ../../.. && buf generate"

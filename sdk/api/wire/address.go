@@ -25,7 +25,8 @@ func BaseURL(address string) (string, error) {
 	return u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/"), nil
 }
 
-// SecureURL is BaseURL for who has certificates for the nodes: an address without a scheme is https://.
+// SecureURL is like [BaseURL] for a client with TLS certificates: the default scheme is https, and
+// http is an error.
 func SecureURL(address string) (string, error) {
 	if !strings.Contains(address, "://") {
 		address = "https://" + address
@@ -37,9 +38,10 @@ func SecureURL(address string) (string, error) {
 	return base, err
 }
 
-// Follow returns the URL of a node that another one has named as host:port, or false when it must not be used. Nodes name each other by
-// plain addresses. Whoever was given https:// for any of them goes to no other place than those that it was given: what it sends is
-// not for every reader, and may have credentials with it.
+// Follow returns the URL for the host:port that a node has redirected the client to, or false if
+// the client must not use it. Nodes refer to each other without a scheme. If any of the given
+// addresses uses https, the client follows only to given addresses, because its requests are
+// confidential and may carry credentials.
 func Follow(given []string, named string) (string, bool) {
 	base, err := BaseURL(named)
 	if err != nil {

@@ -2,7 +2,7 @@ package wire
 
 import "testing"
 
-// TestFollow_WhoWasGivenHTTPSNeverSpeaksPlainHTTP: nodes name each other by plain addresses.
+// Nodes refer to each other without a scheme, which must not downgrade a client that uses https.
 func TestFollow_WhoWasGivenHTTPSNeverSpeaksPlainHTTP(t *testing.T) {
 	for _, test := range []struct {
 		given []string

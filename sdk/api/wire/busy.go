@@ -9,14 +9,15 @@ import (
 	"time"
 )
 
-// BusyMax is the longest pause that is kept for a Retry-After, whatever it says.
+// BusyMax is the longest Retry-After delay that a client honors.
 const BusyMax = time.Minute
 
-// Busy says that something before the nodes, a proxy say, has answered 429 or 503 with a Retry-After.
+// Busy is the error for a response 429 or 503 with a Retry-After header, from a proxy in front of
+// the nodes.
 type Busy struct {
 	Status string
-	After  time.Duration // how long to wait from now on, up to BusyMax
-	// Unknown: a request was sent and answered 503, and may have had its effect.
+	After  time.Duration // the remaining delay, at most BusyMax
+	// Unknown means that the request was sent and got a 503, so it may have taken effect.
 	Unknown bool
 }
 
@@ -24,15 +25,16 @@ func (e *Busy) Error() string {
 	return fmt.Sprintf("a proxy in front of the nodes responded with %s and asked for a pause of %v", e.Status, e.After.Round(time.Millisecond))
 }
 
-// BusyOf is the Busy in an error, or nil.
+// BusyOf returns the [Busy] in err's chain, or nil.
 func BusyOf(err error) *Busy {
 	var b *Busy
 	errors.As(err, &b)
 	return b
 }
 
-// Heeding makes calls by HTTP, and asks a host for nothing until the pause that it wanted is over: every call, stream and search for the
-// leader ends with a Busy until then. It is safe for concurrent use.
+// Heeding is an HTTP client that honors Retry-After. Until a host's delay has passed, every request
+// to it (calls, streams and leader lookups) fails with a [Busy] without being sent. It is safe for
+// concurrent use.
 type Heeding struct {
 	By *http.Client
 
@@ -45,7 +47,7 @@ type pause struct {
 	end    time.Time
 }
 
-// Do is http.Client's.
+// Do sends a request, like [http.Client.Do]. It returns [ErrBodyTooLarge] for a response 413.
 func (h *Heeding) Do(r *http.Request) (*http.Response, error) {
 	if b := h.paused(r.URL.Host); b != nil {
 		if r.Body != nil {
@@ -90,7 +92,8 @@ func (h *Heeding) paused(host string) *Busy {
 	return &Busy{Status: p.status, After: after}
 }
 
-// retryAfter reads seconds, or a date, which is one of the clock that wrote it (RFC 9110, 10.2.3).
+// retryAfter parses a Retry-After header (RFC 9110, 10.2.3). A date is taken relative to the
+// response's Date header, so that clock skew does not matter.
 func retryAfter(h http.Header) (time.Duration, bool) {
 	text := h.Get("Retry-After")
 	if n, err := strconv.ParseUint(text, 10, 32); err == nil {

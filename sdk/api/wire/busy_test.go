@@ -22,12 +22,12 @@ func answer(status int, header ...string) *http.Response {
 	return &http.Response{StatusCode: status, Status: http.StatusText(status), Header: h, Body: io.NopCloser(strings.NewReader(""))}
 }
 
-// TestHeeding_NothingIsSentBeforeThePauseIsOver: the time is that of the bubble.
+// The test runs in virtual time.
 func TestHeeding_NothingIsSentBeforeThePauseIsOver(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		first  *http.Response
-		wanted time.Duration // 0: the answer is passed on
+		wanted time.Duration // 0 if the response is returned unchanged
 	}{
 		{"seconds", answer(429, "Retry-After", "7"), 7 * time.Second},
 		{"503", answer(503, "Retry-After", "7"), 7 * time.Second},
@@ -42,7 +42,8 @@ func TestHeeding_NothingIsSentBeforeThePauseIsOver(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				sent := 0
 				h := &Heeding{By: &http.Client{Transport: answers(func(*http.Request) *http.Response {
-					if sent++; sent == 1 {
+					sent++
+					if sent == 1 {
 						return c.first
 					}
 					return answer(200)

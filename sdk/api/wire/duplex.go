@@ -8,11 +8,13 @@ import (
 	"time"
 )
 
-// WriteTimeout is how long a client may take nothing of what it is sent on a stream.
+// WriteTimeout is how long a write to a client's stream may block.
 const WriteTimeout = 30 * time.Second
 
-// Duplex serves connect's streams that go both ways by HTTP/1.1 too, as the SDK opens them (docs/decisions/0039-streams-and-prefetch.md). connect
-// refuses them there, for most servers cannot read and write at the same time; Go's can when it is told to.
+// Duplex lets next serve Connect's bidirectional streams over HTTP/1.1, as the SDK opens them
+// (docs/decisions/0039-streams-and-prefetch.md). Connect rejects them because most HTTP/1.1 servers
+// cannot read and write at the same time. Go's server can, so Duplex enables that and presents the
+// request as HTTP/2.
 func Duplex(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ProtoMajor == 1 && strings.HasPrefix(r.Header.Get("Content-Type"), "application/connect+") {
@@ -31,7 +33,7 @@ func Duplex(next http.Handler) http.Handler {
 	})
 }
 
-// duplexWriter gives up a client that takes nothing, as HTTP/2 does.
+// duplexWriter times out if the client stops reading, as the HTTP/2 server does.
 type duplexWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
@@ -44,17 +46,17 @@ func (w *duplexWriter) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-func (w *duplexWriter) Flush() { _ = w.control.Flush() } // the next Write says what is wrong
+func (w *duplexWriter) Flush() { _ = w.control.Flush() } // the next Write reports the error
 
 func (w *duplexWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// duplexBody is what the client says.
+// duplexBody is the request body of a bidirectional stream.
 type duplexBody struct {
 	io.ReadCloser
 	control *http.ResponseController
 }
 
-// Close does not wait for what the client has to say yet.
+// Close closes the body without waiting for the rest of the client's messages.
 func (b *duplexBody) Close() error {
 	return errors.Join(b.control.SetReadDeadline(time.Unix(1, 0)), b.ReadCloser.Close())
 }

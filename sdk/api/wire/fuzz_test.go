@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// FuzzUnmarshal: the generated codecs take whatever the library takes, and what they have read can be passed on. The first byte says
-// which message follows.
+// FuzzUnmarshal checks that Codec accepts whatever the protobuf library accepts, and that the result
+// survives a round trip. The first byte selects the message type.
 func FuzzUnmarshal(f *testing.F) {
 	var seeds [][]byte
 	for i := range 5 * len(messages) {
@@ -39,7 +39,8 @@ func FuzzUnmarshal(f *testing.F) {
 			return
 		}
 		written, err := codec.Marshal(got)
-		if err = errors.Join(err, codec.Unmarshal(written, again)); err != nil || !proto.Equal(got, again) {
+		err = errors.Join(err, codec.Unmarshal(written, again))
+		if err != nil || !proto.Equal(got, again) {
 			t.Fatalf("%v came back as %v, %v", got, again, err)
 		}
 	})

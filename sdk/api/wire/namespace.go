@@ -1,5 +1,5 @@
 package wire
 
-// NamespaceHeader says for which namespace an upload is, so that it gives way to others with the rest of that namespace's work. It is no field,
-// because older nodes refuse JSON with one that they do not know.
+// NamespaceHeader names the namespace of an upload, so that the upload is throttled with the rest
+// of that namespace's work. It is a header because older nodes reject JSON with unknown fields.
 const NamespaceHeader = "X-Fanfold-Namespace"

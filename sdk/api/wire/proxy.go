@@ -16,8 +16,8 @@ const (
 	ClusterHeader = "Fanfold-Cluster"
 	// NodeHeader asks the receiving node to relay the request to the member with this ID.
 	NodeHeader = "Fanfold-Node"
-	// FollowerHeader marks the responses of a node that does not lead, so that a client which took it
-	// for the leader looks for a shorter way.
+	// FollowerHeader marks the responses of a follower, so that a client which took it for the
+	// leader looks for a direct route.
 	FollowerHeader = "Fanfold-Follower"
 	// KeepAliveHeader asks for an empty message every second on a stream. A node that will send
 	// them repeats the header in its response.
@@ -33,9 +33,9 @@ var ErrSilent = errors.New("the node stopped responding")
 // ErrBodyTooLarge is a proxy's response 413. Nodes never send that status to a call.
 var ErrBodyTooLarge = errors.New("a proxy in front of the nodes rejected the request as too large: raise its limit, such as nginx's client_max_body_size")
 
-// KeepAlive opens a stream with do, and fails it with ErrSilent when the node stops responding.
-// The response must begin within the time first.
-// Behind a load balancer, only the stream's own connection can tell: any other may reach another node.
+// KeepAlive opens a stream with do, and fails it with ErrSilent when the node stops responding. The
+// response must begin within the timeout first. Behind a load balancer, only the stream's own
+// connection shows whether its node is alive, because any other may reach a different node.
 func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, first time.Duration) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	r = r.Clone(ctx)
@@ -55,7 +55,8 @@ func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, 
 	return res, nil
 }
 
-// watchedBody runs its timer only during a read, so that a slow reader is not taken for a silent node.
+// watchedBody runs its timer only during a read, so that a slow reader is not mistaken for a silent
+// node.
 type watchedBody struct {
 	io.ReadCloser
 	ctx    context.Context

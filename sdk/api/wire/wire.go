@@ -1,4 +1,6 @@
-// Package wire writes and reads the messages of the API, for nodes and clients.
+// Package wire contains the transport code that nodes and clients share: the protobuf [Codec],
+// address parsing ([BaseURL]), HTTP headers, bearer tokens ([Bearer]), Retry-After handling
+// ([Heeding]), and streams over HTTP/1.1 ([Duplex]) and through proxies ([KeepAlive]).
 package wire
 
 import (
@@ -8,15 +10,15 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Codec is the codec "proto" of Connect, to be given by connect.WithCodec. It writes and reads what Connect's own does, at
-// a fraction of the price where a message has generated codecs: those of submissions and of the workers' streams have. It
-// keeps nothing of the bytes that it reads, for Connect uses their buffers again.
+// Codec is a faster replacement for Connect's "proto" codec; pass it to connect.WithCodec. It has
+// the same wire format, and uses generated code for the messages that have it: those of submissions
+// and worker streams. It does not retain its input, because Connect reuses the buffers.
 //
-// What the generated codecs refuse, and strings that are no UTF-8, which they do not look at, are left to the protobuf
-// library, so its errors are what callers see.
+// If the generated code rejects a message, or a string is not UTF-8, Codec falls back to the
+// protobuf library, so callers see that library's errors.
 type Codec struct{}
 
-// generated is what .ci/tools/protoc-gen-go-codecs gives a message.
+// generated is the set of methods that .ci/tools/protoc-gen-go-codecs adds to a message.
 type generated interface {
 	SizeVT() int
 	MarshalToSizedBufferVT([]byte) (int, error)
@@ -24,13 +26,13 @@ type generated interface {
 	ValidUTF8() bool
 }
 
-// Name is the name of the codec in content types.
+// Name returns the codec's name in content types.
 func (Codec) Name() string { return "proto" }
 
-// Marshal writes a message.
+// Marshal encodes a message.
 func (c Codec) Marshal(message any) ([]byte, error) { return c.MarshalAppend(nil, message) }
 
-// MarshalAppend writes a message behind b. Connect calls it with a buffer that was used before.
+// MarshalAppend appends an encoded message to b. Connect calls it with a reused buffer.
 func (Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 	if m, ok := message.(generated); ok && m.ValidUTF8() {
 		at, size := len(b), m.SizeVT()
@@ -45,7 +47,7 @@ func (Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 	return proto.MarshalOptions{}.MarshalAppend(b, m)
 }
 
-// Unmarshal reads a message. What it held before is gone.
+// Unmarshal decodes data into message, replacing its contents.
 func (Codec) Unmarshal(data []byte, message any) error {
 	m, ok := message.(proto.Message)
 	if !ok {

@@ -36,7 +36,7 @@ func TestCodec_WritesAndReadsWhatTheLibraryDoes(t *testing.T) {
 		if err := proto.Unmarshal(data, back); err != nil || !ok || !proto.Equal(back, m) {
 			t.Fatalf("the library reads %v (error %v)\nwant %v", back, err, m)
 		}
-		draw(t, back.ProtoReflect(), false) // what was there before
+		draw(t, back.ProtoReflect(), false) // old contents, which Unmarshal must replace
 		if err := (wire.Codec{}).Unmarshal(data, back); err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func TestCodec_WritesAndReadsWhatTheLibraryDoes(t *testing.T) {
 	})
 }
 
-// draw fills a message at random; some fields stay absent, some strings are no UTF-8 when bad is set.
+// draw fills some fields of a message at random. If bad is set, some strings are not UTF-8.
 func draw(t *rapid.T, m protoreflect.Message, bad bool) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -103,7 +103,7 @@ func scalar(t *rapid.T, f protoreflect.FieldDescriptor, bad bool) protoreflect.V
 	return protoreflect.Value{}
 }
 
-// TestCodec_BadStringsAreRefused: clients know the error by its words (sdk/call.go).
+// The SDK recognizes this error by its text.
 func TestCodec_BadStringsAreRefused(t *testing.T) {
 	m := &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Key: "plain"}}}
 	data, err := wire.Codec{}.Marshal(m)

@@ -1,4 +1,4 @@
-// Package bullmq has the code of docs/migrate/bullmq.md: work that BullMQ users know, in Fanfold.
+// Package bullmq holds the code of docs/migrate/bullmq.md: BullMQ's features, written for Fanfold.
 package bullmq
 
 import (
@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// House is what is renovated, Place a part of it, and Bill what the parent makes of its children's values.
+// House is the flow's input, Place a child's input, Costs the children's results, and Bill the
+// parent's result.
 type (
 	House struct{ Address string }
 	Place struct{ Name string }
@@ -17,7 +18,7 @@ type (
 	Bill  struct{ Cents int }
 )
 
-// The children, and the parent that takes what they return.
+// The child tasks, and the parent task that receives their results.
 var (
 	Paint  = sdk.NewTask("paint", func(_ context.Context, p Place) (int, error) { return prices["paint "+p.Name], nil })
 	Fix    = sdk.NewTask("fix", fix, sdk.NoRetry())
@@ -38,13 +39,13 @@ var Renovate = sdk.NewWorkflow("renovate-interior", func(house sdk.Ref[House]) s
 	return sdk.Then(costs, Finish)
 })
 
-// Estimate has a list of children, known only when it runs; ones that fail are left out.
+// Estimate has a list of children that is known only at run time. It omits those that fail.
 var Estimate = sdk.NewWorkflow("estimate", func(places sdk.Ref[[]Place]) sdk.Ref[int] {
 	costs := sdk.Each(places, Fix, sdk.Tolerate(1000))
 	return sdk.Then(costs, sumUp)
 })
 
-// Survey is a child with two parents, which a tree cannot have: it runs once.
+// Survey has a child with two parents, which BullMQ's trees cannot express. The child runs once.
 var Survey = sdk.NewWorkflow("survey", func(p sdk.Ref[Place]) sdk.Ref[sdk.Pair[int, string]] {
 	cents := sdk.Then(p, Fix)
 	return sdk.Zip(sdk.Then(cents, tax), sdk.Then(cents, letter))

@@ -18,7 +18,7 @@ func add(ctx context.Context, client *sdk.Client) (*sdk.Job[int], error) {
 		sdk.Retain(time.Hour)) // removeOnComplete: { age: 3600 }
 }
 
-// addOnce is jobId: the same id is the same job, for as long as it is kept.
+// addOnce is queue.add with jobId. An ID refers to the same job for as long as that is retained.
 func addOnce(ctx context.Context, client *sdk.Client, id string) (job *sdk.Job[int], existing bool, err error) {
 	job, err = Paint.Submit(ctx, client, Place{"walls"}, sdk.JobID(id))
 	if err != nil {

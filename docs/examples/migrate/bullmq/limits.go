@@ -21,7 +21,7 @@ func limits(ctx context.Context, client *sdk.Client) error {
 	})
 }
 
-// Call is a task that an outside system may slow down.
+// Call is a task that an external service may rate-limit.
 var Call = sdk.NewTask("call", func(ctx context.Context, c Customer) (string, error) {
 	answer, wait := phone(c)
 	if wait > 0 {
@@ -33,7 +33,7 @@ var Call = sdk.NewTask("call", func(ctx context.Context, c Customer) (string, er
 // Customer is the group.
 type Customer struct{ ID string }
 
-// callOne is queue.add with group: { id }: the group is read out of the data.
+// callOne is queue.add with group: { id }. The group comes from the task's input.
 func callOne(ctx context.Context, client *sdk.Client, id string) (*sdk.Job[string], error) {
 	return Call.Submit(ctx, client, Customer{ID: id})
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Report is what beat starts.
+// Report is the periodic task.
 var Report = sdk.NewTask("reports.weekly", func(ctx context.Context, pages int) (string, error) {
 	return fmt.Sprintf("%d pages for %s", pages, sdk.Info(ctx).Tick.Format(time.DateOnly)), nil
 })
 
-// beat is beat_schedule. It may be called at each start of each instance of the program.
+// beat is beat_schedule. Every instance of the application may call it at startup.
 func beat(ctx context.Context, client *sdk.Client) error {
 	err := Report.Schedule(ctx, client, 16, sdk.Schedule{
 		Name: "monday-report", Cron: "30 7 * * mon", Zone: "Europe/Berlin",

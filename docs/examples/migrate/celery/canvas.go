@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// and makes a pair of a value to come and one that is known: what add.s(4) is in Celery.
+// and pairs a future value with a constant, like add.s(4) in Celery.
 func and(x sdk.Ref[int], y int) sdk.Ref[Pair] {
 	return sdk.Join(
 		sdk.Into(x, func(p *Pair) *int { return &p.X }),
@@ -25,7 +25,7 @@ var Group = sdk.NewWorkflow("group", func(pairs sdk.Ref[[]Pair]) sdk.Ref[[]int] 
 	return sdk.Each(pairs, Add)
 })
 
-// Both runs two different tasks side by side and waits for both.
+// Both runs two different tasks in parallel and waits for both.
 var Both = sdk.NewWorkflow("both", func(p sdk.Ref[Pair]) sdk.Ref[sdk.Pair[int, int]] {
 	return sdk.Zip(sdk.Then(p, Add), sdk.Then(p, Mul))
 })
@@ -35,17 +35,18 @@ var Chord = sdk.NewWorkflow("chord", func(pairs sdk.Ref[[]Pair]) sdk.Ref[int] {
 	return sdk.Then(sdk.Each(pairs, Add), XSum)
 })
 
-// Tree is the chord of a million: the body runs as a tree, while the header is still at work.
+// Tree is a chord for very large headers. Its body runs as a tree while the header is still
+// running.
 var Tree = sdk.NewWorkflow("tree", func(pairs sdk.Ref[[]Pair]) sdk.Ref[int] {
 	return sdk.Fold(sdk.Each(pairs, Add), XSum, sdk.FanIn(32))
 })
 
-// Chunks is one task for ten pairs.
+// Chunks runs one task for every ten pairs.
 var Chunks = sdk.NewWorkflow("chunks", func(pairs sdk.Ref[[]Pair]) sdk.Ref[[]int] {
 	return sdk.Flatten(sdk.Each(sdk.Chunk(pairs, 10), AddAll))
 })
 
-// Settled is a chord whose body hears of the failed ones as values.
+// Settled is a chord whose body receives failures as values.
 var Settled = sdk.NewWorkflow("settled", func(pairs sdk.Ref[[]Pair]) sdk.Ref[int] {
 	return sdk.Then(sdk.EachSettled(pairs, Add, sdk.NoRetry()), sumOfTheGood)
 })

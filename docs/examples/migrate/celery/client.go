@@ -20,7 +20,7 @@ func submitAndWait(ctx context.Context, client *sdk.Client) (Receipt, error) {
 	return job.Await(ctx)
 }
 
-// state is AsyncResult(id).state, and knows an unknown id from a waiting job.
+// state is AsyncResult(id).state, but distinguishes an unknown ID from a pending job.
 func state(ctx context.Context, client *sdk.Client, id string) (string, error) {
 	status, err := ProcessOrder.Attach(client, id).Status(ctx)
 	if errors.Is(err, sdk.ErrNotFound) {

@@ -1,4 +1,4 @@
-// Package celery has the code of docs/migrate/celery.md: work that Celery users know, in Fanfold.
+// Package celery holds the code of docs/migrate/celery.md: Celery's features, written for Fanfold.
 package celery
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Order is what the customer sent, Receipt what they get.
+// Order is the input of ProcessOrder, and Receipt its result.
 type (
 	Order   struct{ ID int }
 	Receipt struct {
@@ -22,7 +22,7 @@ var ProcessOrder = sdk.NewTask("orders.process",
 	func(ctx context.Context, o Order) (Receipt, error) { return doProcessing(ctx, o, sdk.Key(ctx)) },
 	sdk.Retry(sdk.RetryPolicy{MaxAttempts: 4, First: time.Second, Factor: 2, Jitter: -1}))
 
-// Pair is what add takes.
+// Pair is the input of Add and Mul.
 type Pair struct{ X, Y int }
 
 // The tasks of Celery's own documentation.
@@ -43,7 +43,7 @@ var (
 	})
 )
 
-// doProcessing stands for the work; a test puts a service that fails in its place.
+// doProcessing stands in for the real work.
 var doProcessing = func(_ context.Context, o Order, key string) (Receipt, error) {
 	return Receipt{Order: o.ID, Key: key}, nil
 }

@@ -17,5 +17,5 @@ func orNever(ctx context.Context, client *sdk.Client) (*sdk.Job[int], error) {
 	return Add.Submit(ctx, client, Pair{2, 2}, sdk.StartWithin(10*time.Second))
 }
 
-// render stands for the work; a test puts one in its place that hangs.
+// render stands in for the real work. A test replaces it with one that hangs.
 var render = func(ctx context.Context, page int) (string, error) { return "", nil }

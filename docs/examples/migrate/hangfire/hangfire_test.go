@@ -21,7 +21,7 @@ func same(t *testing.T, got, want any) {
 	}
 }
 
-// world is a cluster with the worker of the page.
+// world runs body against a cluster with the page's worker.
 func world(t *testing.T, body func(ctx context.Context, client *sdk.Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

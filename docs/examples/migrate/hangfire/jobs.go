@@ -1,4 +1,5 @@
-// Package hangfire has the code of docs/migrate/hangfire.md: work that Hangfire users know, in Fanfold.
+// Package hangfire holds the code of docs/migrate/hangfire.md: Hangfire's features, written for
+// Fanfold.
 package hangfire
 
 import (
@@ -9,10 +10,10 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Invoice is what is sent.
+// Invoice identifies an invoice to send.
 type Invoice struct{ Number int }
 
-// The methods that Hangfire would call by their expression.
+// The methods that Hangfire would enqueue as expressions.
 var (
 	Render = sdk.NewTask("invoice.render", func(_ context.Context, i Invoice) (string, error) {
 		return fmt.Sprintf("invoice-%d.pdf", i.Number), nil
@@ -25,7 +26,7 @@ var (
 	})
 )
 
-// Bill is a job with its continuation: Send begins when Render has succeeded, and takes what it returned.
+// Bill is a job with a continuation: Send runs on the result of Render.
 var Bill = sdk.NewWorkflow("invoice.bill", func(i sdk.Ref[Invoice]) sdk.Ref[string] {
 	return sdk.Then(sdk.Then(i, Render), Send)
 })
@@ -36,7 +37,7 @@ var BillAll = sdk.NewWorkflow("invoice.bill.all", func(all sdk.Ref[[]Invoice]) s
 	return sdk.Then(sdk.Each(files, Send), Thank)
 })
 
-// deliver is the outside; a test puts another in its place.
+// deliver stands in for a mail service. Tests replace it.
 var deliver = func(key, file string) error { return nil }
 
 // enqueue is BackgroundJob.Enqueue. It returns when a majority of the cluster has the job on disk.
@@ -53,7 +54,7 @@ func inAWeek(ctx context.Context, client *sdk.Client) (*sdk.Job[string], error) 
 	return Bill.Submit(ctx, client, Invoice{Number: 7}, sdk.RunIn(7*24*time.Hour))
 }
 
-// forget is BackgroundJob.Delete: CANCELED, and a running function's context ends.
+// forget is BackgroundJob.Delete. It cancels the job and the context of a running handler.
 func forget(ctx context.Context, client *sdk.Client, id string) error {
 	return client.Cancel(ctx, id, "the customer called")
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// recurring is RecurringJob.AddOrUpdate. Missed is MisfireHandlingMode, and this is the default of both.
+// recurring is RecurringJob.AddOrUpdate. Missed corresponds to MisfireHandlingMode; the value shown
+// is the default of both.
 func recurring(ctx context.Context, client *sdk.Client) error {
 	return Bill.Schedule(ctx, client, Invoice{Number: 7}, sdk.Schedule{
 		Name: "daily-bill", Cron: "0 4 * * *", Zone: "Europe/London", Missed: sdk.MissedFireOnce,

@@ -34,7 +34,7 @@ func importFile(ctx context.Context, client *sdk.Client, file string, rows []int
 	return batch, batch.Close(ctx)
 }
 
-// What a test puts a fake in place of.
+// Stand-ins that tests replace.
 var (
 	insert = func(row int) error { return nil }
 	note   = func(text string) string { return text }

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// performAsync is perform_async. The job has a result, and may be waited for.
+// performAsync is perform_async. The caller can wait for the job's result.
 func performAsync(ctx context.Context, client *sdk.Client) (*sdk.Job[string], error) {
 	return Welcome.Submit(ctx, client, Signup{User: 7, Email: "ann@example.org"})
 }
@@ -17,7 +17,7 @@ func performAt(ctx context.Context, client *sdk.Client, at time.Time) (*sdk.Job[
 	return Welcome.Submit(ctx, client, Signup{User: 7, Email: "ann@example.org"}, sdk.StartAt(at))
 }
 
-// performBulk is perform_bulk: the jobs come in the order of the inputs.
+// performBulk is perform_bulk. It returns the jobs in the order of the inputs.
 func performBulk(ctx context.Context, client *sdk.Client, all []Signup) ([]*sdk.Job[string], error) {
 	return sdk.SubmitBatch(ctx, client, Welcome, all)
 }

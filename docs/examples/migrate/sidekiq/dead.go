@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// deadSet is Sidekiq::DeadSet.new, grouped by what went wrong.
+// deadSet is Sidekiq::DeadSet.new, grouped by error.
 func deadSet(ctx context.Context, client *sdk.Client) (lines []string, err error) {
 	groups, _, err := client.DeadGroups(ctx, sdk.DeadFilter{Workflow: "mail.welcome"})
 	for _, g := range groups {
@@ -17,7 +17,8 @@ func deadSet(ctx context.Context, client *sdk.Client) (lines []string, err error
 	return lines, err
 }
 
-// retryAll is Sidekiq::DeadSet.new.retry_all, at ten a second: the storm would be the second outage.
+// retryAll is Sidekiq::DeadSet.new.retry_all, limited to ten jobs a second so that the retries do
+// not cause another outage.
 func retryAll(ctx context.Context, client *sdk.Client) (id string, err error) {
 	return client.StartRedrive(ctx, sdk.RedriveConfig{
 		Filter: sdk.DeadFilter{Workflow: "mail.welcome"}, Jobs: 10, Period: time.Second,

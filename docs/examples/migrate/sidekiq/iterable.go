@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Reindex is an IterableJob: after an interruption it goes on behind the last user that it has done.
+// Reindex is an IterableJob. After an interruption, it resumes after the last user that it indexed.
 var Reindex = sdk.NewTask("reindex", func(ctx context.Context, users []int) (int, error) {
 	done := 0
 	if _, err := sdk.Saved(ctx, &done); err != nil {

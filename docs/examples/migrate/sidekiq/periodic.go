@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// periodic is config.periodic. It may be called at each start of each instance of the program.
+// periodic is config.periodic. Every instance of the application may call it at startup.
 func periodic(ctx context.Context, client *sdk.Client) error {
 	return Report.Schedule(ctx, client, 3, sdk.Schedule{
 		Name: "nightly-report", Cron: "0 4 * * *", Zone: "America/New_York",

@@ -24,7 +24,7 @@ func same(t *testing.T, got, want any) {
 	}
 }
 
-// world is a cluster with the worker of the page.
+// world runs body against a cluster with the page's worker.
 func world(t *testing.T, body func(ctx context.Context, client *sdk.Client)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -108,7 +108,8 @@ func TestLimits_TenASecondForEachCustomer(t *testing.T) {
 		if cents != annPays {
 			return "charged", nil
 		}
-		if began = append(began, time.Now()); len(began) == 5 { // ann's fifth, whoever else comes between
+		began = append(began, time.Now())
+		if len(began) == 5 { // ann's fifth call
 			return "", errSlowDown
 		}
 		return "charged", nil
@@ -138,7 +139,7 @@ func TestLimits_TenASecondForEachCustomer(t *testing.T) {
 			same(t, got, "charged")
 			status, err := job.Status(ctx)
 			same(t, err, nil)
-			same(t, status.Steps[0].Attempts, uint32(1)) // the one that was told to slow down paid nothing for it
+			same(t, status.Steps[0].Attempts, uint32(1)) // a rate-limited call does not count as an attempt
 		}
 		if d := time.Since(begin); d < 30*time.Second {
 			t.Errorf("after a 429 for 30 s all were done in %v", d)
@@ -272,7 +273,7 @@ func TestDead_AreRetriedAtARate(t *testing.T) {
 		_, err = retryAll(ctx, client)
 		same(t, err, nil)
 		for _, job := range jobs {
-			for { // until it has been taken up, it is as dead as before
+			for { // Await returns the old failure until the job is redriven
 				got, err := job.Await(ctx)
 				if err == nil {
 					same(t, got, "sent")

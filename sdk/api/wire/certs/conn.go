@@ -9,14 +9,15 @@ import (
 	"net"
 )
 
-// HTTP/1.1 and HTTP/2, as TLS calls them.
+// The ALPN names of HTTP/1.1 and HTTP/2.
 const (
 	HTTP1 = "http/1.1"
 	HTTP2 = "h2"
 )
 
-// ServerConfig is for who accepts connections. It asks for a certificate, and takes any: whoever accepts looks at it by Verify, and can say
-// what is wrong with it in words, which TLS cannot.
+// ServerConfig returns the TLS configuration of a listener. It requests a client certificate but
+// does not verify it: the caller must, with [Set.Verify]. That lets the caller explain a rejection,
+// which a TLS alert cannot.
 func (f *Folder) ServerConfig(protocols ...string) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
@@ -26,32 +27,33 @@ func (f *Folder) ServerConfig(protocols ...string) *tls.Config {
 				Certificates: []tls.Certificate{*f.Current().Cert},
 				ClientAuth:   tls.RequestClientCert,
 				NextProtos:   protocols,
-				// A session that is taken up again would not show its certificate to the CAs of today.
+				// A resumed session would skip verification against the current CAs.
 				SessionTicketsDisabled: true,
 			}, nil
 		},
 	}
 }
 
-// Dialed makes a connection that was dialed to address one by TLS. The other side has to be named by its certificate as it was
-// dialed. On an error conn is closed.
+// Dialed runs the client's TLS handshake on a connection to address. The server's certificate must
+// be valid for that host. On an error, Dialed closes conn.
 func (f *Folder) Dialed(ctx context.Context, conn net.Conn, address, protocol string) (*tls.Conn, error) {
-	return f.dialed(ctx, conn, address, protocol, nil)
+	return f.handshake(ctx, conn, address, protocol, nil)
 }
 
-// DialedNode is Dialed for nodes among each other: the other side has to be a node, whatever its address is called. It has to be the node
-// id, where that is not "".
+// DialedNode is like [Folder.Dialed] for connections between nodes. It ignores the host name, and
+// requires the certificate of a node: of the node id, unless id is empty.
 func (f *Folder) DialedNode(ctx context.Context, conn net.Conn, id string, protocols ...string) (*tls.Conn, error) {
 	protocol := ""
 	if len(protocols) > 0 {
 		protocol = protocols[0]
 	}
-	return f.dialed(ctx, conn, conn.RemoteAddr().String(), protocol, func(set *Set, shown []*x509.Certificate) error {
+	return f.handshake(ctx, conn, conn.RemoteAddr().String(), protocol, func(set *Set, shown []*x509.Certificate) error {
 		return set.VerifyNode(shown, id)
 	})
 }
 
-// VerifyNode says whether somebody who has shown certificates is a node, and the node id where that is not "".
+// VerifyNode checks that a certificate chain is valid and belongs to a node: to the node id, unless
+// id is empty.
 func (s *Set) VerifyNode(shown []*x509.Certificate, id string) error {
 	if err := s.Verify(shown, nil); err != nil {
 		return err
@@ -65,7 +67,7 @@ func (s *Set) VerifyNode(shown []*x509.Certificate, id string) error {
 	return nil
 }
 
-func (f *Folder) dialed(ctx context.Context, conn net.Conn, address, protocol string, check func(*Set, []*x509.Certificate) error) (*tls.Conn, error) {
+func (f *Folder) handshake(ctx context.Context, conn net.Conn, address, protocol string, check func(*Set, []*x509.Certificate) error) (*tls.Conn, error) {
 	set := f.Current()
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -79,29 +81,32 @@ func (f *Folder) dialed(ctx context.Context, conn net.Conn, address, protocol st
 		if set.Cert == nil {
 			return &tls.Certificate{}, nil
 		}
-		return set.Cert, nil // whatever CAs are asked for: who is refused is told why
+		// Send the certificate even if the server lists other CAs, so that it can explain the
+		// rejection.
+		return set.Cert, nil
 	}
 	if check != nil {
-		config.InsecureSkipVerify = true // check does it, by another name
+		// check verifies the chain, and the peer's identity instead of its host name.
+		config.InsecureSkipVerify = true
 		config.VerifyConnection = func(state tls.ConnectionState) error { return check(set, state.PeerCertificates) }
 	}
 	secured := tls.Client(conn, config)
 	if err := secured.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
-		return nil, refused(address, err)
+		return nil, handshakeError(address, err)
 	}
 	return secured, nil
 }
 
-// refused says why there is no connection by TLS.
-func refused(address string, err error) error {
+// handshakeError explains why a TLS handshake failed.
+func handshakeError(address string, err error) error {
 	var plain tls.RecordHeaderError
 	var bad *tls.CertificateVerificationError
 	switch {
 	case errors.As(err, &plain):
 		return fmt.Errorf("%s does not speak TLS: start that node with --tls, or call it without certificates", address)
 	case errors.As(err, &bad) && len(bad.UnverifiedCertificates) > 0:
-		return fmt.Errorf("%s: %w", address, inWords(bad.Err, bad.UnverifiedCertificates[0]))
+		return fmt.Errorf("%s: %w", address, explain(bad.Err, bad.UnverifiedCertificates[0]))
 	}
 	return fmt.Errorf("%s: TLS connection failed: %w", address, err)
 }

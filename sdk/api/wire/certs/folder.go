@@ -1,7 +1,9 @@
-// Package certs reads the certificates of one member of a cluster, a node or a client, from a folder, and reads them again when
-// they change. Nodes, the SDK and the command line use it; package authority makes such folders.
+// Package certs loads the TLS certificates of a node or a client from a directory, and reloads them
+// when they change. A [Folder] is such a directory, a [Set] its contents at one time, and an
+// [Identity] the owner of a certificate. Nodes, the SDK and the command line use the package;
+// package authority creates the directories.
 //
-// The folder has the names that Kubernetes gives the files of a secret, so that one can be mounted as it is.
+// The files have the names of a Kubernetes TLS secret, so one can be mounted unchanged.
 package certs
 
 import (
@@ -17,47 +19,47 @@ import (
 	"time"
 )
 
-// The files of a folder, all PEM.
+// The files of a certificate directory, all in PEM.
 const (
-	CAFile   = "ca.crt"  // whom to trust: one CA, or several while one takes the place of another
-	CertFile = "tls.crt" // who the owner is, with what is between it and the CA
-	KeyFile  = "tls.key" // the key of that
+	CAFile   = "ca.crt"  // the trusted CA, or several during a rotation
+	CertFile = "tls.crt" // the owner's certificate, followed by any intermediates
+	KeyFile  = "tls.key" // the certificate's private key
 )
 
 const (
-	lookEvery = time.Second // how long what was read is used without another look at the files
-	fileMax   = 1 << 20
+	reloadInterval = time.Second // how long loaded files are used before they are read again
+	maxFileBytes   = 1 << 20
 )
 
-// Folder is a folder of certificates. Its methods are safe for concurrent use.
+// Folder is a certificate directory. Its methods are safe for concurrent use.
 type Folder struct {
 	dir string
 
-	mu      sync.Mutex // guards what follows
-	set     *Set
-	sum     [sha256.Size]byte // of the files that were read last, good or not
-	looked  time.Time
-	trouble error // why the files that are there now are not used
+	mu       sync.Mutex // guards the fields below
+	set      *Set
+	sum      [sha256.Size]byte // hash of the files behind set
+	lastRead time.Time
+	loadErr  error // why the files on disk are not in use
 }
 
-// Set is what a folder held at one time.
+// Set is the contents of a certificate directory at one time.
 type Set struct {
-	Roots *x509.CertPool   // nil: the system's, for a client without ca.crt
-	Cert  *tls.Certificate // nil: a client that shows none
+	Roots *x509.CertPool   // nil selects the system's roots, for a client without ca.crt
+	Cert  *tls.Certificate // nil for a client without a certificate
 }
 
-// Open reads a folder. It may lack the certificate with its key, or the CA; a node needs all.
+// Open loads a certificate directory. It may lack either the CA, or the certificate and its key.
 func Open(dir string) (*Folder, error) {
 	f := &Folder{dir: dir}
 	set, sum, err := read(dir)
 	if err != nil {
 		return nil, err
 	}
-	f.set, f.sum, f.looked = set, sum, time.Now()
+	f.set, f.sum, f.lastRead = set, sum, time.Now()
 	return f, nil
 }
 
-// OpenNode is Open for a node, which needs all three files, and a certificate that says which node it is.
+// OpenNode is like [Open], but requires all three files and a valid certificate of the node id.
 func OpenNode(dir, id string) (*Folder, error) {
 	f, err := Open(dir)
 	if err != nil {
@@ -71,43 +73,44 @@ func OpenNode(dir, id string) (*Folder, error) {
 		return nil, fmt.Errorf("%s is the certificate of %s, not of node %s: it needs the URI %s among its names; create one with `fanfold tls add`",
 			filepath.Join(dir, CertFile), who, id, Identity{Node, id}.URL())
 	}
-	if err := set.Verify([]*x509.Certificate{set.Cert.Leaf}, set.between()); err != nil {
+	if err := set.Verify([]*x509.Certificate{set.Cert.Leaf}, set.intermediates()); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, CertFile), err)
 	}
 	return f, nil
 }
 
-// Dir is where the files are.
+// Dir returns the directory's path.
 func (f *Folder) Dir() string { return f.dir }
 
-// Current is what the folder holds, as of a moment ago. Files that do not fit together, as in the middle of a change, do not count:
-// what was there before does.
+// Current returns the certificates, which it reloads at most once a second. If the files are
+// invalid or inconsistent, as in the middle of a rotation, it returns the last valid set.
 func (f *Folder) Current() *Set {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.looked) >= lookEvery {
-		f.look()
+	if time.Since(f.lastRead) >= reloadInterval {
+		f.reload()
 	}
 	return f.set
 }
 
-// Look reads the files now, and says whether they are others than before; err is why those that are there are not used.
+// Look reloads the files now and reports whether the set has changed. An error says why the files
+// on disk are not in use.
 func (f *Folder) Look() (changed bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	before := f.set
-	f.look()
-	return f.set != before, f.trouble
+	f.reload()
+	return f.set != before, f.loadErr
 }
 
-// look reads the files. Precondition: mu is held.
-func (f *Folder) look() {
-	f.looked = time.Now()
+// reload reads the files. The caller holds f.mu.
+func (f *Folder) reload() {
+	f.lastRead = time.Now()
 	set, sum, err := read(f.dir)
-	if err == nil && sum == f.sum && f.trouble == nil {
+	if err == nil && sum == f.sum && f.loadErr == nil {
 		return
 	}
-	f.trouble = err
+	f.loadErr = err
 	if err == nil {
 		f.set, f.sum = set, sum
 	}
@@ -152,7 +155,7 @@ func read(dir string) (*Set, [sha256.Size]byte, error) {
 	return set, sum, nil
 }
 
-// readFile returns nil for a file that is not there.
+// readFile returns nil if the file does not exist but its directory does.
 func readFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -164,8 +167,8 @@ func readFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("certificates: %w", err)
 	}
-	if !info.Mode().IsRegular() || info.Size() > fileMax {
-		return nil, fmt.Errorf("%s is not a file of at most %d bytes", path, fileMax)
+	if !info.Mode().IsRegular() || info.Size() > maxFileBytes {
+		return nil, fmt.Errorf("%s is not a file of at most %d bytes", path, maxFileBytes)
 	}
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -174,8 +177,8 @@ func readFile(path string) ([]byte, error) {
 	return content, nil
 }
 
-// between are the certificates of the owner's file that lead from its own to the CA.
-func (s *Set) between() []*x509.Certificate {
+// intermediates returns the certificates that follow the owner's own in its file.
+func (s *Set) intermediates() []*x509.Certificate {
 	var all []*x509.Certificate
 	for _, der := range s.Cert.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {

@@ -15,13 +15,14 @@ const (
 	Client = "client"
 )
 
-// Identity is who a certificate is for, by a URI among its names: fanfold://node/n1 or fanfold://client/alice. A role is needed
-// beside the CA: whoever may submit a job must not be able to speak as a node.
+// Identity is the owner of a certificate, given by a URI among its subject alternative names:
+// fanfold://node/n1 or fanfold://client/alice. Nodes and clients share a CA, so the role is what
+// keeps a client from impersonating a node.
 type Identity struct{ Role, Name string }
 
 const scheme = "fanfold"
 
-// URL is how the identity stands in a certificate.
+// URL returns the URI that represents the identity in a certificate.
 func (i Identity) URL() *url.URL { return &url.URL{Scheme: scheme, Host: i.Role, Path: "/" + i.Name} }
 
 func (i Identity) String() string {
@@ -31,7 +32,8 @@ func (i Identity) String() string {
 	return i.Role + " " + i.Name
 }
 
-// Of reads the identity of a certificate; the zero Identity when it has none, or more than one.
+// Of returns a certificate's identity, or the zero Identity if it has none, a malformed one or
+// several.
 func Of(cert *x509.Certificate) (who Identity) {
 	if cert == nil {
 		return who
@@ -49,7 +51,8 @@ func Of(cert *x509.Certificate) (who Identity) {
 	return who
 }
 
-// Verify says whether a certificate leads to a CA of the set, and is valid now. between are those that came with it.
+// Verify checks that chain[0] is valid now and leads to a CA of the set. The rest of chain, and
+// between, are intermediate certificates.
 func (s *Set) Verify(chain []*x509.Certificate, between []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("no certificate was presented")
@@ -59,29 +62,29 @@ func (s *Set) Verify(chain []*x509.Certificate, between []*x509.Certificate) err
 		pool.AddCert(c)
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{Roots: s.Roots, Intermediates: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
-	return inWords(err, chain[0])
+	return explain(err, chain[0])
 }
 
-// inWords says what is wrong with a certificate, and what to do about it.
-func inWords(err error, cert *x509.Certificate) error {
+// explain turns a verification error into one that says what is wrong and how to fix it.
+func explain(err error, cert *x509.Certificate) error {
 	var unknown x509.UnknownAuthorityError
 	var invalid x509.CertificateInvalidError
 	var name x509.HostnameError
 	switch {
 	case errors.As(err, &unknown):
-		return fmt.Errorf("the certificate of %s was issued by a CA that is not in the local %s", named(cert), CAFile)
+		return fmt.Errorf("the certificate of %s was issued by a CA that is not in the local %s", ownerName(cert), CAFile)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && time.Now().Before(cert.NotBefore):
-		return fmt.Errorf("the certificate of %s is not valid before %s: check the clocks", named(cert), cert.NotBefore.Format(time.RFC3339))
+		return fmt.Errorf("the certificate of %s is not valid before %s: check the clocks", ownerName(cert), cert.NotBefore.Format(time.RFC3339))
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Errorf("the certificate of %s expired on %s; renew it with `fanfold tls renew`", named(cert), cert.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("the certificate of %s expired on %s; renew it with `fanfold tls renew`", ownerName(cert), cert.NotAfter.Format(time.RFC3339))
 	case errors.As(err, &name):
 		return fmt.Errorf("the certificate of %s is for %s, not for %s; connect with one of those names, or add this one with `fanfold tls add`",
-			named(cert), hosts(cert), name.Host)
+			ownerName(cert), hosts(cert), name.Host)
 	}
 	return err
 }
 
-func named(cert *x509.Certificate) string {
+func ownerName(cert *x509.Certificate) string {
 	if who := Of(cert); who.Role != "" {
 		return who.String()
 	}

@@ -1,5 +1,5 @@
-// Package contexts keeps the clusters that a person works with under names, in one file for the command line, the SDK and the Python
-// client.
+// Package contexts stores named connection settings for clusters, like the contexts of kubectl. The
+// command line, the Go SDK and the Python SDK share one [File] of them.
 package contexts
 
 import (
@@ -15,27 +15,27 @@ import (
 	"strings"
 )
 
-// Context is how one cluster is reached.
+// Context holds the connection settings for one cluster.
 type Context struct {
-	Address string `json:"address"`       // of one or more nodes, with commas between
-	TLS     string `json:"tls,omitempty"` // folder of certificates; "": none
+	Address string `json:"address"`       // comma-separated node addresses
+	TLS     string `json:"tls,omitempty"` // certificate directory, or ""
 	Token   string `json:"token,omitempty"`
 }
 
-// File is all that is kept.
+// File is the contents of the contexts file.
 type File struct {
 	Format   int                `json:"format"`
-	Current  string             `json:"current,omitempty"` // used where nothing else says where the nodes are; "": none
+	Current  string             `json:"current,omitempty"` // the default context, or ""
 	Contexts map[string]Context `json:"contexts"`
 }
 
 const (
 	format = 1
-	// Variable names the file, for those who want it elsewhere.
+	// Variable is the environment variable that overrides the file's path.
 	Variable = "FANFOLD_CONTEXTS"
 )
 
-// Path is where the file is, whether it is there or not.
+// Path returns the path of the contexts file, which need not exist.
 func Path() (string, error) {
 	if path := os.Getenv(Variable); path != "" {
 		return path, nil
@@ -47,7 +47,7 @@ func Path() (string, error) {
 	return filepath.Join(dir, "fanfold", "contexts.json"), nil
 }
 
-// Read reads the file; one that is not there is empty.
+// Read reads the contexts file. A missing file counts as empty.
 func Read() (File, error) {
 	f := File{Format: format, Contexts: map[string]Context{}}
 	path, err := Path()
@@ -75,7 +75,7 @@ func Read() (File, error) {
 	return f, nil
 }
 
-// Write puts the file in place whole.
+// Write replaces the contexts file atomically.
 func (f File) Write() error {
 	path, err := Path()
 	if err != nil {
@@ -93,7 +93,8 @@ func (f File) Write() error {
 		return err
 	}
 	_, err = next.Write(append(content, '\n'))
-	if err = errors.Join(err, next.Close()); err == nil {
+	err = errors.Join(err, next.Close())
+	if err == nil {
 		err = os.Rename(next.Name(), path)
 	}
 	if err != nil {
@@ -102,7 +103,7 @@ func (f File) Write() error {
 	return nil
 }
 
-// Get returns the context of a name.
+// Get returns the context with the given name.
 func (f File) Get(name string) (Context, error) {
 	c, ok := f.Contexts[name]
 	if ok {

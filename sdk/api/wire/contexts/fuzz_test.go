@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzRead: a file is refused by its name, or can be added to and comes back.
+// FuzzRead checks that a file is either rejected with its path in the error, or survives adding a
+// context and a round trip.
 func FuzzRead(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "contexts.json")
 	f.Setenv(Variable, path)
