@@ -24,10 +24,6 @@ import (
 type (
 	// LogEntry is one committed entry of the replicated log.
 	LogEntry = kernel.LogEntry
-	// End is the reason why an attempt ended.
-	End = kernel.End
-	// Doing is the progress of Apply, which the watchdog reads to diagnose a stuck Apply.
-	Doing = kernel.Doing
 	// Line is the in-memory status of a queue on this replica.
 	Line = kernel.Line
 	// Options configure a Machine.
@@ -52,26 +48,16 @@ type (
 	Witness = kernel.Witness
 	// Counters are the cluster's exact, replicated totals since its creation.
 	Counters = kernel.Counters
-	// Work measures the cost of applying an entry.
-	Work = kernel.Work
 
 	// UniqueView is the current state of a job's unique key.
 	UniqueView = batches.UniqueView
 	// BatchView is a batch as users see it.
 	BatchView = batches.BatchView
-	// BatchJobView is a job of a batch.
-	BatchJobView = batches.BatchJobView
 
-	// RedriveState is the state of a redrive.
-	RedriveState = dead.RedriveState
-	// RedriveView is a redrive as users see it.
-	RedriveView = dead.RedriveView
 	// DeadView is a job in the dead-letter queue.
 	DeadView = dead.DeadView
 	// DeadToken is a position in the dead-letter queue, for paging.
 	DeadToken = dead.DeadToken
-	// DeadGroup is a set of dead jobs with the same error.
-	DeadGroup = dead.DeadGroup
 
 	// Packer compresses log entries before they are proposed.
 	Packer = entry.Packer
@@ -95,27 +81,17 @@ type (
 	// Move is a legal transition between task states.
 	Move = record.Move
 
-	// Outcome is what happened to a scheduled run.
-	Outcome = schedules.Outcome
-	// HoldingJob is the oldest job that blocks the runs of a schedule.
-	HoldingJob = schedules.HoldingJob
 	// ScheduleView is a schedule as users see it.
 	ScheduleView = schedules.ScheduleView
 	// TickView is a past scheduled run, or a future one in a preview.
 	TickView = schedules.TickView
 
-	// LogView is one line of a job's log.
-	LogView = tasklog.LogView
 	// LogFilter selects lines of a job's log.
 	LogFilter = tasklog.LogFilter
-	// LogPage is a part of a job's log.
-	LogPage = tasklog.LogPage
 
 	// NamespaceView is a namespace as users see it.
 	NamespaceView = namespaces.NamespaceView
 
-	// Deed is an audit event.
-	Deed = audit.Deed
 	// DeedFilter selects audit events.
 	DeedFilter = audit.Filter
 	// DeedPlace is a position in the audit log, for paging.
@@ -159,37 +135,21 @@ type (
 	RerunStep = view.RerunStep
 	// Fork is a new job that continues from a step of another.
 	Fork = view.Fork
-	// Why explains the state of a task, such as what it waits for.
-	Why = view.Why
 	// Reason is one cause of a task not being done.
 	Reason = view.Reason
-	// Explanation says why a task is not done.
-	Explanation = view.Explanation
 	// AttemptView is one attempt of a task as users see it.
 	AttemptView = view.AttemptView
 	// AttemptToken is a position in a list of attempts, for paging.
 	AttemptToken = view.AttemptToken
 	// AttemptFilter selects attempts of one job.
 	AttemptFilter = view.AttemptFilter
-	// LimitView is a limit and its current usage, summed over fairness keys if it applies per key.
-	LimitView = view.LimitView
-	// Pulse is an attempt that has a heartbeat timeout.
-	Pulse = view.Pulse
 	// Tally counts jobs and the bytes of their inputs and results.
 	Tally = view.Tally
 	// Retention limits the finished jobs in one state. Zero fields mean the default age and no
 	// limit.
 	Retention = view.Retention
-	// Budget is a quota. Zero fields mean unlimited.
-	Budget = view.Budget
 	// QueueJobs are the usage and quotas of the jobs whose first step is in a queue.
 	QueueJobs = view.QueueJobs
-	// SavedView is what a task has saved in one slot: its checkpoint in slot 0, or else a sub-step.
-	SavedView = view.SavedView
-	// WhyNot lists what prevents the dispatch of a task.
-	WhyNot = view.WhyNot
-	// LimitFull is a limit that has no room for a task.
-	LimitFull = view.LimitFull
 	// JobView is a job as users see it.
 	JobView = view.JobView
 	// TaskError is an error and the task that returned it.
@@ -198,10 +158,6 @@ type (
 	Undoing = kernel.Undoing
 	// HaltView describes why and where a job is paused.
 	HaltView = view.HaltView
-	// Shown is a named view that a job has published.
-	Shown = kernel.Shown
-	// InUse is a graph that unfinished jobs use, with the worker version that they are pinned to.
-	InUse = view.InUse
 	// StepView is a step of a job as users see it.
 	StepView = view.StepView
 	// TaskView is one task as users see it.
@@ -210,8 +166,6 @@ type (
 	Declarations = kernel.Declarations
 	// SessionView is a worker's session as users see it.
 	SessionView = view.SessionView
-	// QueueSlots are a session's slots in one queue.
-	QueueSlots = view.QueueSlots
 	// QueueView is a queue as users see it.
 	QueueView = view.QueueView
 	// GraphHash identifies a stored graph by its content.
@@ -234,17 +188,6 @@ type (
 )
 
 const (
-	EndSuccess        = kernel.EndSuccess
-	EndError          = kernel.EndError
-	EndTimeout        = kernel.EndTimeout
-	EndSilent         = kernel.EndSilent
-	EndWorkerLost     = kernel.EndWorkerLost
-	EndReleased       = kernel.EndReleased
-	EndCanceled       = kernel.EndCanceled
-	EndDiscarded      = kernel.EndDiscarded
-	ExitStateStore    = kernel.ExitStateStore
-	ExitVersion       = kernel.ExitVersion
-	ExitCorruption    = kernel.ExitCorruption
 	CodeExists        = kernel.CodeExists
 	CodeNotFound      = kernel.CodeNotFound
 	CodeInvalid       = kernel.CodeInvalid
@@ -259,11 +202,7 @@ const (
 	CodeQueueDraining = kernel.CodeQueueDraining
 	CodeOverBudget    = kernel.CodeOverBudget
 	SaveMax           = kernel.SaveMax
-	SavedMax          = kernel.SavedMax
-	SavedSlots        = kernel.SavedSlots
-	InlineMax         = kernel.InlineMax
 	ChunkBytes        = kernel.ChunkBytes
-	BlobMax           = kernel.BlobMax
 	VersionConnected  = kernel.VersionConnected
 	VersionStartJob   = kernel.VersionStartJob
 	VersionRetryNow   = kernel.VersionRetryNow
@@ -283,50 +222,19 @@ const (
 	VersionAnnounce = kernel.VersionAnnounce
 	Version         = kernel.Version
 
-	RedriveRunning = dead.RedriveRunning
-	RedriveDone    = dead.RedriveDone
-	RedriveStopped = dead.RedriveStopped
+	JobRunning  = record.JobRunning
+	JobPaused   = record.JobPaused
+	JobSuccess  = record.JobSuccess
+	JobFailure  = record.JobFailure
+	JobCanceled = record.JobCanceled
+	TaskBlocked = record.TaskBlocked
+	TaskStarted = record.TaskStarted
+	TaskSuccess = record.TaskSuccess
 
-	FormatAmended = entry.FormatAmended
-	FormatEntry   = entry.FormatEntry
-	FormatPacked  = entry.FormatPacked
+	VersionZones = schedules.VersionZones
 
-	BatchOpen     = record.BatchOpen
-	BatchClosed   = record.BatchClosed
-	BatchComplete = record.BatchComplete
-	BatchSuccess  = record.BatchSuccess
-	BatchCanceled = record.BatchCanceled
-	BatchExpired  = record.BatchExpired
-	JobRunning    = record.JobRunning
-	JobPaused     = record.JobPaused
-	JobSuccess    = record.JobSuccess
-	JobFailure    = record.JobFailure
-	JobCanceled   = record.JobCanceled
-	TaskBlocked   = record.TaskBlocked
-	TaskScheduled = record.TaskScheduled
-	TaskPending   = record.TaskPending
-	TaskStarted   = record.TaskStarted
-	TaskRetry     = record.TaskRetry
-	TaskSuccess   = record.TaskSuccess
-	TaskDead      = record.TaskDead
-	TaskCanceled  = record.TaskCanceled
-	TaskSkipped   = record.TaskSkipped
-	TaskExpired   = record.TaskExpired
-
-	TickFired      = schedules.TickFired
-	TickSkipped    = schedules.TickSkipped
-	TickWaiting    = schedules.TickWaiting
-	TickMissed     = schedules.TickMissed
-	TickRefused    = schedules.TickRefused
-	TickExisting   = schedules.TickExisting
-	TickTriggered  = schedules.TickTriggered
-	TickBackfilled = schedules.TickBackfilled
-	VersionZones   = schedules.VersionZones
-
-	LogTextMax   = tasklog.LogTextMax
-	LogTaskMax   = tasklog.LogTaskMax
-	LogChunksMax = tasklog.LogChunksMax
-	LogJobMax    = tasklog.LogJobMax
+	LogTextMax = tasklog.LogTextMax
+	LogTaskMax = tasklog.LogTaskMax
 
 	RoleRead    = tokens.Read
 	RoleSubmit  = tokens.Submit
@@ -336,42 +244,12 @@ const (
 	RoleBackup  = tokens.Backup
 	RoleJoin    = tokens.Join
 
-	WhyJobEnded    = view.WhyJobEnded
-	WhyDone        = view.WhyDone
-	WhyDead        = view.WhyDead
-	WhyCanceled    = view.WhyCanceled
-	WhyWaiting     = view.WhyWaiting
-	WhySkipped     = view.WhySkipped
-	WhyExpired     = view.WhyExpired
-	WhyUndone      = view.WhyUndone
-	WhyJobPaused   = view.WhyJobPaused
-	WhyScheduled   = view.WhyScheduled
-	WhyBlocked     = view.WhyBlocked
-	WhyRetry       = view.WhyRetry
-	WhyQueuePaused = view.WhyQueuePaused
-	WhyRateLimited = view.WhyRateLimited
-	WhyLimitFull   = view.WhyLimitFull
-	WhyNoWorker    = view.WhyNoWorker
-	WhyNoFreeSlot  = view.WhyNoFreeSlot
-	WhyInLine      = view.WhyInLine
-	WhyParallel    = view.WhyParallel
-	WhyNotMade     = view.WhyNotMade
-	WhyChildren    = view.WhyChildren
-	WhyRunning     = view.WhyRunning
-	WhyKeepLatest  = view.WhyKeepLatest
-	WhyDebounce    = view.WhyDebounce
+	WhyNoFreeSlot = view.WhyNoFreeSlot
+	WhyRunning    = view.WhyRunning
 
-	DeliveryPending   = webhooks.DeliveryPending
 	DeliveryDelivered = webhooks.DeliveryDelivered
 	DeliveryFailed    = webhooks.DeliveryFailed
-	SchemeStandard    = webhooks.SchemeStandard
 	SchemeGitHub      = webhooks.SchemeGitHub
-	SchemeStripe      = webhooks.SchemeStripe
-	EventJobSuccess   = webhooks.EventJobSuccess
-	EventJobFailure   = webhooks.EventJobFailure
-	EventJobCanceled  = webhooks.EventJobCanceled
-	EventTaskDead     = webhooks.EventTaskDead
-	EventTest         = webhooks.EventTest
 )
 
 var (
@@ -387,9 +265,6 @@ var (
 	ErrFormat = record.ErrFormat
 	// Moves lists every legal transition between task states.
 	Moves = record.Moves
-
-	// Events lists the event types that an endpoint can subscribe to.
-	Events = webhooks.Events
 )
 
 // WithoutCommands returns a log entry without its commands. It still fires the timers that are due.
@@ -526,14 +401,10 @@ func NodesRecord(random []byte) (key, value []byte) { return tokens.NodesRecord(
 
 // Activities of a job. When its steps differ, the first that applies describes the job.
 const (
-	ActivityPaused       = view.ActivityPaused
-	ActivityCompensating = view.ActivityCompensating
-	ActivityStarted      = view.ActivityStarted
-	ActivityRetry        = view.ActivityRetry
-	ActivityThrottled    = view.ActivityThrottled
-	ActivityPending      = view.ActivityPending
-	ActivityWaiting      = view.ActivityWaiting
-	ActivityScheduled    = view.ActivityScheduled
+	ActivityPaused    = view.ActivityPaused
+	ActivityRetry     = view.ActivityRetry
+	ActivityPending   = view.ActivityPending
+	ActivityScheduled = view.ActivityScheduled
 )
 
 // SampleMS is the interval that a Sample covers.
@@ -548,9 +419,6 @@ type (
 	// Action is what the state machine did about an internal error.
 	Action = kernel.Action
 )
-
-// CodeInternal is the refusal of a command that ran into an internal error.
-const CodeInternal = kernel.CodeInternal
 
 // ErrUnreadableInput means that a job's records do not yield the input of one of its tasks.
 var ErrUnreadableInput = kernel.ErrUnreadableInput

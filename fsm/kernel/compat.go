@@ -19,7 +19,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// This file keeps released names. Nothing is added to it.
+// This file forwards the names that releases up to 0.3 exported to the packages that now declare and
+// document them. The feature packages still use many. New code imports those packages directly, so
+// nothing is added here.
 
 type (
 	Code    = refusal.Code
@@ -40,12 +42,14 @@ type (
 	Limit     = dispatch.Limit
 	Limiter   = dispatch.Limiter
 	Began     = dispatch.WindowBucket
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Expiry    = dispatch.Expiry
 	Session   = dispatch.Session
 	Throttle  = dispatch.Throttle
 	Lease     = dispatch.Lease
 	Queue     = dispatch.Queue
 	Kind      = dispatch.Kind
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Space     = dispatch.NamespaceUsage
 	Tally     = dispatch.Usage
 
@@ -56,12 +60,14 @@ type (
 	Group     = job.Group
 	Job       = job.Job
 	Step      = job.Step
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Halt      = job.PauseState
 	Plan      = job.Plan
 	StepPlan  = job.StepPlan
 	Task      = job.Task
 	UndoState = job.CompensationState
 	Undoing   = job.Compensation
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Undone    = job.CompensationCount
 	Value     = job.Value
 
@@ -71,10 +77,12 @@ type (
 	Origin       = txn.Origin
 	Action       = txn.Action
 	Incident     = txn.Incident
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Incidents    = txn.Incidents
 	Reading      = txn.MeterReading
 	Arrival      = txn.VersionedWorker
 	Options      = txn.Options
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ReleasedTask = txn.ReleasedTask
 	Result       = txn.Result
 	Answer       = txn.Answer
@@ -103,6 +111,7 @@ const (
 	CodeOverBudget    = refusal.CodeOverBudget
 
 	GroupShard             = meta.GroupShard
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	Version1               = meta.Version1
 	Version2               = meta.Version2
 	Version3               = meta.Version3
@@ -111,6 +120,7 @@ const (
 	VersionByValue         = meta.VersionByValue
 	VersionConnected       = meta.VersionConnected
 	VersionEntryCost       = meta.VersionEntryCost
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	VersionEvolvingTypes   = meta.VersionEvolvingTypes
 	VersionRetentionGrace  = meta.VersionRetentionGrace
 	VersionScheduleBlocker = meta.VersionScheduleBlocker
@@ -122,6 +132,7 @@ const (
 	VersionZones           = meta.VersionZones
 	VersionAudit           = meta.VersionAudit
 	VersionBounds          = meta.VersionBounds
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	VersionExactCounts     = meta.VersionExactCounts
 	VersionNamespaces      = meta.VersionNamespaces
 	VersionSignals         = meta.VersionSignals
@@ -132,24 +143,29 @@ const (
 	VersionEndOnce         = meta.VersionEndOnce
 	VersionEventPatterns   = meta.VersionEventPatterns
 	VersionFamily          = meta.VersionFamily
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	VersionGraphSize       = meta.VersionGraphSize
 	VersionNamespaceIDs    = meta.VersionNamespaceIDs
 	VersionNestedSagas     = meta.VersionNestedSagas
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	VersionPromptAgain     = meta.VersionPromptAgain
 	VersionQueueRules      = meta.VersionQueueRules
 	VersionRangeHash       = meta.VersionRangeHash
 	VersionRemovedNodes    = meta.VersionRemovedNodes
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	VersionRepeats         = meta.VersionRepeats
 	VersionRerun           = meta.VersionRerun
 	VersionRetryNow        = meta.VersionRetryNow
 	VersionReusedIDs       = meta.VersionReusedIDs
 	VersionSettled         = meta.VersionSettled
 	VersionSignalBuffers   = meta.VersionSignalBuffers
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	VersionWording         = meta.VersionWording
 	Version                = meta.Version
 
 	SampleMS = meter.SampleMS
 
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	BoundsMax       = dispatch.MaxPinnedVersions
 	GraceMS         = dispatch.GraceMS
 	DefaultAgeingMS = dispatch.DefaultAgeingMS
@@ -167,7 +183,9 @@ const (
 	EndDiscarded    = job.EndDiscarded
 	AttemptsKept    = job.AttemptsKept
 	StepErrorNumber = job.StepErrorNumber
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	CarryInputMax   = job.MaxInlineInput
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	CarryResultMax  = job.MaxInlineResult
 	CausePurged     = job.CausePurged
 	CauseTimeout    = job.CauseTimeout
@@ -194,30 +212,44 @@ const (
 	OfCluster         = txn.FromCluster
 	OfCaller          = txn.FromCaller
 	OfMessage         = txn.FromWebhook
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionQuarantined = txn.ActionQuarantined
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionRejected    = txn.ActionRejected
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionDropped     = txn.ActionDropped
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionDisabled    = txn.ActionDisabled
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionPaused      = txn.ActionPaused
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionRecounted   = txn.ActionRecounted
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionRetried     = txn.ActionRetried
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	RepeatedReleases  = txn.RepeatedReleases
 	FireMax           = txn.MaxTimersPerEntry
 
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	DeadPerCost = lease.DeadTasksPerCost
 
 	SaveMax         = worker.MaxCheckpointBytes
 	SavedMax        = worker.MaxSavedBytes
 	SavedSlots      = worker.MaxSubSteps
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	AttributesMax   = worker.MaxAttributes
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	AttributesBytes = worker.MaxAttributeBytes
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ShownMax        = worker.MaxViewBytes
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ShownNames      = worker.MaxViews
 
 	UserKeyMS = submit.KeyTTLMS
 
 	ForkMax = manage.MaxForkBytes
 
+	// Deprecated: This is internal to the state machine, and has no replacement.
 	ErrorInternal = quarantine.ErrorInternal
 )
 
@@ -249,6 +281,7 @@ func SinceMS(seq uint64) int64 { return meta.SeqTimeMS(seq) }
 
 // Forwarders to package dispatch.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeBound(id uint32, v []byte) *Bound { return dispatch.DecodePinnedVersion(id, v) }
 
 func DecodeControl(b []byte) *Control { return dispatch.DecodeQueueSettings(b) }
@@ -309,6 +342,7 @@ func GraphHashOf(graph []byte) record.GraphHash { return job.GraphHashOf(graph) 
 
 func DecodeTask(b []byte) *Task { return job.DecodeTask(b) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DecodeUndoing(b []byte) *Undoing { return job.DecodeCompensation(b) }
 
 func UndoingOf(r job.Reader, id record.JobID) *Undoing { return job.ReadCompensation(r, id) }
@@ -333,8 +367,10 @@ func (t *Tx) Saw(j *Job) { t.Tx.MarkChanged(j) }
 
 // Forwarders to package payload.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) SetInput(j *Job, v Value) { payload.SetInput(&t.Tx, j, v) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropInput(j *Job) { payload.DropInput(&t.Tx, j) }
 
 func (t *Tx) ReplaceInput(j *Job, input Value) { payload.ReplaceInput(&t.Tx, j, input) }
@@ -375,6 +411,7 @@ func (t *Tx) TakeItems(j *Job, i uint32, total uint64) ([]byte, error) {
 
 func (t *Tx) DropItem(j *Job, ref record.TaskRef) { payload.DropItem(&t.Tx, j, ref) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func PutChunk(t *Tx, c *fsmpb.PutChunk) Answer { return payload.PutChunk(&t.Tx, c) }
 
 func (t *Tx) SubmittedInput(c *fsmpb.SubmitJob) ([]byte, bool) {
@@ -385,14 +422,17 @@ func (t *Tx) CheckValue(p *fsmpb.Value, claim record.JobID) (Value, *Refusal) {
 	return payload.CheckValue(&t.Tx, p, claim)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Claim(v Value, j *Job) { payload.Claim(&t.Tx, v, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) DropBlob(id record.BlobID) { payload.DropBlob(&t.Tx, id) }
 
 // Forwarders to package lease.
 
 func (t *Tx) JobError(j *Job) *fsmpb.Error { return lease.JobError(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireTask(ref record.TaskRef) { lease.FireRetry(&t.Tx, ref) }
 
 // Forwarders to package workflow.
@@ -405,6 +445,7 @@ func (t *Tx) LateFired(j *Job, i uint32) { workflow.WaitTimedOut(&t.Tx, j, i) }
 
 func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.CompleteWaitWithError(&t.Tx, j, i, e) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireStep(ref record.TaskRef) { workflow.FireDelay(&t.Tx, ref) }
 
 func (t *Tx) Child(at record.TaskRef) *Job { return workflow.Child(&t.Tx, at) }
@@ -429,6 +470,7 @@ func (t *Tx) End(j *Job, s record.JobState) { workflow.End(&t.Tx, j, s) }
 
 func (t *Tx) CancelLive(j *Job, cause string) { workflow.CancelLive(&t.Tx, j, cause) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireBegin(id record.JobID) { workflow.ContinueDeferred(&t.Tx, id) }
 
 func (t *Tx) ParentOf(child *Job) *Job { return workflow.ParentOf(&t.Tx, child) }
@@ -437,6 +479,7 @@ func (t *Tx) Postpone(j *Job, due int64) { workflow.Postpone(&t.Tx, j, due) }
 
 func (t *Tx) MayStart(j *Job) bool { return workflow.MayStart(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireStart(id record.JobID) { workflow.FireStart(&t.Tx, id) }
 
 func (t *Tx) WatchTime(j *Job) { workflow.SetJobTimeouts(&t.Tx, j) }
@@ -445,12 +488,15 @@ func (t *Tx) LimitTime(j *Job) { workflow.SetRunTimeout(&t.Tx, j) }
 
 func (t *Tx) UnwatchTime(j *Job) { workflow.ClearJobTimeouts(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireStartBy(id record.JobID) { workflow.FireStartBy(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireJobLimit(id record.JobID) { workflow.FireJobTimeout(&t.Tx, id) }
 
 func (t *Tx) Undid(j *Job, u *Undoing, step uint32) { workflow.MarkCompensated(&t.Tx, j, u, step) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) Compensating(j *Job) bool { return workflow.Compensating(&t.Tx, j) }
 
 func (t *Tx) Compensated(j *Job) bool { return workflow.Compensated(&t.Tx, j) }
@@ -473,46 +519,62 @@ func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []by
 
 // Forwarders to package worker.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Announce(t *Tx, c *fsmpb.Announce) Answer { return worker.Announce(&t.Tx, c) }
 
 func (t *Tx) ForgetDefaults(namespace string) { worker.ForgetDefaults(&t.Tx, namespace) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer { return worker.CloseSession(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func DrainSession(t *Tx, c *fsmpb.DrainSession) Answer { return worker.DrainSession(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer { return worker.CompleteItems(&t.Tx, c) }
 
 func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command { return worker.ExpandReports(cmds) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer { return worker.CompleteTask(&t.Tx, c) }
 
 func (t *Tx) Reported(id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (record.TaskRef, record.Fence, *Session, *Lease, *Refusal) {
 	return worker.FindReported(&t.Tx, id, f, task)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireCopies(ref record.TaskRef) { worker.FireSpeculation(&t.Tx, ref) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func FailTask(t *Tx, c *fsmpb.FailTask) Answer { return worker.FailTask(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func OpenSession(t *Tx, c *fsmpb.OpenSession) Answer { return worker.OpenSession(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func ReleaseTask(t *Tx, c *fsmpb.ReleaseTask) Answer { return worker.ReleaseTask(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer { return worker.SaveTask(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func SetConnected(t *Tx, c *fsmpb.SetConnected) Answer { return worker.SetConnected(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func SetPrefetch(t *Tx, c *fsmpb.SetPrefetch) Answer { return worker.SetPrefetch(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func TellJob(t *Tx, c *fsmpb.TellJob) Answer { return worker.TellJob(&t.Tx, c) }
 
 func CheckAttributes(all map[string]string) *Refusal { return worker.CheckAttributes(all) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireAttempt(ref record.TaskRef) { worker.FireAttemptTimeout(&t.Tx, ref) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer { return worker.TimeOutTask(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireQueueWait(ref record.TaskRef) { worker.FireQueueWait(&t.Tx, ref) }
 
 // Forwarders to package submit.
@@ -549,6 +611,7 @@ func (t *Tx) JobOfKey(namespace string, key string) (record.JobID, bool) {
 	return submit.JobOfKey(&t.Tx, namespace, key)
 }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireUserKey(h record.KeyHash) { submit.FireKeyExpiry(&t.Tx, h) }
 
 func (t *Tx) UserKeyEnded(j *Job) { submit.FreeExpiredKey(&t.Tx, j) }
@@ -567,8 +630,10 @@ func (t *Tx) DropUserKeyIn(namespace string, h record.KeyHash, stored []byte) {
 
 // Forwarders to package manage.
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireBind(from record.TaskRef) { manage.FirePin(&t.Tx, from) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func BindJob(t *Tx, c *fsmpb.BindJob) Answer { return manage.BindJob(&t.Tx, c) }
 
 func CancelJob(t *Tx, c *fsmpb.CancelJob) Answer { return manage.CancelJob(&t.Tx, c) }
@@ -577,20 +642,26 @@ func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer { return manage.ChangeInput
 
 func (t *Tx) DropTaskInputs(j *Job) { manage.DropTaskInputs(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer { return manage.FinishUpgrade(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func InitCluster(t *Tx, c *fsmpb.InitCluster) Answer { return manage.InitCluster(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func HashState(t *Tx, c *fsmpb.HashState) Answer { return manage.HashState(&t.Tx, c) }
 
 func (t *Tx) RecheckAt(j *Job) int64 { return manage.RecheckAt(&t.Tx, j) }
 
 func (t *Tx) Needed(j *Job) bool { return manage.StillNeeded(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FirePurge(id record.JobID) { manage.FirePurge(&t.Tx, id) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func PauseJob(t *Tx, c *fsmpb.PauseJob) Answer { return manage.PauseJob(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func PurgeJob(t *Tx, c *fsmpb.PurgeJob) Answer { return manage.PurgeJob(&t.Tx, c) }
 
 func (t *Tx) Purge(j *Job) { manage.Purge(&t.Tx, j) }
@@ -603,8 +674,10 @@ func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer { return manage.RetryJob(&t.Tx, c
 
 func (t *Tx) Reopen(j *Job) *Refusal { return manage.Reopen(&t.Tx, j) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func SetMap(t *Tx, c *fsmpb.SetMap) Answer { return manage.SetMap(&t.Tx, c) }
 
+// Deprecated: This is internal to the state machine, and has no replacement.
 func StartJob(t *Tx, c *fsmpb.StartJob) Answer { return manage.StartJob(&t.Tx, c) }
 
 // JobResultBytes returns the result of a job from the last committed state, or large when it has more
