@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/gobuild"
 )
 
 // TestFirstSteps_AnEmptyFolderBecomesAProgram follows the quickstart outside this checkout: it runs
@@ -54,7 +54,7 @@ func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 		got = user.run(command)
 	} else {
 		user.run("go list -deps .")
-		got = output(t, repository, append(buildEnv(t), address), "go", "run", program)
+		got = output(t, repository, append(gobuild.Env(), address), "go", "run", program)
 	}
 	if got != want {
 		t.Errorf("%s printed %q, the page says %q", command, got, want)
@@ -93,7 +93,7 @@ func newReader(t *testing.T, proxy string, env ...string) reader {
 	t.Helper()
 	cache := fileURL(filepath.Join(goEnv(t, "GOMODCACHE"), "cache", "download"))
 	return reader{t: t, dir: t.TempDir(), env: slices.Concat(
-		buildEnv(t, "-modcacherw"), // a temporary module cache must be removable
+		gobuild.Env("-modcacherw"), // a temporary module cache must be removable
 		[]string{
 			"GOPROXY=" + proxy + cache + "," + goEnv(t, "GOPROXY"),
 			"GOSUMDB=off", "GONOPROXY=none", "GOPRIVATE=", "GOWORK=off",
@@ -130,23 +130,6 @@ func output(t *testing.T, dir string, env []string, command ...string) string {
 		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
 	}
 	return string(out)
-}
-
-// buildEnv returns an environment in which Go builds with the tags and flags of this test binary,
-// and so reuses the packages that were compiled for it. GOFLAGS also gets the given flags.
-func buildEnv(t *testing.T, flags ...string) []string {
-	t.Helper()
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		t.Fatal("the test binary has no build information")
-	}
-	flags = append(flags, "-buildvcs=false")
-	for _, s := range info.Settings {
-		if s.Key == "-tags" || s.Key == "-trimpath" || s.Key == "-race" {
-			flags = append(flags, s.Key+"="+s.Value)
-		}
-	}
-	return append(os.Environ(), "GOFLAGS="+strings.Join(flags, " "))
 }
 
 // readmeProgram returns the Go program in the README.
