@@ -19,27 +19,48 @@ import (
 // bound is the name of a constant that limits something.
 var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
 
-// inner are the constants of that kind that nobody meets from outside: pieces of work in an entry, caches, buffers, texts for people
-// that are cut. A new one is here, or on the page.
+// inner lists, by package, the limits that users never meet: amounts of work per entry, sizes of
+// caches and buffers, and lengths at which messages are truncated. A new limit goes here or on the page.
 var inner = map[string]string{
-	"dag":         "DefaultCrashLimit MaxFactorMilli MaxPriority maxScope maxCycleNames maxExprText maxProblems",
-	"fsm/batches": "ForgetMax SweepMax otherBatchesMax",
-	"fsm/dead":    "deadMessageMax reasonMax",
-	"fsm/entry":   "packMax packMin",
-	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax maxBatches maxHeldTasks maxScale maxSharedChanges expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
-		"maxFeed maxMeters maxParkedSeen maxSamples maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS minTrialMS queuesMax recentMax",
-	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
-	"fsm/record":    "DutyJobLimit TagLimit",
-	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax zonesMax",
-	"fsm/signals":   "maxHintJobs maxPointDeletes",
-	"fsm/tasklog":   "LogChunksMax",
-	"fsm/unique":    "drainPollMaxMS drainPollMinMS mergedMax",
-	"fsm/view":      "aheadMax maxShapes",
-	"fsm/webhooks":  "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin timeoutMinMS",
-	"cluster":       "deliveryErrorMax gapAgeMax maxPendingHashes misreadMax",
-	"cluster/api": "answerMax chunksMax deadGroupsMax drainMax durationMaxMS errorTypeMax holdMax instantMinMS noteMax peersMax needsMax previewMax " +
-		"maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed reasonMax rollMax timeMaxMS ttlMaxMS ttlMinMS unknownMax waitMax watchMin",
-	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxWrapped maxFlights maxLogMessage maxMessage maxReportBytes maxReports maxSessionLog maxTaskLog maxPolls streamFailuresMax overridesMax",
+	"cluster": "gapAgeMax maxAPIClients maxCatchUpLag maxClockRoundTrip maxPendingHashes maxPreVoteAttempts",
+	"cluster/api": "deadGroupsMax maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed needsMax peersMax " +
+		"previewMax rollMax watchMin",
+	"cluster/api/internal/authz": "",
+	"cluster/api/internal/convert": "ChunksMax DurationMaxMS NoteMax ReasonMax errorTypeMax timeMaxMS timestampMinMS ttlMaxMS " +
+		"ttlMinMS",
+	"cluster/api/internal/inbound": "drainMax holdMax responseMax unknownMax",
+	"cluster/internal/delivery":    "maxErrorBytes",
+	"cluster/internal/replica":     "",
+	"dag":                          "DefaultCrashLimit MaxFactorMilli MaxPriority maxCycleNames maxExprText maxProblems maxScope",
+	"fsm/batches":                  "ForgetMax SweepMax otherBatchesMax",
+	"fsm/dead":                     "deadMessageMax reasonMax",
+	"fsm/entry":                    "packMax packMin",
+	"fsm/internal/dispatch":        "MaxWeight maxArrival maxDemandLanes maxExpiries maxParkedSeen",
+	"fsm/internal/job":             "MaxEpoch MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
+	"fsm/internal/lease":           "",
+	"fsm/internal/manage":          "minRecheckMS",
+	"fsm/internal/meter":           "maxMeters maxSamples",
+	"fsm/internal/payload":         "",
+	"fsm/internal/quarantine":      "maxActionsPerEntry maxSuspects",
+	"fsm/internal/submit":          "",
+	"fsm/internal/txn": "MaxRangeBytes MaxRangeItems MaxTimerWork MaxTimersPerEntry maxCachedJobs maxCachedSteps " +
+		"maxFloors maxHeldTasks maxIdle maxOperationCost maxRecentIDs maxRecentIncidents maxReleasedJobs",
+	"fsm/internal/worker":   "maxGrants maxPauseMS maxQueues maxSpeculationItems maxTTLMS minTTLMS minTrialMS",
+	"fsm/internal/workflow": "maxFailureKinds maxFailureText maxRunKeys maxStepsDeletedByKey minRunIntervalMS",
+	"fsm/kernel":            "maxBatches maxFeed maxScale maxSharedChanges minInputsForIterator",
+	"fsm/queues":            "purgeKeysMax purgeStepsMax quotaMax retireMax",
+	"fsm/record":            "DutyJobLimit TagLimit",
+	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax " +
+		"zonesMax",
+	"fsm/signals": "maxHintJobs maxPointDeletes",
+	"fsm/tasklog": "LogChunksMax",
+	"fsm/unique":  "drainPollMaxMS drainPollMinMS mergedMax",
+	"fsm/view":    "aheadMax maxShapes",
+	"fsm/webhooks": "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin " +
+		"timeoutMinMS",
+	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxFlights maxLogMessage " +
+		"maxMessage maxPolls maxReportBytes maxReports maxSessionLog maxTaskLog maxWrapped overridesMax",
+	"sdk/internal/conn": "streamFailuresMax",
 }
 
 // TestLimits_ThePageHasThoseOfTheCode compares each limit of the page with its constants, so that those of the client and of the
@@ -161,7 +182,11 @@ func numbersOf(t *testing.T, dir string) map[string]int64 {
 					continue
 				}
 				for i, name := range v.Names {
-					if value := info.Types[v.Values[i]].Value; value != nil {
+					expr := v.Values[i]
+					if call, ok := expr.(*ast.CallExpr); ok && types.ExprString(call.Fun) == "new" { // a limit that tests change
+						expr = call.Args[0]
+					}
+					if value := info.Types[expr].Value; value != nil {
 						if n, exact := constant.Int64Val(constant.ToInt(value)); exact {
 							numbers[name.Name] = n
 						}

@@ -54,7 +54,7 @@ func TestBugs_ATextThatIsNoLongerThereIsNamed(t *testing.T) {
 		return bytes.ReplaceAll(text, []byte("t.leaseOf(id, fence, ref)"), []byte("t.leased(id, fence, ref)")), err
 	}
 	b := Bug{Name: "nofence"}
-	if _, err := b.planted(other); err == nil || !strings.Contains(err.Error(), "nofence: fsm/kernel/complete_task.go has its text 0 times") {
+	if _, err := b.planted(other); err == nil || !strings.Contains(err.Error(), "nofence: fsm/internal/worker/complete_task.go has its text 0 times") {
 		t.Errorf("a changed product: %v", err)
 	}
 }
