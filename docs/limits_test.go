@@ -24,18 +24,18 @@ var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
 var inner = map[string]string{
 	"cluster": "gapAgeMax maxAPIClients maxCatchUpLag maxClockRoundTrip maxPendingHashes maxPreVoteAttempts",
 	"cluster/api": "deadGroupsMax maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed needsMax peersMax " +
-		"previewMax rollMax watchMin",
+		"previewMax rollMax waitMax watchMin",
 	"cluster/api/internal/authz": "",
 	"cluster/api/internal/convert": "ChunksMax DurationMaxMS NoteMax ReasonMax errorTypeMax timeMaxMS timestampMinMS ttlMaxMS " +
 		"ttlMinMS",
 	"cluster/api/internal/inbound": "drainMax holdMax responseMax unknownMax",
-	"cluster/internal/delivery":    "maxErrorBytes",
+	"cluster/internal/delivery":    "maxIdle maxErrorBytes",
 	"cluster/internal/replica":     "",
 	"dag":                          "DefaultCrashLimit MaxFactorMilli MaxPriority maxCycleNames maxExprText maxProblems maxScope",
 	"fsm/batches":                  "ForgetMax SweepMax otherBatchesMax",
 	"fsm/dead":                     "deadMessageMax reasonMax",
 	"fsm/entry":                    "packMax packMin",
-	"fsm/internal/dispatch":        "MaxWeight maxArrival maxDemandLanes maxExpiries maxParkedSeen",
+	"fsm/internal/dispatch":        "MaxWeight maxDemandLanes maxExpiries maxParkedSeen",
 	"fsm/internal/job":             "MaxEpoch MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
 	"fsm/internal/lease":           "",
 	"fsm/internal/manage":          "minRecheckMS",
@@ -129,10 +129,19 @@ func values(t *testing.T, text string) []int64 {
 	}
 }
 
-// noPackages stands for what a package imports: only constants are wanted, and those of the package time.
-type noPackages struct{}
+// constantImporter provides the only imported constants that limits are computed from: the units of
+// package time, and the sizes of values.
+type constantImporter struct{ t *testing.T }
 
-func (noPackages) Import(path string) (*types.Package, error) {
+func (c constantImporter) Import(path string) (*types.Package, error) {
+	if dir := "fsm/internal/job"; path == module+"/"+dir {
+		p := types.NewPackage(path, "job")
+		for name, n := range numbersOf(c.t, dir) {
+			p.Scope().Insert(types.NewConst(token.NoPos, p, name, types.Typ[types.UntypedInt], constant.MakeInt64(n)))
+		}
+		p.MarkComplete()
+		return p, nil
+	}
 	if path != "time" {
 		return nil, errors.New("not needed")
 	}
@@ -157,7 +166,7 @@ func numbersOf(t *testing.T, dir string) map[string]int64 {
 	fset := token.NewFileSet()
 	var parsed []*ast.File
 	for _, name := range names {
-		if strings.HasSuffix(name, "_test.go") {
+		if strings.HasSuffix(name, "_test.go") || filepath.Base(name) == "compat.go" {
 			continue
 		}
 		f, err := parser.ParseFile(fset, name, nil, 0)
@@ -167,7 +176,7 @@ func numbersOf(t *testing.T, dir string) map[string]int64 {
 		parsed = append(parsed, f)
 	}
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
-	config := types.Config{Importer: noPackages{}, IgnoreFuncBodies: true, Error: func(error) {}}
+	config := types.Config{Importer: constantImporter{t}, IgnoreFuncBodies: true, Error: func(error) {}}
 	config.Check(dir, fset, parsed, info)
 	numbers := map[string]int64{}
 	for _, f := range parsed {
