@@ -8,6 +8,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
 // Path is where a node takes orders, as JSON; it answers with its Effects.
@@ -33,10 +35,8 @@ func call(ctx context.Context, method, address string, body []byte) (e Effects, 
 		if e, err = once(ctx, method, address, body); err == nil {
 			return e, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return e, fmt.Errorf("the node does not take orders at %s: %w", address, err)
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 )
 
@@ -81,10 +82,8 @@ func heardOf(ctx context.Context, s *site.Site, n *site.Node) error {
 		if status, err := s.Status(ctx, n); err == nil && status.LeaderId != "" {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
 			return nil // without the others there may be no leader: its power fails all the same
-		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	return nil

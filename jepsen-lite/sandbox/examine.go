@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/checker"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -89,7 +90,7 @@ func (r *run) hashes(ctx context.Context) (index uint64, hashes []string, err er
 				hashes = append(hashes, res.Msg.GetHash())
 				break
 			}
-			if !sleep(ctx, 100*time.Millisecond) {
+			if !wait.Sleep(ctx, 100*time.Millisecond) {
 				return 0, nil, errors.Join(fmt.Errorf("node %s did not reach log index %d: see %s", n.ID, index, n.Log), err)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 	"github.com/fanfold/fanfold/sdk"
@@ -91,7 +92,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 	}
 	for {
 		for _, i := range random.Perm(len(kinds)) {
-			if !sleep(ctx, between(time.Second, 3*time.Second)) {
+			if !wait.Sleep(ctx, between(time.Second, 3*time.Second)) {
 				return nil
 			}
 			if directoryBytes(filepath.Join(r.site.Nodes[0].Data, "raft")) > maxLogBytes {
@@ -124,7 +125,7 @@ func (r *run) inject(ctx context.Context, kind nemesis.Nemesis, random *rand.Ran
 	faulty, healed := context.WithCancel(step)
 	var probing sync.WaitGroup
 	probing.Go(func() { fault.Unavailable = r.longestGap(step, faulty) })
-	sleep(ctx, length)
+	wait.Sleep(ctx, length)
 	_, err = heal(step)
 	fault.Length = time.Since(began)
 	healed()
@@ -147,12 +148,12 @@ func (r *run) longestGap(ctx, faulty context.Context) (longest time.Duration) {
 			if _, err := r.client.KnownJobs(ctx); err == nil {
 				break
 			}
-			sleep(ctx, 20*time.Millisecond)
+			wait.Sleep(ctx, 20*time.Millisecond)
 		}
 		if longest = max(longest, time.Since(began)); last {
 			return longest
 		}
-		sleep(faulty, 20*time.Millisecond)
+		wait.Sleep(faulty, 20*time.Millisecond)
 	}
 }
 
@@ -174,16 +175,6 @@ func (r *run) term(ctx context.Context) (uint64, error) {
 		if status, err := r.site.Status(ctx, leader); err == nil {
 			return status.GetTerm(), nil
 		}
-	}
-}
-
-// sleep reports whether d passed before ctx was done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }
 

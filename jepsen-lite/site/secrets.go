@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/authority"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -118,10 +119,8 @@ func (s *Site) ChangeCA(ctx context.Context) error {
 			return fmt.Errorf("step %d of a new CA ended as %d: %w", step, done, err)
 		}
 		x.ca = ca
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, certificatesSeen) {
 			return ctx.Err()
-		case <-time.After(certificatesSeen):
 		}
 	}
 	return nil

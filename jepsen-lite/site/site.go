@@ -103,11 +103,10 @@ func New(cfg Config) (*Site, error) {
 		cfg.NodeCommand = cfg.Command
 	}
 	s := &Site{Net: netem.New(), cfg: cfg}
-	for i := range cfg.Nodes {
-		id := "n" + strconv.Itoa(i+1)
+	for i, n := range child.Layout(cfg.Dir, ports[:2*cfg.Nodes]) {
 		s.Nodes = append(s.Nodes, &Node{
-			ID: id, Data: filepath.Join(cfg.Dir, id), API: ports[2*i], Raft: ports[2*i+1], Log: filepath.Join(cfg.Dir, id+".log"),
-			Archive: filepath.Join(cfg.Dir, id+"-cut"), Vitals: filepath.Join(cfg.Dir, id+"-vitals.jsonl"), Older: cfg.OlderCommand != nil,
+			ID: n.ID, Data: n.Data, API: n.API, Raft: n.Raft, Log: n.Log,
+			Archive: n.Data + "-cut", Vitals: n.Data + "-vitals.jsonl", Older: cfg.OlderCommand != nil,
 		})
 		if cfg.Breakable {
 			s.Nodes[i].Faults = ports[2*cfg.Nodes+i]
@@ -193,12 +192,7 @@ func (s *Site) StartNode(n *Node, more ...string) error {
 	if err != nil {
 		return err
 	}
-	var peers []string
-	for _, p := range s.Nodes {
-		peers = append(peers, p.ID+"="+p.Raft+"/"+p.API)
-	}
-	args := append([]string{"node", "--id", n.ID, "--data", n.Data, "--api", n.API, "--raft", n.Raft,
-		"--peers", strings.Join(peers, ","), "--doors", doors.String(), "--archive", n.Archive, "--vitals", n.Vitals}, s.cfg.NodeArgs...)
+	args := append([]string{"--doors", doors.String(), "--archive", n.Archive, "--vitals", n.Vitals}, s.cfg.NodeArgs...)
 	args = append(args, s.secrets.node(n.ID)...)
 	if n.Faults != "" {
 		args = append(args, "--"+inside.ListenFlag, n.Faults)
@@ -207,9 +201,22 @@ func (s *Site) StartNode(n *Node, more ...string) error {
 	if n.Older {
 		command = s.cfg.OlderCommand
 	}
-	n.Process, err = start(command, "node "+n.ID, n.Log, append(args, more...))
+	n.Process, err = launcher(command, s.Nodes).Start(n.spec(), append(args, more...)...)
 	n.Starts++
 	return err
+}
+
+// launcher returns a launcher that runs the node subcommand of command.
+func launcher(command []string, peers []*Node) child.Cluster {
+	c := child.Cluster{Executable: command[0], Command: slices.Concat(command[1:], []string{"node"})}
+	for _, n := range peers {
+		c.Peers = append(c.Peers, n.spec())
+	}
+	return c
+}
+
+func (n *Node) spec() child.Node {
+	return child.Node{ID: n.ID, Name: "node " + n.ID, Data: n.Data, Log: n.Log, API: n.API, Raft: n.Raft}
 }
 
 // LostPart says that a part of what is on the node's disk is lost: it may come back with less than it had.
@@ -242,13 +249,9 @@ func (s *Site) StartWorker(w *Worker) error {
 	if w.Older {
 		command = s.cfg.OlderCommand
 	}
-	w.Process, err = start(command, "worker "+w.ID, w.Log, args)
+	w.Process, err = child.StartExecutable(command[0], "worker "+w.ID, w.Log, slices.Concat(command[1:], args)...)
 	w.Starts++
 	return err
-}
-
-func start(command []string, name, log string, args []string) (*child.Process, error) {
-	return child.StartExecutable(command[0], name, log, slices.Concat(command[1:], args)...)
 }
 
 // Start starts everything and waits for a leader.
@@ -309,19 +312,18 @@ func (s *Site) Leader(ctx context.Context) *Node {
 // AwaitLeader waits until one of the nodes of the run leads. A node that a workload has added (membership) is
 // asked to hand leadership over: nemeses strike the run's own.
 func (s *Site) AwaitLeader(ctx context.Context) (*Node, error) {
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		if n := s.Leader(ctx); n != nil {
-			return n, nil
+	var leader *Node
+	found := child.Poll(ctx, func() bool {
+		leader = s.Leader(ctx)
+		if leader == nil {
+			s.callBack(ctx)
 		}
-		s.callBack(ctx)
-		select {
-		case <-ctx.Done():
-			return nil, fmt.Errorf("none of the cluster's first nodes leads: see the logs in %s", s.cfg.Dir)
-		case <-ticker.C:
-		}
+		return leader != nil
+	})
+	if !found {
+		return nil, fmt.Errorf("none of the cluster's first nodes leads: see the logs in %s", s.cfg.Dir)
 	}
+	return leader, nil
 }
 
 // callBack asks a leader that is none of the run's nodes to hand over to one of them. It may be refused, or be

@@ -43,13 +43,13 @@ func (s *Site) Join(p *Spare) error {
 	p.starts++
 	p.ID = fmt.Sprintf("%s.%d", p.Place, p.starts)
 	data, archive := s.dirs(p)
-	args := append([]string{"node", "--id", p.ID, "--data", data, "--api", p.API, "--raft", p.Raft,
-		"--join", strings.Join(s.Addresses(), ","), "--doors", doors.String(), "--archive", archive}, s.cfg.NodeArgs...)
+	args := append([]string{"--join", strings.Join(s.Addresses(), ","), "--doors", doors.String(), "--archive", archive}, s.cfg.NodeArgs...)
 	if err := s.secrets.issue(p.ID); err != nil {
 		return err
 	}
 	args = append(args, s.secrets.node(p.ID)...)
-	p.Process, err = start(s.cfg.NodeCommand, "node "+p.ID, p.log, args)
+	node := child.Node{ID: p.ID, Name: "node " + p.ID, Data: data, Log: p.log, API: p.API, Raft: p.Raft}
+	p.Process, err = launcher(s.cfg.NodeCommand, nil).Start(node, args...)
 	return err
 }
 

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
 const (
@@ -24,9 +24,9 @@ const (
 
 // cluster is three processes of the fanfold binary.
 type cluster struct {
-	binary, dir string
-	api, raft   []string
-	throttle    bool
+	launcher child.Cluster
+	api      []string // API address of each node
+	throttle bool
 
 	mu        sync.Mutex // guards what follows
 	processes [nodeCount]*child.Process
@@ -37,12 +37,17 @@ func nodeID(i int) string { return fmt.Sprintf("n%d", i+1) }
 
 // startCluster returns a cluster that must be stopped, even with an error.
 func startCluster(cfg config) (*cluster, error) {
-	c := &cluster{binary: cfg.binary, dir: cfg.out, throttle: cfg.throttle}
+	c := &cluster{launcher: child.Cluster{Executable: cfg.binary, Command: []string{"server"}}, throttle: cfg.throttle}
 	addresses, err := addressesFrom(cfg.port)
 	if err != nil {
 		return c, err
 	}
-	c.api, c.raft = addresses[:nodeCount], addresses[nodeCount:]
+	c.api = addresses[:nodeCount]
+	for i, raft := range addresses[nodeCount:] {
+		node := child.NewNode(cfg.out, nodeID(i), c.api[i], raft)
+		node.Name = node.ID
+		c.launcher.Peers = append(c.launcher.Peers, node)
+	}
 	for i := range nodeCount {
 		err = errors.Join(err, c.start(i))
 	}
@@ -63,18 +68,12 @@ func addressesFrom(port int) (all []string, err error) {
 	return all, nil
 }
 
-func (c *cluster) dataDir(i int) string { return filepath.Join(c.dir, nodeID(i)) }
+func (c *cluster) dataDir(i int) string { return c.launcher.Peers[i].Data }
 
 func (c *cluster) start(i int) (err error) {
-	var peers []string
-	for j := range nodeCount {
-		peers = append(peers, nodeID(j)+"="+c.raft[j]+"/"+c.api[j])
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.processes[i], err = child.StartExecutable(c.binary, nodeID(i), c.dataDir(i)+".log", "server",
-		"--id", nodeID(i), "--data", c.dataDir(i), "--api", c.api[i], "--raft", c.raft[i], "--peers", strings.Join(peers, ","),
-		"--no-giving-way="+strconv.FormatBool(!c.throttle))
+	c.processes[i], err = c.launcher.Start(c.launcher.Peers[i], "--no-giving-way="+strconv.FormatBool(!c.throttle))
 	return err
 }
 
@@ -88,19 +87,14 @@ func (c *cluster) stop() error {
 func (c *cluster) health() (kills int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.processes {
-		if p != nil {
-			err = errors.Join(err, p.Crashed())
-		}
-	}
-	return c.kills, err
+	return c.kills, child.Crashes(c.processes[:])
 }
 
 // killLeaders kills the leader in the middle of each interval, so that both compared periods contain
 // the same number of failovers.
 func (c *cluster) killLeaders(ctx context.Context, every, total time.Duration) error {
 	began := time.Now()
-	for at := every / 2; at+downTime < total && sleep(ctx, at-time.Since(began)); at += every {
+	for at := every / 2; at+downTime < total && wait.Sleep(ctx, at-time.Since(began)); at += every {
 		leader, err := c.leader(ctx)
 		if err != nil {
 			return err
@@ -124,7 +118,7 @@ func (c *cluster) leader(ctx context.Context) (int, error) {
 				return i, nil
 			}
 		}
-		sleep(ctx, time.Second)
+		wait.Sleep(ctx, time.Second)
 	}
 	return 0, errors.New("no leader for 30 s")
 }
@@ -158,7 +152,7 @@ func (c *cluster) scrape(ctx context.Context, i int) (map[string]float64, error)
 }
 
 func (c *cluster) compareHashes(ctx context.Context) error {
-	out, err := exec.CommandContext(ctx, c.binary, "--address", strings.Join(c.api, ","), "cluster", "hash").CombinedOutput()
+	out, err := exec.CommandContext(ctx, c.launcher.Executable, "--address", strings.Join(c.api, ","), "cluster", "hash").CombinedOutput()
 	fmt.Printf("%s", out)
 	if err != nil {
 		return fmt.Errorf("compare the state hashes: %w", err)

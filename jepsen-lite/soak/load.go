@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -78,7 +79,7 @@ func (l *load) run(ctx context.Context, rate int, total time.Duration) error {
 	began, step := time.Now(), time.Second*roundJobs/time.Duration(rate)
 	for n := int64(0); time.Since(began) < total; n++ {
 		due := began.Add(time.Duration(n) * step)
-		if !sleep(running, time.Until(due)) {
+		if !wait.Sleep(running, time.Until(due)) {
 			break
 		}
 		rounds.Go(func() error {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
 // settleTime is how long the cluster may take after the load to finish and delete all jobs.
@@ -73,18 +75,8 @@ func awaitRest(ctx context.Context, nodes *cluster, l *load) error {
 			fmt.Printf("all %d counters are zero\n", len(counters))
 			return nil
 		}
-		if time.Now().After(deadline) || !sleep(ctx, 2*time.Second) {
+		if time.Now().After(deadline) || !wait.Sleep(ctx, 2*time.Second) {
 			return fmt.Errorf("the cluster did not come to rest within %v: %w", settleTime, err)
 		}
-	}
-}
-
-// sleep returns false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
@@ -76,10 +77,8 @@ func (t *trial) bound() time.Duration {
 // strikeForGood makes one fault happen, and undoes it only when the load has ended.
 func (t *trial) strikeForGood(working, ctx context.Context) error {
 	r := rand.New(rand.NewPCG(t.Seed, 1<<32))
-	select {
-	case <-working.Done():
+	if !wait.Sleep(working, warmUp) {
 		return nil
-	case <-time.After(warmUp):
 	}
 	nem := t.nemeses[0]
 	finding, cancel := context.WithTimeout(ctx, startPatience)

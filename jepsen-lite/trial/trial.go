@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/checker"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/report"
@@ -208,15 +209,7 @@ func (t *trial) strike(working, ctx context.Context) error {
 	between := func(least, most time.Duration) time.Duration {
 		return least + time.Duration(r.Int64N(int64(most-least+1)))
 	}
-	wait := func(d time.Duration) bool {
-		select {
-		case <-working.Done():
-			return false
-		case <-time.After(d):
-			return true
-		}
-	}
-	for n := 0; wait(between(500*time.Millisecond, 2*time.Second)); n++ {
+	for n := 0; wait.Sleep(working, between(500*time.Millisecond, 2*time.Second)); n++ {
 		nem := t.nemeses[n%len(t.nemeses)]
 		if n >= len(t.nemeses) {
 			nem = t.nemeses[r.IntN(len(t.nemeses))]
@@ -229,7 +222,7 @@ func (t *trial) strike(working, ctx context.Context) error {
 			return fmt.Errorf("nemesis %s: %w", nem.Name, err)
 		}
 		t.Note("%6.1fs  %s: %s", begin.Seconds(), nem.Name, target)
-		wait(between(nem.Least, nem.Most))
+		wait.Sleep(working, between(nem.Least, nem.Most))
 		effect, err := heal(ctx)
 		if err := t.prove(nem, err); err != nil {
 			return fmt.Errorf("nemesis %s: heal: %w", nem.Name, err)

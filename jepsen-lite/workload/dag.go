@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -60,7 +61,7 @@ func runGraph(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 		return
 	}
 	if r.IntN(10) == 0 {
-		pause(call, time.Duration(r.IntN(200))*time.Millisecond)
+		wait.Sleep(call, time.Duration(r.IntN(200))*time.Millisecond)
 		_, _ = l.Do(client, "cancel", job.ID(), "", func() (string, error) { return "", job.Cancel(call, "on purpose") })
 	}
 	end, err := awaitGraph(call, l, client, job)
@@ -69,13 +70,6 @@ func runGraph(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 	}
 	if _, err := l.Do(client, "retry", job.ID(), "", func() (string, error) { return "", job.Retry(call) }); err == nil {
 		_, _ = awaitGraph(call, l, client, job)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -25,9 +26,7 @@ const fileKeys = 7
 
 // fileTokens is a map-reduce whose tasks hand files to each other: every token of a job comes back under its key, once.
 var fileTokens = data.MapReduce("chaos.files", func(ctx context.Context, token string, emit func(string, string)) error {
-	select {
-	case <-time.After(rand.N(4 * time.Millisecond)):
-	case <-ctx.Done():
+	if !wait.UpTo(ctx, 4*time.Millisecond) {
 		return context.Cause(ctx)
 	}
 	emit(fileKey(token), token)

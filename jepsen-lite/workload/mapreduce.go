@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -31,9 +32,7 @@ var (
 		return all, nil
 	}, tokenPolicy)
 	mapToken = sdk.NewTask("chaos.map", func(ctx context.Context, token string) ([]string, error) {
-		select {
-		case <-time.After(rand.N(20 * time.Millisecond)):
-		case <-ctx.Done():
+		if !wait.UpTo(ctx, 20*time.Millisecond) {
 			return nil, context.Cause(ctx)
 		}
 		if rand.IntN(20) == 0 {

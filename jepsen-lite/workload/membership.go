@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -69,10 +70,8 @@ func join(ctx context.Context, l *Load, p *site.Spare) error {
 			if st != nil && slices.ContainsFunc(st.GetNodes(), func(n *apiv1.Node) bool { return n.GetId() == p.ID && n.GetVoter() }) {
 				return "", nil
 			}
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, 30*time.Millisecond) {
 				return "", ctx.Err()
-			case <-time.After(30 * time.Millisecond):
 			}
 		}
 	})
@@ -118,7 +117,7 @@ func statusAt(ctx context.Context, l *Load, address string) *apiv1.ClusterStatus
 // stay lets a node be a member for a while. One that comes to lead hands leadership on, if it is told to: nemeses
 // know the founders alone, and wait for one of them to lead.
 func stay(ctx context.Context, l *Load, p *site.Spare, d time.Duration, handOn bool) {
-	for end := time.Now().Add(d); time.Now().Before(end) && ctx.Err() == nil; pause(ctx, 50*time.Millisecond) {
+	for end := time.Now().Add(d); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, 50*time.Millisecond) {
 		if st := statusAt(ctx, l, p.API); handOn && st != nil && st.GetLeaderId() == p.ID {
 			if api, err := l.Site.API(&site.Node{API: p.API}); err == nil {
 				call, cancel := context.WithTimeout(ctx, opTimeout)
@@ -153,7 +152,7 @@ func leave(ctx context.Context, l *Load, p *site.Spare, dead bool) error {
 		if ctx.Err() != nil {
 			return nil // it is removed when all is healed
 		}
-		pause(ctx, 100*time.Millisecond)
+		wait.Sleep(ctx, 100*time.Millisecond)
 	}
 	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), changePatience)
 	defer cancel()

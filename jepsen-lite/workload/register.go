@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -87,7 +88,7 @@ func runRegister(ctx context.Context, l *Load) error {
 	for c := range l.Clients {
 		clients.Go(func() {
 			a := &asker{l: l, name: "c" + strconv.Itoa(c), number: c, slots: slots, r: rand.New(rand.NewPCG(l.Seed, uint64(c)))}
-			for rest(ctx, roamRest) {
+			for wait.UpTo(ctx, roamRest) {
 				a.roam(ctx)
 			}
 		})
@@ -97,7 +98,7 @@ func runRegister(ctx context.Context, l *Load) error {
 			node := i % len(l.Site.Nodes)
 			name := fmt.Sprintf("%s-%d", l.Site.Nodes[node].ID, i/len(l.Site.Nodes))
 			a := &asker{l: l, name: name, slots: slots, r: rand.New(rand.NewPCG(l.Seed, uint64(100+i)))}
-			for rest(ctx, stayRest) {
+			for wait.UpTo(ctx, stayRest) {
 				a.stay(ctx, node)
 			}
 		})
@@ -114,16 +115,6 @@ type asker struct {
 	slots  []*slot
 	r      *rand.Rand
 	tokens int
-}
-
-// rest waits for a random part of a time, and reports whether the run goes on.
-func rest(ctx context.Context, most time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(rand.N(most)):
-		return true
-	}
 }
 
 // pick chooses a slot: often the one that all clients choose at the moment, so that their calls overlap.
@@ -204,10 +195,8 @@ func (a *asker) insist(ctx context.Context, kind string, node int, key string) e
 		if err == nil || codeOf(err) == notEnded {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, 50*time.Millisecond) {
 			return errors.Join(err, ctx.Err())
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -91,7 +92,7 @@ func runRounds(ctx context.Context, l *Load) error {
 				}
 				for range r.IntN(3) {
 					steerRounds(ctx, l, client, "pause", id)
-					pause(ctx, time.Duration(r.IntN(50))*time.Millisecond) // so that running tasks finish meanwhile
+					wait.Sleep(ctx, time.Duration(r.IntN(50))*time.Millisecond) // so that running tasks finish meanwhile
 					steerRounds(ctx, l, client, "resume", id)
 				}
 				await, cancel := context.WithTimeout(ctx, opTimeout)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -92,7 +93,7 @@ func settleSteady(ctx context.Context, l *Load) error {
 		if q.GetPending()+q.GetStarted() == 0 {
 			break
 		}
-		if pause(ctx, 50*time.Millisecond); ctx.Err() != nil {
+		if !wait.Sleep(ctx, 50*time.Millisecond) {
 			return fmt.Errorf("%d tasks wait, and %d run: %w", q.GetPending(), q.GetStarted(), ctx.Err())
 		}
 	}
@@ -118,7 +119,7 @@ func checkSteady(e *evidence.Evidence) []evidence.Verdict {
 // backUp takes a backup now and then, from one node after another.
 func backUp(ctx context.Context, l *Load, every time.Duration) {
 	for n, next := 0, backupEvery; ; n++ { // the first one soon, so that a short run has one
-		if pause(ctx, next); ctx.Err() != nil {
+		if !wait.Sleep(ctx, next) {
 			return // the cluster has to go on after the last: what it gives then is what a restored one must not
 		}
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)

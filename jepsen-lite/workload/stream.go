@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -28,9 +29,7 @@ var sayTask = sdk.NewTask("chaos.say", func(ctx context.Context, in string) (str
 	log, fence := sdk.Log(ctx), sdk.Fence(ctx)
 	for i := range sayLines {
 		log.Info(fmt.Sprintf("%d %d", fence, i))
-		select {
-		case <-time.After(rand.N(100 * time.Millisecond)):
-		case <-ctx.Done():
+		if !wait.UpTo(ctx, 100*time.Millisecond) {
 			return "", context.Cause(ctx)
 		}
 	}
@@ -123,7 +122,7 @@ func (d *reader) turn() (address, id string) {
 // slow rests as a slow reader does: a third of them, or all after an error.
 func (d *reader) slow(ctx context.Context, err error) {
 	if err != nil || !d.hurried && d.r.IntN(3) == 0 {
-		rest(ctx, 300*time.Millisecond)
+		wait.UpTo(ctx, 300*time.Millisecond)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -64,12 +65,10 @@ func submitUnits(string) []sdk.Registrable { return []sdk.Registrable{echoTask, 
 
 // slowTask gives its input back after a while, so that others meet its unique key.
 var slowTask = sdk.NewTask("chaos.slow", func(ctx context.Context, in string) (string, error) {
-	select {
-	case <-time.After(time.Duration(rand.Int64N(int64(60 * time.Millisecond)))):
-		return in, nil
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, time.Duration(rand.Int64N(int64(60*time.Millisecond)))) {
 		return "", context.Cause(ctx)
 	}
+	return in, nil
 }, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 100, First: 50 * time.Millisecond, Cap: 500 * time.Millisecond, CrashLimit: 100}))
 
 // uniqueModes are the keys that all clients share, each with its mode.

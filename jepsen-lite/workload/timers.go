@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -23,12 +24,10 @@ var (
 	// napTask sleeps for a random part of its input, in ms.
 	napTask = sdk.NewTask("chaos.nap", func(ctx context.Context, mostMS int64) (int64, error) {
 		ms := rand.Int64N(mostMS + 1)
-		select {
-		case <-time.After(time.Duration(ms) * time.Millisecond):
-			return ms, nil
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, time.Duration(ms)*time.Millisecond) {
 			return 0, context.Cause(ctx)
 		}
+		return ms, nil
 	}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1000, First: 20 * time.Millisecond, Cap: 200 * time.Millisecond, CrashLimit: 1000}))
 
 	// jotTask is done at once. Its results are of the type of napTask's, as settling expects. Its limit is on the task, and not on a queue.
@@ -137,7 +136,7 @@ func setTimers(ctx context.Context, l *Load) error {
 // tuneTimers changes limits, stops one schedule and lets it go on, and gives another one other times.
 func tuneTimers(ctx context.Context, l *Load) {
 	r := rand.New(rand.NewPCG(l.Seed, 1<<20))
-	for n := 0; rest(ctx, 2*time.Second); n++ {
+	for n := 0; wait.UpTo(ctx, 2*time.Second); n++ {
 		call, cancel := context.WithTimeout(ctx, opTimeout)
 		b := bounds[r.IntN(len(bounds))]
 		b.N = max(1, b.N/2+r.IntN(b.N+1))
@@ -242,7 +241,7 @@ func settleTimers(ctx context.Context, l *Load) error {
 			if s.GetRunning() == 0 {
 				break
 			}
-			if !rest(ctx, 100*time.Millisecond) {
+			if !wait.UpTo(ctx, 100*time.Millisecond) {
 				return fmt.Errorf("%d jobs of schedule %s do not end: %w", s.GetRunning(), t.Name, ctx.Err())
 			}
 		}

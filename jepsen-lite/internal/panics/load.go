@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -77,10 +78,8 @@ func (l *load) runJob(ctx context.Context, client *sdk.Client, n int) error {
 
 // pause lets the load run for a while.
 func pause(ctx context.Context) error {
-	select {
-	case <-time.After(time.Second):
-		return nil
-	case <-ctx.Done():
+	if !wait.Sleep(ctx, time.Second) {
 		return context.Cause(ctx)
 	}
+	return nil
 }

@@ -2,13 +2,11 @@
 package localcluster
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -49,11 +47,24 @@ func NewCluster(dir string, n int, firstAPI string) (*Cluster, error) {
 	if firstAPI != "" && child.Free(firstAPI) {
 		ports[0] = firstAPI
 	}
-	var nodes []*Node
-	for i := range n {
-		nodes = append(nodes, &Node{ID: "n" + strconv.Itoa(i+1), API: ports[2*i], Raft: ports[2*i+1]})
+	return newCluster(dir, layout(ports)), nil
+}
+
+// At is like NewCluster, but gives each node two consecutive ports, starting at first.
+func At(dir string, n, first int) *Cluster {
+	var addresses []string
+	for port := first; port < first+2*n; port++ {
+		addresses = append(addresses, net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	}
-	return newCluster(dir, nodes), nil
+	return newCluster(dir, layout(addresses))
+}
+
+// layout returns a node for each pair of API and Raft addresses.
+func layout(addresses []string) (nodes []*Node) {
+	for _, n := range child.Layout("", addresses) {
+		nodes = append(nodes, &Node{ID: n.ID, API: n.API, Raft: n.Raft})
+	}
+	return nodes
 }
 
 func newCluster(dir string, nodes []*Node) *Cluster {
@@ -80,24 +91,33 @@ func (c *Cluster) Remote() *apiclient.Client { return c.remote }
 // Command is the command line of a node, to be run by hand.
 func (c *Cluster) Command(node *Node) []string { return append([]string{"fanfold"}, c.args(node)...) }
 
-func (c *Cluster) args(node *Node) []string {
-	var peers []string
-	for _, peer := range c.Nodes {
-		peers = append(peers, peer.ID+"="+peer.Raft+"/"+peer.API)
+func (c *Cluster) args(node *Node) []string { return c.launcher().Args(c.spec(node), c.flags(node)...) }
+
+func (c *Cluster) launcher() child.Cluster {
+	launcher := child.Cluster{Command: []string{"server"}}
+	for _, node := range c.Nodes {
+		launcher.Peers = append(launcher.Peers, c.spec(node))
 	}
-	args := []string{
-		"server", "--id", node.ID, "--data", node.Data, "--api", cmp.Or(node.listenAPI, node.API), "--raft", cmp.Or(node.listenRaft, node.Raft),
-		"--peers", strings.Join(peers, ","),
+	return launcher
+}
+
+func (c *Cluster) spec(node *Node) child.Node {
+	spec := child.NewNode(c.dir, node.ID, node.API, node.Raft)
+	spec.Data = node.Data
+	spec.ListenAPI, spec.ListenRaft = node.listenAPI, node.listenRaft
+	return spec
+}
+
+func (c *Cluster) flags(node *Node) []string {
+	if node.certificates == "" {
+		return c.Args
 	}
-	if node.certificates != "" {
-		args = append(args, "--tls", node.certificates)
-	}
-	return append(args, c.Args...)
+	return append([]string{"--tls", node.certificates}, c.Args...)
 }
 
 // Start starts the process of a node, on the same directory and ports as before.
 func (c *Cluster) Start(node *Node) error {
-	process, err := child.Start("node "+node.ID, filepath.Join(c.dir, node.ID+".log"), c.args(node)...)
+	process, err := c.launcher().Start(c.spec(node), c.flags(node)...)
 	if err != nil {
 		return err
 	}
@@ -134,7 +154,9 @@ func (c *Cluster) Leader(ctx context.Context) *Node {
 		if node.Process == nil || !node.Process.Running() {
 			continue
 		}
-		if status, err := c.StatusAt(ctx, node.API); err == nil && status.GetLeaderId() == node.ID && status.GetClusterId() != "" { // a new cluster is named before it takes anything
+		// A new cluster accepts no requests until it has an ID.
+		status, err := c.StatusAt(ctx, node.API)
+		if err == nil && status.GetLeaderId() == node.ID && status.GetClusterId() != "" {
 			return node
 		}
 	}
@@ -142,41 +164,34 @@ func (c *Cluster) Leader(ctx context.Context) *Node {
 }
 
 // AwaitLeader waits for a leader. It fails at once when a node has ended by itself.
-func (c *Cluster) AwaitLeader(ctx context.Context) (*Node, error) {
-	ticker := time.NewTicker(20 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		if leader := c.Leader(ctx); leader != nil {
-			return leader, nil
+func (c *Cluster) AwaitLeader(ctx context.Context) (leader *Node, err error) {
+	done := child.Poll(ctx, func() bool {
+		leader = c.Leader(ctx)
+		if leader != nil {
+			return true
 		}
-		if err := c.Crashed(); err != nil {
-			return nil, err
-		}
-		select {
-		case <-ctx.Done():
-			return nil, fmt.Errorf("the cluster has no leader: see the logs in %s", c.dir)
-		case <-ticker.C:
-		}
+		err = c.Crashed()
+		return err != nil
+	})
+	if !done {
+		return nil, fmt.Errorf("the cluster has no leader: see the logs in %s", c.dir)
 	}
+	return leader, err
 }
 
 // Crashed returns the errors of the nodes that ended although nobody stopped them.
-func (c *Cluster) Crashed() error {
-	var all []error
-	for _, node := range c.Nodes {
-		if node.Process != nil {
-			all = append(all, node.Process.Crashed())
-		}
-	}
-	return errors.Join(all...)
-}
+func (c *Cluster) Crashed() error { return child.Crashes(c.processes()) }
 
 // StopAll asks all running nodes to stop and waits; those that do not are killed.
 func (c *Cluster) StopAll(ctx context.Context) error {
 	c.remote.Close()
+	return child.StopAll(ctx, c.processes())
+}
+
+func (c *Cluster) processes() []*child.Process {
 	processes := make([]*child.Process, len(c.Nodes))
 	for i, node := range c.Nodes {
 		processes[i] = node.Process
 	}
-	return child.StopAll(ctx, processes)
+	return processes
 }
