@@ -1,5 +1,5 @@
-// Command jepsen-lite breaks a Fanfold cluster on this machine and judges whether it kept its promises.
-// `fanfold chaos` is the same.
+// Command jepsen-lite injects faults into a local Fanfold cluster and checks its guarantees. The
+// same commands are available as `fanfold chaos`.
 package main
 
 import (

@@ -1,8 +1,9 @@
-// Package archive keeps what nodes cut from their logs. A run is judged by the whole committed log, and a
-// node that flushes often and keeps few entries has only the end of it.
+// Package archive saves the Raft entries that nodes remove by log compaction. The checkers need the
+// whole committed log, but a node that compacts often keeps only its tail.
 //
-// What Raft cuts from the front of a log is in the state on that node's disk, and so it is committed. What it
-// removes from the back never was, or is in a state that the leader has sent: that is not kept.
+// Entries removed from the front of a log are covered by the node's flushed state, so they are
+// committed. Entries removed from the back are not saved: they were never committed, or are covered
+// by a snapshot from the leader.
 package archive
 
 import (
@@ -20,14 +21,14 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 )
 
-// Logs opens the log and the votes with open, and keeps in dir what is cut from the log. dir outlives the
-// node's disk: it belongs to the run.
+// Logs wraps open so that compacted entries are saved in dir. dir must be outside the node's data
+// directory, so that it survives a replaced disk.
 func Logs(dir string, open func(string) (cluster.LogStores, error)) func(string) (cluster.LogStores, error) {
 	return func(at string) (cluster.LogStores, error) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return cluster.LogStores{}, err
 		}
-		// A file for each start: the last line of a process that was killed may be torn.
+		// Use a new file for each start, because a killed process may leave a torn last line.
 		f, err := os.CreateTemp(dir, "cut-*.jsonl")
 		if err != nil {
 			return cluster.LogStores{}, err
@@ -48,7 +49,8 @@ type logStore struct {
 	out *os.File
 }
 
-// DeleteRange writes down what it cuts from the front, and then cuts it. A kill in between leaves it in both.
+// DeleteRange archives entries before it removes them from the front of the log. A crash in between
+// leaves them in both places.
 func (s *logStore) DeleteRange(low, high uint64) error {
 	last, err := s.LastIndex()
 	if err != nil {
@@ -82,8 +84,8 @@ func (s *logStore) keep(low, high uint64) error {
 	return err
 }
 
-// Walk calls visit for every entry that was kept in dir, in no order, some more than once. A directory that
-// does not exist has none.
+// Walk calls visit for every entry archived in dir, in any order and possibly more than once. A
+// missing directory counts as empty.
 func Walk(dir string, visit func(cluster.LogRecord) error) error {
 	files, err := filepath.Glob(filepath.Join(dir, "cut-*.jsonl"))
 	if err != nil {
@@ -107,7 +109,7 @@ func walkFile(name string, visit func(cluster.LogRecord) error) error {
 	for {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) {
-			return nil // what is left of a line is of a write that was killed: the entry was not cut
+			return nil // a torn last line means that the entry is still in the log
 		}
 		if err != nil {
 			return err

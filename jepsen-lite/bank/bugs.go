@@ -1,5 +1,6 @@
-// Package bank tests the tester: it plants one bug at a time in Fanfold, runs the workload and the nemeses that
-// should bring it out, and demands that the invariant that it breaks is found to be broken.
+// Package bank is the bug bank: mutation testing for the checkers. It plants one known bug at a
+// time in Fanfold, runs the workload and nemeses that should expose it, and requires a checker to
+// report the violation. It is unrelated to Jepsen's bank workload.
 package bank
 
 import (
@@ -12,23 +13,23 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 )
 
-// Bug is one planted bug and what has to catch it; bugs/<name>.txt is how it is planted.
+// Bug describes a planted bug and the run that must catch it. Its patch is bugs/<name>.txt.
 type Bug struct {
 	Name     string
-	Law      int    // of docs/reference/guarantees.md, that it breaks
-	About    string // in one line
+	Law      int    // number of the guarantee it breaks, in docs/reference/guarantees.md
+	About    string // one-line description
 	Workload string
 	Nemeses  []string
-	Mode     string // "" = trial.Safety
-	Clients  int    // 0: as many as by default
-	Settle   string // "" = settle
-	// Simulated says that it takes a failure of power to bring it out: simulations have that, processes do not.
+	Mode     string // defaults to trial.Safety
+	Clients  int    // 0 uses the run command's default
+	Settle   string // defaults to 30 s
+	// Simulated is set if only a power failure exposes the bug, so that it needs the simulator.
 	Simulated bool
-	// Caught are the invariants of which one at least has to be found broken.
+	// Caught lists invariant IDs. At least one of them must be reported as violated.
 	Caught []string
 }
 
-// Bugs is the bank, in the order of the laws.
+// Bugs lists all bugs, ordered by the guarantee that they break.
 var Bugs = []Bug{
 	{Name: "ackbeforecommit", Law: 1, About: "a submission is answered before it is in the log",
 		Workload: "submit", Nemeses: []string{"kill-leader"}, Caught: []string{"S1"}},
@@ -101,7 +102,7 @@ var Bugs = []Bug{
 		Workload: "rounds", Nemeses: []string{"kill-worker"}, Caught: []string{"S12"}},
 }
 
-// Find finds bugs by their names; none are all.
+// Find returns the bugs with the given names, or all bugs if names is empty.
 func Find(names []string) (found []Bug, err error) {
 	for _, name := range names {
 		i := slices.IndexFunc(Bugs, func(b Bug) bool { return b.Name == name })
@@ -120,20 +121,21 @@ func Find(names []string) (found []Bug, err error) {
 	return found, nil
 }
 
-// load and settle are how long a run of processes has its load, and to settle after it. Where a bug makes jobs wait
-// for ever, all of the latter is waited for; the controls show that it is enough without one.
+// load is the duration of a run's workload, and settle is the time that its jobs then have to
+// finish. A bug that blocks jobs forever uses all of settle. The control runs show that it is
+// enough without a bug.
 const load, settle = "15s", "30s"
 
-// manyClients is how long the timers workload takes to settle with 32 clients: they submit more than its window of 8
-// tasks in 6 s lets through in the time of the load.
+// manyClients is the settle time of the timers workload with 32 clients, which submit faster than
+// its limit of 8 tasks in 6 s allows.
 const manyClients = "90s"
 
-// seedsOfRun is how many simulations count as one run.
-const seedsOfRun = 100
+// seedsPerRun is the number of simulations that count as one run.
+const seedsPerRun = 100
 
 func (b *Bug) cell() string {
 	if b.Simulated {
-		return fmt.Sprintf("sim, %d seeds", seedsOfRun)
+		return fmt.Sprintf("sim, %d seeds", seedsPerRun)
 	}
 	if len(b.Nemeses) == 0 {
 		return strings.TrimSuffix(b.Workload+", "+b.Mode, ", ")
@@ -141,16 +143,16 @@ func (b *Bug) cell() string {
 	return b.Workload + " × " + strings.Join(b.Nemeses, ",")
 }
 
-// chaos reports whether a nemesis of the bug needs the faults inside a node.
+// chaos reports whether one of the bug's nemeses needs a binary with the chaos build tag.
 func (b *Bug) chaos() bool {
 	all, err := nemesis.Find(b.Nemeses)
 	return err == nil && slices.ContainsFunc(all, func(n nemesis.Nemesis) bool { return n.Inside })
 }
 
-// arguments are those of the run.
+// arguments returns the jepsen-lite arguments of one run.
 func (b *Bug) arguments(seed uint64) []string {
 	if b.Simulated {
-		return []string{"sim", "--first", fmt.Sprint(seed * seedsOfRun), "--seeds", fmt.Sprint(seedsOfRun), "--stop", "1", "--shrink=false"}
+		return []string{"sim", "--first", fmt.Sprint(seed * seedsPerRun), "--seeds", fmt.Sprint(seedsPerRun), "--stop", "1", "--shrink=false"}
 	}
 	args := []string{"run", "--workload", b.Workload}
 	if len(b.Nemeses) > 0 {
@@ -165,7 +167,7 @@ func (b *Bug) arguments(seed uint64) []string {
 	return append(args, "--time", load, "--settle", cmp.Or(b.Settle, settle), "--seed", fmt.Sprint(seed))
 }
 
-// inDir adds where a run leaves its evidence; simulations leave none.
+// inDir adds the artifact directory to args. Simulations write no artifacts.
 func (b *Bug) inDir(args []string, dir string) []string {
 	if b.Simulated {
 		return args
@@ -173,7 +175,7 @@ func (b *Bug) inDir(args []string, dir string) []string {
 	return append(args, "--dir", dir)
 }
 
-// command is what people type to repeat a run.
+// command returns the shell command that repeats a run.
 func (b *Bug) command(seed uint64) string {
 	run := "go run "
 	if b.chaos() {

@@ -11,16 +11,18 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 )
 
-// texts say how each bug is planted. The name of a part is a file of the product. The part holds a text that is there once, and the next
-// one, named "with", what replaces it; or the whole of a file that is not there.
+// texts holds each bug's patch as a txtar archive. A section is named after a source file. If the
+// next section is named "with", it replaces this section's text, which must occur exactly once in
+// the file. Otherwise the section is the content of a new file.
 //
 //go:embed bugs/*.txt
 var texts embed.FS
 
-// with is the name of the part that holds a replacement.
+// with is the name of the txtar section that holds a replacement.
 const with = "with"
 
-// planted returns the product's files as they are with the bug, by their names in the source, which is read by read.
+// planted applies the bug's patch to the source files that read returns. It returns the contents of
+// the changed and new files, by path.
 func (b *Bug) planted(read func(name string) ([]byte, error)) (map[string]string, error) {
 	data, err := texts.ReadFile("bugs/" + b.Name + ".txt")
 	if err != nil {
@@ -53,13 +55,13 @@ func (b *Bug) planted(read func(name string) ([]byte, error)) (map[string]string
 	return files, nil
 }
 
-// notice is a file that makes each process say that it has a bug.
+// notice returns the source of a file that logs a warning about the planted bug at startup.
 func notice(bug string) string {
 	return fmt.Sprintf("package cluster\n\nimport \"log/slog\"\n\nfunc init() { slog.Warn(\"a bug is planted in this binary\", \"bug\", %q) }\n", bug)
 }
 
-// Plant writes the files of a bug into dir, and beside them what `go build -overlay` takes to read them in place of those of the source.
-// It returns the latter's path.
+// Plant writes the patched files into dir, together with an overlay file for `go build -overlay`.
+// It returns the path of the overlay file.
 func (b *Bug) Plant(source, dir string) (string, error) {
 	files, err := b.planted(func(name string) ([]byte, error) { return os.ReadFile(filepath.Join(source, name)) })
 	if err != nil {

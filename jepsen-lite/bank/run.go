@@ -19,42 +19,43 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 )
 
-// Config says how to go through the bank.
+// Config configures [Run].
 type Config struct {
 	Bugs []Bug
-	// Runs is how often a bug is tried at most, with the seeds Seed, Seed+1, and so on.
+	// Runs is the maximum number of runs per bug. They use the seeds Seed, Seed+1, and so on.
 	Runs int
 	Seed uint64
 	Dir  string // empty directory for binaries and evidence
-	// Control also runs the cell of each bug without it, once: it must hold.
+	// Control adds a control run of each cell without the bug, which must pass.
 	Control bool
-	// Build builds a jepsen-lite with a bug, or without one (nil), at a path. nil = by the go command, from the source around here.
+	// Build builds jepsen-lite at path with a bug, or without one if bug is nil. The default uses
+	// the go command and the source around the working directory.
 	Build func(ctx context.Context, bug *Bug, path string) error
-	// Run runs a binary with arguments and returns its summary. nil = as a process.
+	// Run runs a binary and returns its summary. The default starts a process.
 	Run func(ctx context.Context, binary string, args []string) (*trial.Summary, error)
-	// Done is told every row as it ends.
+	// Done, if set, is called with each finished row.
 	Done func(Row)
 }
 
-// Row is what became of one bug.
+// Row is the result for one bug or one control run.
 type Row struct {
 	Bug     string   `json:"bug"`
 	Law     int      `json:"law"`
 	Cell    string   `json:"cell"`
-	Control bool     `json:"control,omitempty"` // of the cell without the bug
-	Caught  []string `json:"caught,omitempty"`  // the invariants that should be broken, and were
-	Others  []string `json:"others,omitempty"`  // further ones that were
+	Control bool     `json:"control,omitempty"` // the cell ran without a bug
+	Caught  []string `json:"caught,omitempty"`  // expected invariants that were violated
+	Others  []string `json:"others,omitempty"`  // other violated invariants
 	Runs    int      `json:"runs"`
 	Seconds float64  `json:"seconds"`
-	First   string   `json:"first,omitempty"` // of the violations
+	First   string   `json:"first,omitempty"` // first violation
 	Command string   `json:"command"`         // repeats the last run
-	Why     string   `json:"why,omitempty"`   // it was not caught, or the control did not hold
+	Why     string   `json:"why,omitempty"`   // why the bug was not caught, or the control failed
 }
 
-// OK reports whether a bug was caught, or a control has held.
+// OK reports whether the bug was caught, or the control run passed.
 func (r *Row) OK() bool { return r.Why == "" }
 
-// Run goes through the bank. The rows of bugs come first, in their order, then those of the controls.
+// Run tests each bug. It returns the rows of the bugs in order, followed by those of the controls.
 func Run(ctx context.Context, c Config) (rows []Row, err error) {
 	if c.Build == nil {
 		c.Build = build
@@ -87,7 +88,7 @@ func Run(ctx context.Context, c Config) (rows []Row, err error) {
 	if err := c.Build(ctx, nil, binary); err != nil {
 		return rows, err
 	}
-	var held []string // cells that have had their control
+	var held []string // cells whose control has run
 	for _, b := range c.Bugs {
 		if cell := b.cell(); !slices.Contains(held, cell) {
 			held = append(held, cell)
@@ -99,7 +100,7 @@ func Run(ctx context.Context, c Config) (rows []Row, err error) {
 	return rows, nil
 }
 
-// build builds a jepsen-lite with the faults inside a node, and a bug unless b is nil.
+// build builds jepsen-lite with the chaos tag, and with bug b unless b is nil.
 func build(ctx context.Context, b *Bug, path string) error {
 	if b == nil {
 		return inside.BuildWith(ctx, path, "chaos")
@@ -146,7 +147,8 @@ func (c *Config) try(ctx context.Context, binary string, b Bug) (Row, error) {
 	return r, nil
 }
 
-// once is one run for a row. A run that could not be judged has no summary; an error is the end of ctx.
+// once performs one run. If the run cannot be checked, it records why in r and returns a nil
+// summary. It returns an error only if ctx is done.
 func (c *Config) once(ctx context.Context, r *Row, binary string, args []string) (*trial.Summary, error) {
 	began := time.Now()
 	s, err := c.Run(ctx, binary, args)
@@ -161,7 +163,7 @@ func (c *Config) once(ctx context.Context, r *Row, binary string, args []string)
 	return s, nil
 }
 
-// take reads off a summary what was broken.
+// take records the violated invariants of s in r.
 func (r *Row) take(s *trial.Summary, wanted []string) {
 	r.Caught, r.Others, r.First = nil, nil, ""
 	for i := range s.Verdicts {
@@ -213,7 +215,7 @@ func (c *Config) control(ctx context.Context, binary string, b Bug) (Row, error)
 	return r, nil
 }
 
-// simulated is what simulations came to, as the summary of one run.
+// simulated converts the totals of a simulation campaign into the summary of one run.
 func simulated(t *sim.Totals) *trial.Summary {
 	s := &trial.Summary{Workload: "sim"}
 	for _, f := range t.Failures {
@@ -227,7 +229,8 @@ func simulated(t *sim.Totals) *trial.Summary {
 	return s
 }
 
-// runProcess runs a binary and reads its summary off its output. Its exit code says the same as the summary.
+// runProcess runs a binary and parses the summary from its output. The exit code adds nothing to
+// the summary, so it matters only if there is none.
 func runProcess(ctx context.Context, binary string, args []string) (*trial.Summary, error) {
 	var out, errOut bytes.Buffer
 	cmd := exec.CommandContext(ctx, binary, append(args, "--output", "json")...)

@@ -10,33 +10,33 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// tries is what a task has been charged with.
-type tries struct {
-	held              event // its lease
+// taskAttempts tracks the attempts and crashes counted against one task.
+type taskAttempts struct {
+	held              event // the grant of its latest lease
 	leased            bool
 	attempts, crashes uint32
-	excusable         uint32 // of the crashes, those that another task may have been found to cause
-	dueMS             int64  // no attempt before
+	excusable         uint32 // crashes that may have been attributed to another task
+	dueMS             int64  // earliest time of the next attempt
 	done              bool
 }
 
-// attempts folds the log over what tasks are charged with, and when they may run again.
+// attempts checks the attempt and crash counts of each task, and that retries respect their delay.
 func attempts(all []event) []evidence.Verdict {
 	charge := evidence.Verdict{ID: "A3", Rule: "attempts and crashes charged are those that were, and never reach the limit and go on"}
 	early := evidence.Verdict{ID: "A8", Rule: "an attempt never begins before the delay after a failure is over"}
 	graph := graphs(all)
-	tasks := map[fsm.TaskRef]*tries{}
-	task := func(ref fsm.TaskRef) *tries {
+	tasks := map[fsm.TaskRef]*taskAttempts{}
+	task := func(ref fsm.TaskRef) *taskAttempts {
 		if tasks[ref] == nil {
-			tasks[ref] = &tries{}
+			tasks[ref] = &taskAttempts{}
 		}
 		return tasks[ref]
 	}
 	redrives := false
-	slots := map[uint64]map[string]uint32{} // by session and queue; nil: shared
+	slots := map[uint64]map[string]uint32{} // by session and queue; nil if the queues share slots
 	isolates := map[uint64]bool{}
 	for _, e := range all {
-		switch e.what {
+		switch e.kind {
 		case completed:
 			k := task(e.ref)
 			k.leased, k.done = false, true
@@ -66,7 +66,7 @@ func attempts(all []event) []evidence.Verdict {
 		case opened:
 			slots[e.session], isolates[e.session] = slotsOf(e.open), e.open.GetAnnounce().GetIsolate()
 		case closed:
-			var held []*tries
+			var held []*taskAttempts
 			for _, k := range tasks {
 				if k.leased && k.held.session == e.session {
 					k.leased = false
@@ -78,8 +78,8 @@ func attempts(all []event) []evidence.Verdict {
 			} else if e.lost {
 				crash(held, slots[e.session])
 			}
-		case turned:
-			plain(graph[e.job], e.job, func(ref fsm.TaskRef) { delete(tasks, ref) })
+		case continued:
+			forEachTaskStep(graph[e.job], e.job, func(ref fsm.TaskRef) { delete(tasks, ref) })
 		case renewed:
 			forgetStep(tasks, e.ref)
 		case retried:
@@ -94,7 +94,7 @@ func attempts(all []event) []evidence.Verdict {
 			k := task(e.ref)
 			k.held, k.leased = e, true
 			if redrives {
-				continue // a redrive runs jobs again without a command that says so
+				continue // a redrive reruns jobs without a command for each
 			}
 			if c := e.grant.Crashes; c < k.crashes && c >= k.crashes-k.excusable {
 				k.crashes = c
@@ -119,7 +119,7 @@ func attempts(all []event) []evidence.Verdict {
 	return []evidence.Verdict{charge, early}
 }
 
-// slotsOf is a session's slots by queue; nil when the queues share them.
+// slotsOf returns a session's slots by queue, or nil if its queues share them.
 func slotsOf(o *fsmpb.OpenSession) map[string]uint32 {
 	if o.GetSlots() > 0 {
 		return nil
@@ -131,10 +131,10 @@ func slotsOf(o *fsmpb.OpenSession) map[string]uint32 {
 	return slots
 }
 
-// crash charges what a lost worker held: the oldest leases of each queue, as many as it had slots. The rest waited in
-// the worker and had not begun.
-func crash(held []*tries, slots map[string]uint32) {
-	slices.SortFunc(held, func(x, y *tries) int { return x.held.fence.Compare(y.held.fence) })
+// crash counts a crash against the tasks that a lost worker was running: the oldest leases of each
+// queue, up to its number of slots. The other leases were prefetched and had not started.
+func crash(held []*taskAttempts, slots map[string]uint32) {
+	slices.SortFunc(held, func(x, y *taskAttempts) int { return x.held.fence.Compare(y.held.fence) })
 	begun := map[string]uint32{}
 	for _, k := range held {
 		q := k.held.grant.Queue
@@ -144,10 +144,11 @@ func crash(held []*tries, slots map[string]uint32) {
 	}
 }
 
-// suspect charges what a lost worker held that isolates crashes. A task's last crash counts only if
-// it is the culprit, which ends it, and then the crash counts for no other task.
-func suspect(held []*tries, graph map[fsm.JobID]*dag.Graph) {
-	var counted []*tries
+// suspect counts a crash against the tasks of a lost worker that isolates crashes. A task's last
+// allowed crash counts only if it is the culprit. The task then fails, and the crash counts against
+// no other task.
+func suspect(held []*taskAttempts, graph map[fsm.JobID]*dag.Graph) {
+	var counted []*taskAttempts
 	lastRun := false
 	for _, k := range held {
 		limit := uint32(dag.DefaultCrashLimit)
@@ -169,8 +170,9 @@ func suspect(held []*tries, graph map[fsm.JobID]*dag.Graph) {
 	}
 }
 
-// fail charges a failed attempt, and sets when the next may begin. after is what the function asked for, in ms.
-func (k *tries) fail(e event, g *dag.Graph, after int64) {
+// fail counts a failed attempt and sets the earliest time of the next one. after is the delay that
+// the handler requested, in ms.
+func (k *taskAttempts) fail(e event, g *dag.Graph, after int64) {
 	k.attempts++
 	k.dueMS = e.nowMS + after
 	if after <= 0 && g != nil {
@@ -178,7 +180,7 @@ func (k *tries) fail(e event, g *dag.Graph, after int64) {
 	}
 }
 
-// leastDelay is the policy's delay when the jitter takes away as much as it may.
+// leastDelay returns the shortest retry delay that the policy's jitter allows.
 func leastDelay(r dag.Retry, failures uint32) int64 {
 	percent := min(max(r.JitterPercent, 0), 100)
 	r.JitterPercent = -1
@@ -186,7 +188,7 @@ func leastDelay(r dag.Retry, failures uint32) int64 {
 	return delay - (delay/100*int64(percent) + delay%100*int64(percent)/100)
 }
 
-// discarded reports whether a failure says that its task is not wanted any more: nothing is charged.
+// discarded reports whether a failure discards its task, and so does not count as an attempt.
 func discarded(g *dag.Graph, e event) bool {
 	return e.fail.Discard || g != nil && slices.Contains(g.Step(dag.StepID(e.ref.Step)).Options.Retry.DiscardOn, e.fail.GetError().GetType())
 }

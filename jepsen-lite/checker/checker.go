@@ -1,7 +1,8 @@
-// Package checker judges what has to be true of every run, whatever the work was: folds over the committed
-// log, comparisons between replicas, and of what clients were told with what the log says. The ids of the
-// invariants are S (submissions and ends), A (attempts and leases), D (order of tasks), T (time), X (replicas),
-// L (liveness and hygiene).
+// Package checker verifies the invariants that must hold for every workload. It scans the committed
+// log, compares the replicas with each other, and compares the clients' history with the log.
+//
+// The letter of an invariant's ID names its group: S (submissions and outcomes), A (attempts and
+// leases), D (task order), T (time), X (replicas), L (liveness and resource leaks).
 package checker
 
 import (
@@ -11,17 +12,17 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// Check judges a run, and counts what became of its submissions.
+// Check returns a verdict for each invariant. It also sets e.Submissions.
 func Check(e *evidence.Evidence) []evidence.Verdict {
 	last := lastOf(e)
-	all := reruns(turns(events(e.Ledger.Entries)), last)
+	all := reruns(continuations(events(e.Ledger.Entries)), last)
 	told, n := submissions(e.Ops, all)
 	e.Submissions = n
-	return slices.Concat([]evidence.Verdict{sameHashes(e), sameLogs(e), recount(e), neverBack(e), expiries(e.Ledger.Entries), probes(e), exits(e), quiet(e), tidy(e), fair(all)}, oneLeader(e), damaged(e), unique(all), told, leases(all), attempts(all), order(all, totals(last)),
+	return slices.Concat([]evidence.Verdict{sameHashes(e), sameLogs(e), recount(e), neverBack(e), expiries(e.Ledger.Entries), probes(e), exits(e), noAlarms(e), leaks(e), fair(all)}, oneLeader(e), damaged(e), unique(all), told, leases(all), attempts(all), order(all, totals(last)),
 		clocks(e, all, last), limits(all), timeouts(all, last), []evidence.Verdict{ticks(e.Ledger.Entries, scheduledJobs(e))})
 }
 
-// lastOf reads jobs off the last state; nil: there is none.
+// lastOf returns a function that looks up a job in the final state, or returns nil if it is absent.
 func lastOf(e *evidence.Evidence) func(fsm.JobID) *fsm.JobView {
 	known := map[fsm.JobID]*fsm.JobView{}
 	return func(id fsm.JobID) *fsm.JobView {
@@ -29,8 +30,8 @@ func lastOf(e *evidence.Evidence) func(fsm.JobID) *fsm.JobView {
 		if !ok {
 			v := e.Ledger.Machine.View()
 			defer v.Close()
-			if job, _ = v.Job(id); job != nil { // the only error is that it is not there
-				ahead := v.WallMS() - v.NowMS() // the log has elapsed times
+			if job, _ = v.Job(id); job != nil { // the only error is "not found"
+				ahead := v.WallMS() - v.NowMS() // convert wall times to the log's elapsed time
 				job.CreatedMS -= ahead
 				if job.FinishedMS != 0 {
 					job.FinishedMS -= ahead
@@ -42,7 +43,7 @@ func lastOf(e *evidence.Evidence) func(fsm.JobID) *fsm.JobView {
 	}
 }
 
-// scheduledJobs are the jobs of the last state that schedules have made.
+// scheduledJobs returns the jobs in the final state that were created by schedules.
 func scheduledJobs(e *evidence.Evidence) (made []*fsm.JobView) {
 	v := e.Ledger.Machine.View()
 	defer v.Close()
@@ -61,7 +62,7 @@ func scheduledJobs(e *evidence.Evidence) (made []*fsm.JobView) {
 	return made
 }
 
-// totals says how many tasks the steps of a job have.
+// totals returns a function that reports the number of tasks in a step of a job.
 func totals(last func(fsm.JobID) *fsm.JobView) func(fsm.JobID, uint32) (uint64, bool) {
 	return func(id fsm.JobID, step uint32) (uint64, bool) {
 		job := last(id)

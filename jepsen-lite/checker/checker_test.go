@@ -250,7 +250,7 @@ func TestProbes_AStateThatDiffersDuringTheRunIsFound(t *testing.T) {
 }
 
 func TestQuiet_APanicIsFound(t *testing.T) {
-	if v := quiet(&evidence.Evidence{Output: evidence.Output{Alarms: []string{"n1.log:7: panic: no"}}}); v.Held() {
+	if v := noAlarms(&evidence.Evidence{Output: evidence.Output{Alarms: []string{"n1.log:7: panic: no"}}}); v.Held() {
 		t.Error("L5 is not found to be broken")
 	}
 }
@@ -267,7 +267,7 @@ func TestTidy_WhatLeaksWithEveryOperationIsFound(t *testing.T) {
 		{Node: "n1", Before: evidence.Vitals{Goroutines: 30, Sockets: 7}, After: evidence.Vitals{Goroutines: 45, Sockets: 12}},
 		{Node: "n2", Before: evidence.Vitals{Goroutines: 20, Sockets: 7}, After: evidence.Vitals{Goroutines: 400, Sockets: 70}},
 	}}
-	if v := tidy(e); v.Total != 2 {
+	if v := leaks(e); v.Total != 2 {
 		t.Errorf("L4: %+v", v)
 	}
 }
@@ -302,7 +302,7 @@ func TestFair_AJobThatNobodyServesIsFound(t *testing.T) {
 	f.submit(fsm.JobID{2}, "served", chain(t), 0)
 	f.submit(fsm.JobID{3}, "not due", chain(t), 90_000)
 	f.grant(fsm.TaskRef{Job: fsm.JobID{2}}, 1, 1, 0)
-	f.nowMS += patienceMS + 1
+	f.nowMS += maxStarvationMS + 1
 	f.release(fsm.TaskRef{Job: fsm.JobID{2}}, 1, fsm.Fence{})
 	if v := fair(events(f.entries)); v.Total != 1 {
 		t.Errorf("L6: %+v", v)

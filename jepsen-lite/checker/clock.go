@@ -13,39 +13,39 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// stampMS is how far a stamp may be off.
-const stampMS = 500
+// maxStampErrorMS is the tolerated error of an entry's timestamp.
+const maxStampErrorMS = 500
 
-// clocks holds the times that entries are stamped with against the clock of the run. Nobody knows when an entry was
-// made, but its time lies between what clients saw: after the begin of an operation that is at the same index or
-// before, and before the end of one that is there or later.
+// clocks checks the entries' timestamps against the runner's clock. The true time of an entry is
+// unknown, but the history bounds it: it is after the start of any operation at the same or an
+// earlier index, and before the end of any operation at the same or a later index.
 func clocks(e *evidence.Evidence, all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict {
 	return []evidence.Verdict{stamps(e, marksOf(e.Ops, all)), recorded(all, last)}
 }
 
-// stamps holds them against what has elapsed, whatever the wall clocks did meanwhile. A cluster that is founded with wrong clocks
-// stays as far off.
+// stamps checks that timestamps follow elapsed time, whatever the wall clocks did. A cluster that
+// was bootstrapped with wrong clocks keeps that offset.
 func stamps(e *evidence.Evidence, m marks) evidence.Verdict {
 	v := evidence.Verdict{ID: "T3", Rule: "entries are stamped with the time that has elapsed, by half a second at most, whatever clocks say"}
 	if e.Start.IsZero() {
-		return v // nothing is known of the run's clock
+		return v // there is no clock to compare with
 	}
 	startMS := e.Start.UnixMilli()
-	last := e.Duration + time.Hour // of an entry that nobody has seen
-	founded := int64(-1)           // how far off the clocks may have been then, ms
+	last := e.Duration + time.Hour // upper bound for entries that no client observed
+	founded := int64(-1)           // possible clock offset at bootstrap, in ms
 	for _, entry := range e.Ledger.Entries {
 		if entry.NowMS == 0 {
 			continue
 		}
 		from, until := m.bounds(entry.Index, last)
 		if until == last {
-			continue // nobody knows when
+			continue // no upper bound is known
 		}
-		if founded < 0 || nobodyCounted(e.Faults, until) {
-			founded = off(e.Faults, until)
+		if founded < 0 || allNodesWereDown(e.Faults, until) {
+			founded = maxClockOffset(e.Faults, until)
 		}
 		v.Count++
-		slack := founded + stampMS + until.Milliseconds()/100 // the time follows the clocks a little
+		slack := founded + maxStampErrorMS + until.Milliseconds()/100 // cluster time slews toward the wall clocks
 		if over := entry.NowMS - startMS - until.Milliseconds() - slack; over > 0 {
 			v.Violate(fmt.Sprintf("index %d: stamped %d, %d ms more than have elapsed by %v", entry.Index, entry.NowMS, over+slack, until))
 		}
@@ -56,20 +56,21 @@ func stamps(e *evidence.Evidence, m marks) evidence.Verdict {
 	return v
 }
 
-// nobodyCounted reports whether all nodes were down at once before: then the clocks say how long.
-func nobodyCounted(faults []evidence.Fault, until time.Duration) bool {
+// allNodesWereDown reports whether all nodes were down at once before until. The cluster measures
+// such an outage by its wall clocks.
+func allNodesWereDown(faults []evidence.Fault, until time.Duration) bool {
 	return slices.ContainsFunc(faults, func(f evidence.Fault) bool {
 		return (f.Nemesis == "kill-all" || f.Nemesis == "blackout") && f.Begin <= until
 	})
 }
 
-// recorded holds the times that the state has recorded against the log: the highest stamp so far, never one that goes
-// back.
+// recorded checks that each time in the state equals the highest timestamp in the log up to that
+// point, so that time never goes back.
 func recorded(all []event, last func(fsm.JobID) *fsm.JobView) evidence.Verdict {
 	v := evidence.Verdict{ID: "T3", Rule: "the state's time is the latest stamp so far: it never goes back"}
 	ends := map[fsm.JobID]event{}
 	for _, e := range all {
-		switch e.what {
+		switch e.kind {
 		case submitted:
 			j := last(e.job)
 			if j == nil {
@@ -96,28 +97,29 @@ func recorded(all []event, last func(fsm.JobID) *fsm.JobView) evidence.Verdict {
 	return v
 }
 
-// wrongClock finds what an order for a clock says, as the target of a fault has it.
+// wrongClock matches the clock offset in the Target of a fault.
 var wrongClock = regexp.MustCompile(`clock ([+-]\d+\.\d) s`)
 
-// off is how far, in ms, any clock may have been off until a time.
-func off(faults []evidence.Fault, until time.Duration) (most int64) {
+// maxClockOffset returns the largest offset, in ms, that any clock may have had before until.
+func maxClockOffset(faults []evidence.Fault, until time.Duration) (most int64) {
 	for _, f := range faults {
 		if f.Begin > until {
 			continue
 		}
 		for _, found := range wrongClock.FindAllStringSubmatch(f.Target, -1) {
 			if s, err := strconv.ParseFloat(found[1], 64); err == nil {
-				most = max(most, int64(max(s, -s)*1000)+100) // it is rounded to a tenth of a second
+				most = max(most, int64(max(s, -s)*1000)+100) // the text is rounded to 100 ms
 			}
 		}
 	}
 	return most
 }
 
-// marks are what clients know of when an index was reached.
+// marks holds the bounds that the history gives for the time of each log index. Both lists are
+// sorted by index.
 type marks struct {
-	began []mark // by index: something at it was asked for at that time, the latest so far
-	known []mark // by index: it, or a later one, was known of at that time, the earliest from here on
+	began []mark // the entry was appended after this time
+	known []mark // the entry was committed before this time
 }
 
 type mark struct {
@@ -125,11 +127,12 @@ type mark struct {
 	at    time.Duration
 }
 
-// marksOf takes operations that say their index, and submissions, whose job says it.
+// marksOf collects bounds from operations that report an index, and from submissions, whose index
+// it finds through their job.
 func marksOf(ops []history.Op, all []event) (m marks) {
 	made := map[string]uint64{}
 	for _, e := range all {
-		if e.what == submitted {
+		if e.kind == submitted {
 			made[e.job.String()] = e.index
 		}
 	}
@@ -140,7 +143,7 @@ func marksOf(ops []history.Op, all []event) (m marks) {
 			first[op.Key] = true
 			if index := made[op.Value]; op.Outcome == history.OK && index > 0 {
 				m.known = append(m.known, mark{index, op.End})
-				if !again { // else an earlier call may have made it
+				if !again { // otherwise an earlier call may have created the job
 					m.began = append(m.began, mark{index, op.Begin})
 				}
 			}
@@ -161,8 +164,9 @@ func marksOf(ops []history.Op, all []event) (m marks) {
 	return m
 }
 
-// bounds are the times between which an entry was made; last when nobody has seen it. Those before the first submission may be as old
-// as the cluster, which had to be there before the run began.
+// bounds returns the interval in which an entry was appended. until is last if no client observed
+// the entry. An entry before the first submission has no real lower bound, because the cluster
+// started before the history did.
 func (m marks) bounds(index uint64, last time.Duration) (from, until time.Duration) {
 	after := func(list []mark, index uint64) int {
 		n, _ := slices.BinarySearchFunc(list, index, func(k mark, index uint64) int { return cmp.Compare(k.index, index) })

@@ -9,67 +9,68 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// what says what happened by an entry of the log.
-type what int
+// eventKind identifies an effect of a log entry.
+type eventKind int
 
 const (
-	submitted    what = iota // a job was made by SubmitJob
-	deduplicated             // SubmitJob was answered with a job that there was
-	canceled                 // CancelJob was accepted, and the job is CANCELED
-	retried                  // RetryJob was accepted
-	completed                // the result of a task was accepted
-	repeated                 // ... had been accepted before
-	failed                   // the failure of an attempt was accepted
-	released                 // an attempt was handed back
-	saved                    // a checkpoint was accepted
-	revoked                  // a lease was withdrawn
-	opened                   // a session began
-	closed                   // a session has ended
-	granted                  // a lease was given
-	ended                    // a job reached a terminal state
-	redriven                 // from here on ended jobs may run again without a command of their own
-	silenced                 // an attempt was ended for want of a sign of life
-	limitSet                 // a limit was made, or has other numbers
+	submitted       eventKind = iota // SubmitJob created a job
+	deduplicated                     // SubmitJob returned an existing job
+	canceled                         // CancelJob was accepted, and the job is CANCELED
+	retried                          // RetryJob was accepted
+	completed                        // the result of a task was accepted
+	repeated                         // a task's result was reported again
+	failed                           // the failure of an attempt was accepted
+	released                         // a worker released an attempt
+	saved                            // a checkpoint was accepted
+	revoked                          // a lease was withdrawn
+	opened                           // a session began
+	closed                           // a session has ended
+	granted                          // a task was leased to a session
+	ended                            // a job reached a terminal state
+	redriven                         // from here on, finished jobs may rerun without a command for each
+	heartbeatMissed                  // an attempt missed its heartbeat deadline
+	limitSet                         // a limit was created or changed
 	limitDeleted
-	rejected // SubmitJob was refused because another job has its unique key
-	turned   // a job has started itself anew: nothing of it is done
-	renewed  // after a retry, the step of ref starts clean under a new idempotency key
+	rejected  // SubmitJob was rejected because another job holds its unique key
+	continued // a job continued as new, so none of its tasks is done
+	renewed   // after a retry, the step of ref starts clean under a new idempotency key
 )
 
-// event is one thing that the log says has happened. Refused commands are none, but for those that a unique key has refused.
+// event is one effect recorded in the log. Rejected commands produce no event, except for
+// submissions that conflict on a unique key.
 type event struct {
-	what    what
+	kind    eventKind
 	index   uint64
 	nowMS   int64 // the state machine's time
-	wallMS  int64 // what dates go by
+	wallMS  int64 // wall-clock time, which dates refer to
 	job     fsm.JobID
 	ref     fsm.TaskRef
 	fence   fsm.Fence
 	session uint64
 	open    *fsmpb.OpenSession
-	lost    bool // closed: the worker fell silent
+	lost    bool // for closed: the session expired
 	grant   fsm.Grant
 	submit  *fsmpb.SubmitJob
 	fail    *fsmpb.FailTask
 	result  *fsmpb.Value
-	cause   string // revoked
+	cause   string // for revoked
 	limit   *fsmpb.Limit
 	state   fsm.JobState
-	more    bool // the entry had no room for all that was due
-	dates   bool // the cluster knows no spans yet, and goes by the date beside them
+	more    bool // the entry could not process everything that was due
+	dates   bool // cluster version 1: start times are dates, not relative delays
 }
 
-// start is the wall time at which a submitted job may begin; 0: at once.
+// start returns the wall time at which a submitted job may start, or 0 for immediately.
 func (e *event) start() int64 {
 	var o fsmpb.JobOptions
 	if !e.dates && proto.Unmarshal(e.submit.Options, &o) == nil && o.StartInMs > 0 {
-		return e.wallMS + o.StartInMs // the date beside it is for older programs
+		return e.wallMS + o.StartInMs // NotBeforeMs is only a fallback for older binaries
 	}
 	return e.submit.NotBeforeMs
 }
 
-// events flattens the log. Within an entry: the attempts that are out of time, its commands, then what else was
-// withdrawn, given and ended by it.
+// events flattens the log into events. Within an entry the order is: timed-out attempts, commands,
+// other revocations, finished jobs, grants.
 func events(entries []ledger.Entry) (all []event) {
 	now, version := int64(0), uint32(1)
 	for _, entry := range entries {
@@ -94,7 +95,7 @@ func events(entries []ledger.Entry) (all []event) {
 			a := entry.Result.Answers[i]
 			if k, ok := c.Kind.(*fsmpb.Command_SubmitJob); ok && a.Refusal != nil && a.Refusal.Code == fsm.CodeExists {
 				e := at
-				e.what, e.submit = rejected, k.SubmitJob
+				e.kind, e.submit = rejected, k.SubmitJob
 				all = append(all, e)
 			}
 			if k, ok := c.Kind.(*fsmpb.Command_FinishUpgrade); ok && a.Refusal == nil {
@@ -114,35 +115,35 @@ func events(entries []ledger.Entry) (all []event) {
 		}
 		for _, f := range entry.Result.Finished {
 			e := at
-			e.what, e.job, e.state = ended, f.Job, f.State
+			e.kind, e.job, e.state = ended, f.Job, f.State
 			all = append(all, e)
 		}
 		for _, g := range entry.Result.Grants {
 			e := at
-			e.what, e.job, e.ref, e.fence, e.session, e.grant = granted, g.Task.Job, g.Task, g.Fence, g.Session, g
+			e.kind, e.job, e.ref, e.fence, e.session, e.grant = granted, g.Task.Job, g.Task, g.Fence, g.Session, g
 			all = append(all, e)
 		}
 	}
 	return all
 }
 
-// causeTimeout is the cause of a revoke by a time limit, or for want of a sign of life.
+// causeTimeout is the cause of a revocation after a timeout or a missed heartbeat.
 const causeTimeout = "TIMEOUT"
 
 func revoke(e event, r fsm.Revoke) event {
-	e.what, e.job, e.ref, e.fence, e.session, e.cause = revoked, r.Task.Job, r.Task, r.Fence, r.Session, r.Cause
+	e.kind, e.job, e.ref, e.fence, e.session, e.cause = revoked, r.Task.Job, r.Task, r.Fence, r.Session, r.Cause
 	return e
 }
 
-// command is the event of an accepted command; ok is false for those that no checker asks for.
+// command returns the event of an accepted command. ok is false if no checker needs one.
 func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
-	task := func(w what, session uint64, f *fsmpb.Fence, t *fsmpb.TaskRef) (event, bool) {
-		e.what, e.session, e.fence, e.ref = w, session, fsm.FenceOf(f), refOf(t)
+	task := func(w eventKind, session uint64, f *fsmpb.Fence, t *fsmpb.TaskRef) (event, bool) {
+		e.kind, e.session, e.fence, e.ref = w, session, fsm.FenceOf(f), refOf(t)
 		e.job = e.ref.Job
 		return e, true
 	}
-	job := func(w what) (event, bool) {
-		e.what, e.job, e.state = w, a.Job, a.State
+	job := func(w eventKind) (event, bool) {
+		e.kind, e.job, e.state = w, a.Job, a.State
 		return e, true
 	}
 	switch k := c.Kind.(type) {
@@ -161,10 +162,10 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 	case *fsmpb.Command_StartRedrive:
 		return job(redriven)
 	case *fsmpb.Command_OpenSession:
-		e.what, e.session, e.open = opened, a.Session, k.OpenSession
+		e.kind, e.session, e.open = opened, a.Session, k.OpenSession
 		return e, true
 	case *fsmpb.Command_CloseSession:
-		e.what, e.session, e.lost = closed, k.CloseSession.Session, k.CloseSession.Lost
+		e.kind, e.session, e.lost = closed, k.CloseSession.Session, k.CloseSession.Lost
 		return e, true
 	case *fsmpb.Command_CompleteTask:
 		e.result = k.CompleteTask.Result
@@ -178,12 +179,12 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 			return task(failed, k.FailTask.Session, k.FailTask.Fence, k.FailTask.Task)
 		}
 	case *fsmpb.Command_TimeOutTask:
-		return task(silenced, k.TimeOutTask.Session, k.TimeOutTask.Fence, k.TimeOutTask.Task)
+		return task(heartbeatMissed, k.TimeOutTask.Session, k.TimeOutTask.Fence, k.TimeOutTask.Task)
 	case *fsmpb.Command_SetLimit:
-		e.what, e.limit = limitSet, k.SetLimit.Limit
+		e.kind, e.limit = limitSet, k.SetLimit.Limit
 		return e, true
 	case *fsmpb.Command_DeleteLimit:
-		e.what, e.limit = limitDeleted, k.DeleteLimit.Limit
+		e.kind, e.limit = limitDeleted, k.DeleteLimit.Limit
 		return e, true
 	case *fsmpb.Command_ReleaseTask:
 		return task(released, k.ReleaseTask.Session, k.ReleaseTask.Fence, k.ReleaseTask.Task)
@@ -195,20 +196,20 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 	return e, false
 }
 
-// graphs are the graphs of the jobs that were submitted. Jobs that a schedule, a webhook or a batch makes are
-// not among them: what is judged by a graph is not judged of those.
+// graphs returns the graph of each job created by SubmitJob. Jobs created by a schedule, a webhook
+// or a batch are missing, so checks that need a graph skip them.
 func graphs(all []event) map[fsm.JobID]*dag.Graph {
 	decoded := map[string]*dag.Graph{}
 	of := map[fsm.JobID]*dag.Graph{}
 	for _, e := range all {
-		if e.what != submitted {
+		if e.kind != submitted {
 			continue
 		}
 		g := decoded[string(e.submit.Graph)]
 		if g == nil {
 			var err error
 			if g, err = dag.Decode(e.submit.Graph); err != nil {
-				continue // it was accepted: the state machine has judged it
+				continue // the state machine validated it when it accepted the job
 			}
 			decoded[string(e.submit.Graph)] = g
 		}

@@ -6,18 +6,18 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// What a node may have more after a run than before: idle connections to the others, tables that Pebble keeps
-// open, and what goes with them. What leaks with every operation, of which a run has hundreds, is more.
+// These are the increases allowed over a run, for idle connections to peers and for Pebble's open
+// tables. A run has hundreds of operations, so a leak per operation exceeds them.
 const (
 	moreGoroutines = 60
 	moreSockets    = 40
 	moreFiles      = 60
 )
 
-// tidy compares what nodes hold after the run with what they held before the load.
-func tidy(e *evidence.Evidence) evidence.Verdict {
+// leaks compares each node's resource use after the run with that before the load.
+func leaks(e *evidence.Evidence) evidence.Verdict {
 	v := evidence.Verdict{ID: "L4", Rule: "after the run a node has about as many goroutines, sockets and files as before it", Count: len(e.Vitals)}
-	var base evidence.Vitals // the most that any node had
+	var base evidence.Vitals // maximum over all nodes
 	for _, n := range e.Vitals {
 		base.Goroutines = max(base.Goroutines, n.Before.Goroutines)
 		base.Sockets = max(base.Sockets, n.Before.Sockets)
@@ -40,27 +40,27 @@ func tidy(e *evidence.Evidence) evidence.Verdict {
 	return v
 }
 
-// Starved says why an election is no wonder although nothing was broken: the machine had no time for its processes.
-// "": it had.
+// Starved returns a description if the machine was so overloaded that an election without a fault
+// is plausible. Otherwise it returns "".
 func Starved(e *evidence.Evidence) string {
 	switch {
-	case e.Lag > lagMost:
+	case e.Lag > maxLag:
 		return fmt.Sprintf("the machine kept the runner itself from running for %v", e.Lag)
-	case e.Slow > lagMost:
+	case e.Slow > maxLag:
 		return fmt.Sprintf("a node took %v to say how it is", e.Slow)
 	}
 	return ""
 }
 
-// oneLeader judges a run in which nothing was broken. none: something was, or the machine was starved, so that
-// an election is no wonder.
+// oneLeader checks that the leader does not change in a run without faults. It returns no verdict
+// if an election is expected: after a fault, a transfer by the workload, or CPU starvation.
 func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 	if len(e.Faults) > 0 || e.Moves || Starved(e) != "" && !e.Strained || e.Start.IsZero() {
 		return nil
 	}
 	v := evidence.Verdict{ID: "L2", Rule: "without a fault the leader stays"}
 	began := e.Start.UnixMilli()
-	var now int64 // by the log; the entries with which Raft begins a term have no time of their own
+	var now int64 // log time; Raft's first entry of a term has no timestamp
 	term := uint64(0)
 	known := map[uint64]bool{}
 	for _, entry := range e.Ledger.Entries {
@@ -72,7 +72,7 @@ func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 		known[entry.Term] = true
 		v.Count++
 	}
-	for _, s := range e.Samples { // a term may begin in which nobody is elected
+	for _, s := range e.Samples { // finds elections that nobody won
 		if s.Term > 0 && !known[s.Term] {
 			v.Violate(fmt.Sprintf("at %v node %s is in term %d, which nobody leads, and nothing was broken", s.At, s.Node, s.Term))
 			known[s.Term] = true
@@ -82,14 +82,13 @@ func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 	return []evidence.Verdict{v}
 }
 
-// lagMost is how long the machine may keep a process from running that has little to do: half of the time after
-// which a follower stands for election.
-const lagMost = 250_000_000
+// maxLag is how long, in ns, a nearly idle process may go unscheduled: half the election timeout.
+const maxLag = 250_000_000
 
-// patienceMS is how long a job may wait for its first task while others are served, by the log's clock.
-const patienceMS = 20_000
+// maxStarvationMS is how long, in log time, a job may wait for its first task to be granted.
+const maxStarvationMS = 20_000
 
-// fair judges whether anything that could run was left waiting. Jobs that are not due are not judged.
+// fair checks that no runnable job starved. It skips jobs with a start time.
 func fair(all []event) evidence.Verdict {
 	v := evidence.Verdict{ID: "L6", Rule: "no job that could run is left waiting, whatever else fails"}
 	waiting := map[string]event{}
@@ -97,7 +96,7 @@ func fair(all []event) evidence.Verdict {
 	paused := false
 	for _, e := range all {
 		end = max(end, e.nowMS)
-		switch e.what {
+		switch e.kind {
 		case submitted:
 			v.Count++
 			if e.submit.NotBeforeMs == 0 {
@@ -110,7 +109,7 @@ func fair(all []event) evidence.Verdict {
 		}
 	}
 	for id, e := range waiting {
-		if end-e.nowMS > patienceMS && !paused {
+		if end-e.nowMS > maxStarvationMS && !paused {
 			v.Violate(fmt.Sprintf("index %d: job %s was never granted a task, %d s before the end", e.index, id, (end-e.nowMS)/1000))
 		}
 	}

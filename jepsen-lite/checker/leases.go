@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// leases folds the log over who holds what, and whose results were accepted.
+// leases checks that leases are exclusive, and that only the holder's reports are accepted.
 func leases(all []event) []evidence.Verdict {
 	one := evidence.Verdict{ID: "A1", Rule: "a task is leased to one session at a time, and its fences only grow"}
 	stale := evidence.Verdict{ID: "A2", Rule: "results, failures, checkpoints and hand-backs are accepted only under the lease that the task has"}
@@ -26,9 +26,9 @@ func leases(all []event) []evidence.Verdict {
 		}
 	}
 	for _, e := range all {
-		switch e.what {
-		case turned:
-			plain(graph[e.job], e.job, func(ref fsm.TaskRef) { delete(done, ref) })
+		switch e.kind {
+		case continued:
+			forEachTaskStep(graph[e.job], e.job, func(ref fsm.TaskRef) { delete(done, ref) })
 		case renewed:
 			forgetStep(done, e.ref)
 		case completed:

@@ -11,13 +11,13 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// limits folds the log over what was granted under limits. Time is the log's.
+// limits checks every grant against the concurrency, rate and window limits, in log time.
 func limits(all []event) []evidence.Verdict {
 	slots := evidence.Verdict{ID: "T4", Rule: "no more attempts run at a time than a concurrency limit allows, at any index"}
 	rates := evidence.Verdict{ID: "T4", Rule: "no more attempts begin in any window than a rate or a window limit allows"}
-	b := bounds{limits: map[limitID]*bound{}, live: map[fsm.Fence]holder{}, partition: map[fsm.JobID]string{}, namespace: map[fsm.JobID]string{}, graph: graphs(all)}
+	b := limitModel{limits: map[limitID]*limitState{}, live: map[fsm.Fence]holder{}, partition: map[fsm.JobID]string{}, namespace: map[fsm.JobID]string{}, graph: graphs(all)}
 	for _, e := range all {
-		switch e.what {
+		switch e.kind {
 		case submitted:
 			b.submitted(e)
 		case limitSet:
@@ -36,7 +36,7 @@ func limits(all []event) []evidence.Verdict {
 			h := b.holder(e)
 			b.live[e.fence] = h
 			for id, l := range b.limits {
-				if !id.bounds(h) {
+				if !id.covers(h) {
 					continue
 				}
 				if id.kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
@@ -56,7 +56,7 @@ func limits(all []event) []evidence.Verdict {
 	return []evidence.Verdict{slots, rates}
 }
 
-// limitID is what a limit is known by.
+// limitID identifies a limit.
 type limitID struct {
 	namespace, name string
 	scope           fsmpb.LimitScope
@@ -68,8 +68,8 @@ func limitIDOf(l *fsmpb.Limit) limitID {
 	return limitID{l.GetNamespace(), l.GetName(), l.GetScope(), l.GetPerPartition(), l.GetKind()}
 }
 
-// bounds reports whether a limit counts a lease.
-func (id limitID) bounds(h holder) bool {
+// covers reports whether the limit applies to a lease.
+func (id limitID) covers(h holder) bool {
 	of := h.queue
 	if id.scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK {
 		of = h.kind
@@ -77,7 +77,7 @@ func (id limitID) bounds(h holder) bool {
 	return id.name == of && id.namespace == h.namespace && (!id.per || h.known)
 }
 
-func (id limitID) text(h holder, l *bound) string {
+func (id limitID) text(h holder, l *limitState) string {
 	text := fmt.Sprintf("the limit %s of %d on %s %s", id.kind, l.n, id.scope, id.name)
 	if id.per {
 		text += fmt.Sprintf(" in partition %q", h.partition)
@@ -85,59 +85,60 @@ func (id limitID) text(h holder, l *bound) string {
 	return text
 }
 
-// holder is a lease, as limits see it.
+// holder holds the attributes of a lease that limits match on.
 type holder struct {
 	session                uint64
 	namespace, queue, kind string
 	partition              string
-	known                  bool // the partition
+	known                  bool // whether partition is known
 }
 
-// bound is a limit with what it has counted.
-type bound struct {
+// limitState is a limit's parameters and its usage.
+type limitState struct {
 	n, burst uint64
 	period   int64
-	counted  map[string]*counted // by partition; "" of all
+	counted  map[string]*limitUsage // by partition; the key is "" if the limit is not per partition
 }
 
-// counted are the grants of a window, or what a rate needs.
-type counted struct {
-	times []int64 // WINDOW: of grants within the period, oldest first
-	// RATE: of the k-th grant at time t, k*period - t*n; the lowest so far. From there on the grants were the fewest,
-	// for their time.
+// limitUsage records the past grants under a window limit or a rate limit.
+type limitUsage struct {
+	times []int64 // window: times of the grants within the period, oldest first
+	// For a rate, k counts the grants, and lowest is the minimum so far of k*period - t*n, where t
+	// is the time of grant k. The grant at that minimum starts the interval with the largest
+	// excess.
 	k, lowest int64
 }
 
-type bounds struct {
-	limits    map[limitID]*bound
+type limitModel struct {
+	limits    map[limitID]*limitState
 	live      map[fsm.Fence]holder
 	partition map[fsm.JobID]string
 	namespace map[fsm.JobID]string
 	graph     map[fsm.JobID]*dag.Graph
 }
 
-func (b *bounds) submitted(e event) {
+func (b *limitModel) submitted(e event) {
 	var o fsmpb.JobOptions
 	if proto.Unmarshal(e.submit.Options, &o) == nil {
 		b.partition[e.job], b.namespace[e.job] = o.Partition, e.submit.Namespace
 	}
 }
 
-// set makes a limit, or gives it other numbers. A window goes on with what it has counted. What a rate with other
-// numbers allows begins anew here, which asks for less than what the state machine does.
-func (b *bounds) set(l *fsmpb.Limit) {
+// set creates or changes a limit. A window keeps its usage. A rate with new parameters starts from
+// a full bucket, which is more lenient than the state machine.
+func (b *limitModel) set(l *fsmpb.Limit) {
 	id := limitIDOf(l)
 	was := b.limits[id]
-	now := &bound{n: l.N, burst: max(1, l.Burst), period: l.PeriodMs, counted: map[string]*counted{}}
+	now := &limitState{n: l.N, burst: max(1, l.Burst), period: l.PeriodMs, counted: map[string]*limitUsage{}}
 	if was != nil && (id.kind == fsmpb.LimitKind_LIMIT_KIND_WINDOW || was.n == now.n && was.burst == now.burst && was.period == now.period) {
 		now.counted = was.counted
 	}
 	b.limits[id] = now
 }
 
-// holder knows the partition of jobs that were submitted, but of steps that take it from their input. Jobs of
-// schedules are of no known partition.
-func (b *bounds) holder(e event) holder {
+// holder returns the attributes of a granted lease. The partition is unknown for scheduled jobs,
+// and for steps that derive it from their input.
+func (b *limitModel) holder(e event) holder {
 	h := holder{session: e.session, namespace: "default", queue: e.grant.Queue, kind: e.grant.Kind}
 	if ns, ok := b.namespace[e.job]; ok {
 		h.namespace, h.partition, h.known = ns, b.partition[e.job], true
@@ -148,26 +149,26 @@ func (b *bounds) holder(e event) holder {
 	return h
 }
 
-// held counts the leases that a concurrency limit counts with h. A lease that was withdrawn is not counted, though the
-// state machine keeps it in its slot until the worker lets go.
-func (b *bounds) held(id limitID, h holder) (n uint64) {
+// held counts the leases that share a concurrency limit with h. It omits revoked leases, although
+// the state machine keeps their slots until the worker releases them.
+func (b *limitModel) held(id limitID, h holder) (n uint64) {
 	for _, other := range b.live {
-		if id.bounds(other) && (!id.per || other.partition == h.partition) {
+		if id.covers(other) && (!id.per || other.partition == h.partition) {
 			n++
 		}
 	}
 	return n
 }
 
-// take counts a grant, and says what it breaks; "": nothing.
-func (l *bound) take(id limitID, h holder, now int64) string {
+// take counts a grant. It returns a description of the violation, or "" if there is none.
+func (l *limitState) take(id limitID, h holder, now int64) string {
 	name := ""
 	if id.per {
 		name = h.partition
 	}
 	c := l.counted[name]
 	if c == nil {
-		c = &counted{}
+		c = &limitUsage{}
 		l.counted[name] = c
 	}
 	if id.kind == fsmpb.LimitKind_LIMIT_KIND_WINDOW {
@@ -179,8 +180,9 @@ func (l *bound) take(id limitID, h holder, now int64) string {
 		}
 		return ""
 	}
-	// From the i-th grant to the k-th there may be burst, and n in each period of the time between them:
-	// (k-i)*period - (t_k-t_i)*n <= (burst-1)*period.
+	// Between grants i and k, the limit allows the burst plus n per period:
+	//
+	//	(k-i)*period - (t_k-t_i)*n <= (burst-1)*period
 	v := c.k*l.period - now*int64(l.n)
 	if c.k == 0 || v < c.lowest {
 		c.lowest = v

@@ -8,8 +8,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// order folds the log over what may run when. total is how many tasks a map or fold step has, as the last state
-// has it; ok is false when that is not known.
+// order checks that tasks are granted only when their job and dependencies allow it. total returns
+// the number of tasks of a map or fold step in the final state, and false if that is unknown.
 func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evidence.Verdict {
 	parents := evidence.Verdict{ID: "D1", Rule: "no task is granted before what it takes is done"}
 	over := evidence.Verdict{ID: "D5", Rule: "nothing of a job is granted after its end, unless it is retried"}
@@ -21,13 +21,13 @@ func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evi
 	cancels, ends, start := map[fsm.JobID]uint64{}, map[fsm.JobID]event{}, map[fsm.JobID]int64{}
 	reopened := map[fsm.JobID]uint64{}
 	redrives := false
-	given := map[stepRef]uint64{} // items of a map, so far
+	given := map[stepRef]uint64{} // number of map items granted so far
 	for _, e := range all {
-		switch e.what {
+		switch e.kind {
 		case submitted:
 			start[e.job] = e.start()
-		case turned:
-			plain(p.graph[e.job], e.job, func(ref fsm.TaskRef) {
+		case continued:
+			forEachTaskStep(p.graph[e.job], e.job, func(ref fsm.TaskRef) {
 				delete(p.done, ref)
 				delete(p.sums, stepRef{ref.Job, ref.Step})
 			})
@@ -50,7 +50,7 @@ func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evi
 			if was, ok := ends[e.job]; ok && !(redrives && was.state != fsm.JobSuccess) {
 				once.Violate(fmt.Sprintf("index %d: job %s ended in %s; at index %d it had ended in %s", e.index, e.job, e.state, was.index, was.state))
 			}
-			if reopened[e.job] != e.index { // else it was retried in the entry of its end
+			if reopened[e.job] != e.index { // otherwise the same entry also retried it
 				ends[e.job] = e
 			}
 		case completed:
@@ -97,14 +97,14 @@ type stepRef struct {
 	step uint32
 }
 
-// progress is which tasks are done.
+// progress tracks which tasks are done.
 type progress struct {
 	graph  map[fsm.JobID]*dag.Graph
 	total  func(fsm.JobID, uint32) (uint64, bool)
 	done   map[fsm.TaskRef]bool
-	missed map[fsm.TaskRef]bool // an attempt has failed, and it is not done: a map may go on without it
+	missed map[fsm.TaskRef]bool // failed items that a tolerant map may skip
 	sums   map[stepRef]uint64   // done or missed tasks of a step
-	closed bool                 // a worker was lost, so that any task may be missed
+	closed bool                 // a worker was lost, so any item may have failed
 }
 
 func (p *progress) complete(ref fsm.TaskRef) {
@@ -130,18 +130,18 @@ func tolerant(s *dag.Step) bool {
 	return s.Options.Tolerate > 0 || s.Options.Settled || len(s.Options.Retry.DiscardOn) > 0
 }
 
-// lacks says what a task that is granted should have waited for; "" = all that it takes is done.
+// lacks describes an unfinished dependency of a task, or returns "" if there is none.
 func (p *progress) lacks(ref fsm.TaskRef) string {
 	g := p.graph[ref.Job]
 	s := g.Step(dag.StepID(ref.Step))
 	streams := g.Streams(dag.StepID(ref.Step)) && len(g.Dependencies(dag.StepID(ref.Step))) == 1
 	for _, d := range g.Dependencies(dag.StepID(ref.Step)) {
 		if streams {
-			continue // node by node: below
+			continue // lacksChildren checks each node of a streaming fold
 		}
 		from := fsm.TaskRef{Job: ref.Job, Step: uint32(d)}
 		if g.Step(d).Waits() {
-			continue // what a signal or another job has ended: the workloads of these look at that
+			continue // steps that wait for a signal or a job are checked by their workloads
 		}
 		if g.Step(d).Kind == dag.StepTask {
 			if !p.done[from] {
@@ -163,11 +163,11 @@ func (p *progress) lacks(ref fsm.TaskRef) string {
 	return p.lacksChildren(g, s, ref, streams)
 }
 
-// lacksChildren is lacks of a node of a fold that takes the items of its map as they land.
+// lacksChildren is like lacks for a node of a streaming fold, which depends only on its children.
 func (p *progress) lacksChildren(g *dag.Graph, s *dag.Step, ref fsm.TaskRef, streams bool) string {
 	node := dag.NodeOf(ref.Shard)
 	if !streams {
-		return "" // its leaves are a list that was there, and how wide the tree over them is is not in the log
+		return "" // the leaves come from a list whose length is not in the log
 	}
 	from := ref
 	source := g.Dependencies(dag.StepID(ref.Step))[0]

@@ -20,15 +20,15 @@ type Repeat struct {
 
 // Repeats lists the tasks that were dispatched more than once, by name.
 func Repeats(entries []ledger.Entry) (all []Repeat) {
-	last := map[fsm.TaskRef]what{}
+	last := map[fsm.TaskRef]eventKind{}
 	byName := map[string]Repeat{}
 	for _, e := range events(entries) {
-		switch e.what {
+		switch e.kind {
 		case completed:
 			delete(last, e.ref)
 		case failed, released:
 			if _, ok := last[e.ref]; ok {
-				last[e.ref] = e.what
+				last[e.ref] = e.kind
 			}
 		case revoked:
 			if e.cause == causeTimeout {

@@ -37,11 +37,11 @@ func sameLogs(e *evidence.Evidence) evidence.Verdict {
 	return v
 }
 
-// recount recomputes what the state machine keeps derived.
+// recount recomputes the state machine's derived counters and compares them with the stored ones.
 func recount(e *evidence.Evidence) evidence.Verdict {
 	v := evidence.Verdict{ID: "D7", Rule: "every derived number of the last state is what a recount gives, and every job that runs can go on", Count: 1}
 	if e.Ledger.Bug != "" {
-		v.Count = 0 // what a panic has left is not counted
+		v.Count = 0 // the state is unreliable after a panic
 	} else if err := e.Ledger.Machine.Check(); err != nil {
 		v.Violate(err.Error())
 	}

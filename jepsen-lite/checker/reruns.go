@@ -37,7 +37,7 @@ func reruns(all []event, last func(fsm.JobID) *fsm.JobView) []event {
 		}
 	}
 	for _, e := range all {
-		switch e.what {
+		switch e.kind {
 		case retried:
 			retry(e)
 			continue
@@ -50,7 +50,7 @@ func reruns(all []event, last func(fsm.JobID) *fsm.JobView) []event {
 			step := stepRef{e.job, e.ref.Step}
 			if reopened[e.job] && e.grant.Undone > keys[step] {
 				clean := e
-				clean.what = renewed
+				clean.kind = renewed
 				out = append(out, clean)
 			}
 			keys[step] = e.grant.Undone

@@ -25,10 +25,10 @@ func TestReruns_FinishedTaskRunsAgainOnlyAfterARetryAndUnderANewKey(t *testing.T
 	} {
 		ref := fsm.TaskRef{Job: child}
 		log := reruns([]event{
-			{what: granted, job: child, ref: ref, fence: fsm.Fence{Index: 1}},
-			{what: completed, job: child, ref: ref, fence: fsm.Fence{Index: 1}},
-			{what: retried, job: c.retried},
-			{what: granted, job: child, ref: ref, fence: fsm.Fence{Index: 4}, grant: fsm.Grant{Undone: c.key}},
+			{kind: granted, job: child, ref: ref, fence: fsm.Fence{Index: 1}},
+			{kind: completed, job: child, ref: ref, fence: fsm.Fence{Index: 1}},
+			{kind: retried, job: c.retried},
+			{kind: granted, job: child, ref: ref, fence: fsm.Fence{Index: 4}, grant: fsm.Grant{Undone: c.key}},
 		}, last)
 		total := 0
 		for _, v := range leases(log) {

@@ -9,16 +9,19 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// expiries judges when sessions were given up, by the clock of the leader's machine. A leader knows nothing of what
-// was heard before its term: a session has its whole time to live from the begin of the term, and from its own.
-// Raft's first entry of a term is older than all that its leader does. A session whose connection has ended in front of
-// that same leader has a moment to come back, and not its time to live; how long, the tests of sdk/sdktest hold.
+// expiries checks, by the leader's clock, that no session expires early. A new leader has not seen
+// earlier heartbeats, so the TTL counts from the later of the session's start and the term's start.
+// The time of Raft's first entry stands for the latter, because it precedes all that the leader
+// does.
+//
+// A session that disconnected from the current leader gets only a short grace period, which the
+// tests of sdk/sdktest check.
 func expiries(entries []ledger.Entry) evidence.Verdict {
 	v := evidence.Verdict{ID: "A5", Rule: "no session is closed as lost before its time to live is over, counted from its begin and from that of the leader's term"}
 	type session struct {
 		opened time.Time
 		ttl    time.Duration
-		away   uint64 // the term in which its connection has ended; 0: it has one
+		away   uint64 // term in which it disconnected; 0 if connected
 	}
 	sessions := map[uint64]session{}
 	var term uint64

@@ -8,30 +8,30 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// asked is what clients know of the submissions with one key.
-type asked struct {
-	ok      history.Op // the first that was acknowledged
+// keyOutcomes summarizes what clients saw of the submissions with one idempotency key.
+type keyOutcomes struct {
+	ok      history.Op // first acknowledged submission
 	acked   bool
 	unknown int
-	refused string // of a refusal
+	refused string // error of a rejected submission
 }
 
-// submissions compares what clients were told of their submissions with the log. Only what was submitted with
-// a key can be found in it again.
+// submissions compares the outcomes that clients saw with the log. It covers only submissions with
+// an idempotency key, because others cannot be matched.
 func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Submissions) {
 	lost := evidence.Verdict{ID: "S1", Rule: "an acknowledged submission is in the log, and its job ends"}
 	one := evidence.Verdict{ID: "S3", Rule: "all clients of a key are told the same job"}
 	phantom := evidence.Verdict{ID: "S4", Rule: "no job exists that nobody submitted"}
 	twice := evidence.Verdict{ID: "S5", Rule: "a submission makes one job or none, whether its outcome is known or not"}
 	untrue := evidence.Verdict{ID: "S6", Rule: "a submission that was refused was not made"}
-	keys := map[string]*asked{}
+	keys := map[string]*keyOutcomes{}
 	for _, op := range ops {
 		if op.Kind != "submit" || op.Key == "" {
 			continue
 		}
 		k := keys[op.Key]
 		if k == nil {
-			k = &asked{}
+			k = &keyOutcomes{}
 			keys[op.Key] = k
 		}
 		switch {
@@ -51,7 +51,7 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 	made := map[string][]event{}
 	open := map[fsm.JobID]bool{} // jobs that have not ended
 	for _, e := range all {
-		switch e.what {
+		switch e.kind {
 		case submitted:
 			open[e.job] = true
 			if e.submit.Key == "" || len(keys) == 0 {

@@ -13,9 +13,9 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// ticks holds the jobs of schedules against a model that decides on every tick by itself, entry by entry, from the
-// log's times and the ends of jobs. jobs are those of the last state that a schedule has made. Schedules that were deleted,
-// or that a person has triggered or had make up for the past, are left out.
+// ticks compares the jobs that schedules created with an independent model, which decides each tick
+// (scheduled run) from the log's timestamps and job completions. jobs are the scheduled jobs in the
+// final state. Schedules that were deleted, triggered or backfilled are skipped.
 func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 	v := evidence.Verdict{ID: "T2", Rule: "each tick of a schedule makes exactly the job that its policies say, at its time"}
 	ticked := map[fsm.JobID]*fsm.JobView{}
@@ -72,7 +72,7 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 	var left []string
 	for _, name := range slices.Sorted(maps.Keys(models)) {
 		models[name].compare(&v, byName[name])
-		if why := models[name].lost; why != "" {
+		if why := models[name].skipped; why != "" {
 			left = append(left, name+" ("+why+")")
 		}
 	}
@@ -82,66 +82,67 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 	return v
 }
 
-// schedule is one schedule, modelled.
+// schedule is the model of one schedule.
 type schedule struct {
-	when
+	timetable
 	created int64
-	last    int64 // the newest tick that was decided on, or when it began
-	next    int64 // the tick after it; 0 = none
-	due     int64 // when next is
+	last    int64 // latest tick decided, or the schedule's start
+	next    int64 // next tick; 0 if there is none
+	due     int64 // when next is due, including jitter
 	paused  bool
-	running map[int64]bool // ticks
-	waiting int64          // the tick that waits for earlier jobs
-	made    map[int64]made
-	lost    string // why it is not judged
+	running map[int64]bool // ticks whose jobs have not finished
+	waiting int64          // tick queued behind earlier jobs
+	made    map[int64]expectedJob
+	skipped string // why the schedule is skipped, if it is
 
 	version   uint32
 	leases    tickLeases
-	stoppedAt int64           // the last entry that began with a job stopping
-	createdAt map[int64]int64 // of the real jobs, by tick
+	stoppedAt int64           // time of the last entry that began while a job was stopping
+	createdAt map[int64]int64 // creation times of the real jobs, by tick
 }
 
-// made is a job that a tick has to have made.
-type made struct {
+// expectedJob records where and when a tick must have created its job.
+type expectedJob struct {
 	index uint64
 	at    int64
 }
 
 func newSchedule(c *fsmpb.SetSchedule, index uint64, now int64) *schedule {
-	s := &schedule{created: now, paused: c.Paused, running: map[int64]bool{}, made: map[int64]made{}, leases: tickLeases{}}
+	s := &schedule{created: now, paused: c.Paused, running: map[int64]bool{}, made: map[int64]expectedJob{}, leases: tickLeases{}}
 	s.change(c, index, now)
 	return s
 }
 
-// change gives a schedule other settings. Other times begin anew from now, once the tick that waits for its jitter has been decided on.
+// change applies new settings. If the timing changes, it first decides a tick that is only waiting
+// for its jitter, and then restarts the schedule from now.
 func (s *schedule) change(c *fsmpb.SetSchedule, index uint64, now int64) {
 	if s.set != nil {
 		c = keepStart(c, s.set, now)
 	}
-	w, err := newWhen(c, s.created)
+	w, err := newTimetable(c, s.created)
 	if err != nil {
-		s.lost = err.Error()
+		s.skipped = err.Error()
 		return
 	}
-	anew := s.set == nil || !w.same(&s.when)
+	anew := s.set == nil || !w.same(&s.timetable)
 	if anew && s.set != nil && !s.paused && s.next != 0 && s.next <= now {
 		s.decide([]int64{s.next}, index, now)
 	}
 	if w.set.Overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && w.set.Overlap != s.set.GetOverlap() {
 		s.waiting = 0
 	}
-	if s.when = w; anew {
+	if s.timetable = w; anew {
 		s.from(now)
 	}
 }
 
-// from looks for the first tick after a time.
+// from advances the schedule to the first tick after ms.
 func (s *schedule) from(ms int64) {
 	s.last, s.next = ms, s.after(ms)
 	s.due = s.dueAt(s.next)
 }
 
-// scheduled is what an accepted command does to the schedules.
+// scheduled applies an accepted command to the models.
 func scheduled(models map[string]*schedule, rules zones, c *fsmpb.Command, index uint64, now int64) {
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_SetSchedule:
@@ -164,21 +165,21 @@ func scheduled(models map[string]*schedule, rules zones, c *fsmpb.Command, index
 			s.from(now)
 		}
 	case *fsmpb.Command_DeleteSchedule:
-		lose(models[k.DeleteSchedule.Name], "it was deleted")
+		skipSchedule(models[k.DeleteSchedule.Name], "it was deleted")
 	case *fsmpb.Command_TriggerSchedule:
-		lose(models[k.TriggerSchedule.Name], "it was triggered")
+		skipSchedule(models[k.TriggerSchedule.Name], "it was triggered")
 	case *fsmpb.Command_BackfillSchedule:
-		lose(models[k.BackfillSchedule.Name], "it was backfilled")
+		skipSchedule(models[k.BackfillSchedule.Name], "it was backfilled")
 	}
 }
 
-func lose(s *schedule, why string) {
+func skipSchedule(s *schedule, why string) {
 	if s != nil {
-		s.lost = why
+		s.skipped = why
 	}
 }
 
-// late is the bound of a tick's lateness in ms; 0: none.
+// late returns how late a tick may fire, in ms, or 0 for no limit.
 func (s *schedule) late() int64 {
 	if s.set.LateMs == 0 && s.set.Missed == fsmpb.Missed_MISSED_SKIP {
 		return 60_000
@@ -186,14 +187,14 @@ func (s *schedule) late() int64 {
 	return s.set.LateMs
 }
 
-// entry decides on what is due at an entry's time. more says that the entry has left something over: then nobody can
-// tell what, and the schedule is not judged.
+// entry decides the ticks that are due at an entry's time. more means that the entry deferred some
+// due work. The model cannot tell which, so it skips the schedule from then on.
 func (s *schedule) entry(index uint64, now int64, more bool) {
-	if s.lost != "" {
+	if s.skipped != "" {
 		return
 	}
 	if more {
-		s.lost = fmt.Sprintf("the entry at index %d was full", index)
+		s.skipped = fmt.Sprintf("the entry at index %d was full", index)
 		return
 	}
 	if s.waiting != 0 && s.mayRelease(now) {
@@ -213,7 +214,7 @@ func (s *schedule) entry(index uint64, now int64, more bool) {
 	}
 }
 
-// decide makes what the policies say of ticks that are due.
+// decide applies the missed-run and overlap policies to the due ticks.
 func (s *schedule) decide(due []int64, index uint64, now int64) {
 	keep := 1
 	if s.set.Missed == fsmpb.Missed_MISSED_FIRE_ALL {
@@ -222,7 +223,7 @@ func (s *schedule) decide(due []int64, index uint64, now int64) {
 		}
 	}
 	if len(due) > 1 && keep > 1 && s.set.Overlap != fsmpb.Overlap_OVERLAP_ALLOW && s.version >= stoppingVersion {
-		s.lost = "it caught up under an overlap policy" // fsm/internal/queuemodel checks that
+		s.skipped = "it caught up under an overlap policy" // fsm/internal/queuemodel checks that
 		return
 	}
 	for _, at := range due[max(0, len(due)-keep):] {
@@ -246,12 +247,12 @@ func (s *schedule) decide(due []int64, index uint64, now int64) {
 
 func (s *schedule) make(at int64, index uint64, now int64) {
 	s.running[at] = true
-	s.made[at] = made{index, now}
+	s.made[at] = expectedJob{index, now}
 }
 
-// compare holds the jobs that there are against those that there have to be.
+// compare checks the real jobs against the expected ones.
 func (s *schedule) compare(v *evidence.Verdict, jobs []*fsm.JobView) {
-	if s.lost != "" {
+	if s.skipped != "" {
 		return
 	}
 	there := map[int64]*fsm.JobView{}

@@ -12,16 +12,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// when says which ticks a schedule has, and when each is due. All times are unix ms.
-type when struct {
+// timetable computes a schedule's ticks and when each is due. All times are Unix ms.
+type timetable struct {
 	set              *fsmpb.SetSchedule
-	anchor, interval int64      // of an interval, or of a cron of every second
-	spec             *cron.Spec // of any other cron. It is the product's: fsm/cron has an oracle of its own
+	anchor, interval int64      // for an interval, or a cron that fires every second
+	spec             *cron.Spec // for any other cron; fsm/cron is tested against its own oracle
 	zone             *time.Location
 }
 
-func newWhen(c *fsmpb.SetSchedule, created int64) (w when, err error) {
-	w = when{set: c, anchor: created, interval: c.EveryMs, zone: time.UTC}
+func newTimetable(c *fsmpb.SetSchedule, created int64) (w timetable, err error) {
+	w = timetable{set: c, anchor: created, interval: c.EveryMs, zone: time.UTC}
 	if c.StartMs != 0 {
 		w.anchor = c.StartMs
 	}
@@ -40,7 +40,8 @@ func newWhen(c *fsmpb.SetSchedule, created int64) (w when, err error) {
 	return w, err
 }
 
-// keepStart is what a schedule is given when it is set again: a start of about now leaves the ticks of an interval where they are.
+// keepStart returns the settings for an updated schedule. If the period is unchanged and the new
+// start is within a minute of now, it keeps the old start, so that the ticks do not shift.
 func keepStart(c, old *fsmpb.SetSchedule, now int64) *fsmpb.SetSchedule {
 	near := c.StartMs > now-60_000 && c.StartMs < now+60_000
 	if !near || old.StartMs > now || c.EveryMs != old.EveryMs || c.Cron != old.Cron {
@@ -51,15 +52,16 @@ func keepStart(c, old *fsmpb.SetSchedule, now int64) *fsmpb.SetSchedule {
 	return c
 }
 
-// same reports whether two have the same ticks, due at the same times.
-func (w *when) same(o *when) bool {
+// same reports whether w and o have the same ticks and due times.
+func (w *timetable) same(o *timetable) bool {
 	a, b := w.set, o.set
 	return a.Cron == b.Cron && a.EveryMs == b.EveryMs && bytes.Equal(a.ZoneData, b.ZoneData) &&
 		a.StartMs == b.StartMs && a.EndMs == b.EndMs && a.JitterMs == b.JitterMs
 }
 
-// after is the first tick after a time; 0: there is none. The start may be one itself, the end is none.
-func (w *when) after(ms int64) int64 {
+// after returns the first tick after ms, or 0 if there is none. The schedule's start is inclusive
+// and its end is exclusive.
+func (w *timetable) after(ms int64) int64 {
 	ms = max(ms, w.set.StartMs-1)
 	at := int64(0)
 	if w.spec == nil {
@@ -78,8 +80,9 @@ func (w *when) after(ms int64) int64 {
 	return at
 }
 
-// dueAt is when a tick is due: up to its jitter later, by a hash of it, and before the tick after it is one.
-func (w *when) dueAt(tick int64) int64 {
+// dueAt returns the tick's time plus its jitter. The jitter is a hash of the tick, capped so that
+// the result precedes the next tick.
+func (w *timetable) dueAt(tick int64) int64 {
 	most := w.set.JitterMs
 	if tick == 0 || most == 0 {
 		return tick

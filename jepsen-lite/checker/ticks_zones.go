@@ -8,10 +8,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// zones are the rules of time zones that the log has, by name.
+// zones holds the time zone rules recorded in the log, by name.
 type zones map[string]*fsmpb.ZoneRules
 
-// set is a schedule with the rules that it goes by: those that it has, when it is set again, or else those that the log has.
+// set returns c with the zone rules that apply. An updated schedule keeps its own, and a new one
+// prefers those in the log.
 func (z zones) set(c *fsmpb.SetSchedule, old *schedule) *fsmpb.SetSchedule {
 	if c.Zone == "" {
 		return c
@@ -28,7 +29,8 @@ func (z zones) set(c *fsmpb.SetSchedule, old *schedule) *fsmpb.SetSchedule {
 	return c
 }
 
-// change takes newer rules. A schedule that has other ones follows within some entries, nobody can tell from outside when.
+// change records newer rules. Schedules adopt them at a point that the log does not show, so the
+// affected ones are skipped from then on.
 func (z zones) change(all []*fsmpb.ZoneRules, models map[string]*schedule) {
 	for _, rules := range all {
 		if known := z[rules.Name]; known == nil || known.Release < rules.Release {
@@ -36,7 +38,7 @@ func (z zones) change(all []*fsmpb.ZoneRules, models map[string]*schedule) {
 		}
 		for _, s := range models {
 			if s.set != nil && s.set.Zone == rules.Name && !bytes.Equal(s.set.ZoneData, z[rules.Name].Data) {
-				lose(s, "its time zone has other rules since")
+				skipSchedule(s, "its time zone has other rules since")
 			}
 		}
 	}

@@ -217,7 +217,7 @@ func TestClocks_FindWhatIsForged(t *testing.T) {
 			}
 			var all []event
 			for i, entry := range e.Ledger.Entries {
-				all = append(all, event{what: submitted, index: entry.Index, job: fsm.JobID{byte(i + 1)}})
+				all = append(all, event{kind: submitted, index: entry.Index, job: fsm.JobID{byte(i + 1)}})
 			}
 			v := stamps(e, marksOf(e.Ops, all))
 			if v.Held() != c.want || v.Count == 0 {
@@ -267,7 +267,7 @@ func TestTicks_FindWhatIsForged(t *testing.T) {
 	}
 	all := &fsmpb.SetSchedule{Overlap: fsmpb.Overlap_OVERLAP_ALLOW, Missed: fsmpb.Missed_MISSED_FIRE_ALL}
 	jittered := &fsmpb.SetSchedule{Overlap: fsmpb.Overlap_OVERLAP_ALLOW, Missed: fsmpb.Missed_MISSED_FIRE_ALL, JitterMs: 5000}
-	jittery := when{set: &fsmpb.SetSchedule{Name: "s", JitterMs: 5000}, interval: 1000} // each second, below the next
+	jittery := timetable{set: &fsmpb.SetSchedule{Name: "s", JitterMs: 5000}, interval: 1000} // each second, below the next
 	for _, at := range []int64{1000, 2000, 3000} {
 		if due := jittery.dueAt(at); due <= at || due >= at+1000 {
 			t.Fatalf("the tick at %d is due at %d", at, due)

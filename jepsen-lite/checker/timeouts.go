@@ -12,35 +12,35 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// hardGraceMS is how much longer than its soft limit an attempt's lease lasts, when it has no hard one.
+// hardGraceMS is how long a lease outlasts the soft timeout if the step has no hard timeout.
 const hardGraceMS = 20_000
 
-// Reasons that the state machine gives.
+// These are prefixes of the state machine's messages for timed-out jobs.
 const (
 	ranFor     = "the job ran for"
 	notStarted = "EXPIRED: nothing of the job"
 	waitedFor  = "EXPIRED: step"
 )
 
-// timeouts folds the log over the time limits that the state keeps. last is a job's state at the end of the log.
-// Limits by heartbeats are not among them: signs of life are not in the log.
+// timeouts checks that timeouts fire neither early nor late. last returns a job's final state.
+// Heartbeat timeouts are not checked, because heartbeats are not in the log.
 func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict {
 	early := evidence.Verdict{ID: "T5", Rule: "no time limit ends anything before its time, by the log's clock"}
 	over := evidence.Verdict{ID: "T5", Rule: "nothing is started, or accepted, after its time limit, by the log's clock"}
 	limited := map[fsm.JobID]*limitedJob{}
 	graph := graphs(all)
-	leases := map[fsm.Fence]int64{} // when each was given
-	silent := map[fsm.Fence]bool{}  // attempts that were ended for want of a sign of life
+	leases := map[fsm.Fence]int64{} // grant time of each lease
+	silent := map[fsm.Fence]bool{}  // attempts that missed a heartbeat deadline
 	for _, e := range all {
 		j := limited[e.job]
-		switch e.what {
+		switch e.kind {
 		case submitted:
 			limited[e.job] = newLimitedJob(e)
 		case retried:
 			if j != nil {
 				j.begin, j.startBy = e.nowMS, 0
 			}
-		case silenced:
+		case heartbeatMissed:
 			silent[e.fence] = true
 		case granted:
 			leases[e.fence] = e.nowMS
@@ -71,7 +71,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 				early.Violate(fmt.Sprintf("index %d: the attempt of task %s is ended after %d ms; its limit is %d ms (0: none)", e.index, e.ref, ran, limit))
 			}
 		case ended:
-			if j == nil || j.off {
+			if j == nil || j.skip {
 				continue
 			}
 			j.ended = e
@@ -84,7 +84,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 		}
 	}
 	for id, j := range limited {
-		if j.ended.index == 0 || j.off {
+		if j.ended.index == 0 || j.skip {
 			continue
 		}
 		if text, judged := j.early(last(id), graph[id]); judged {
@@ -97,7 +97,8 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 	return []evidence.Verdict{early, over}
 }
 
-// leaseLimit is how long an attempt's lease may last, in ms; 0: without bound, or not known.
+// leaseLimit returns the maximum duration of an attempt's lease in ms, or 0 if it is unlimited or
+// unknown.
 func leaseLimit(g *dag.Graph, ref fsm.TaskRef) int64 {
 	if g == nil {
 		return 0
@@ -112,21 +113,21 @@ func leaseLimit(g *dag.Graph, ref fsm.TaskRef) int64 {
 	return 0
 }
 
-// limitedJob is what a job's time limits are.
+// limitedJob holds a job's timeouts.
 type limitedJob struct {
-	begin   int64 // when it was submitted, may begin, or was retried
-	startBy int64 // unix ms; 0: no bound
-	timeout int64 // ms; 0: none
-	off     bool  // it may be put off: its times are not in the log
+	begin   int64 // time of submission, scheduled start or retry
+	startBy int64 // start deadline in Unix ms; 0 if none
+	timeout int64 // in ms; 0 if none
+	skip    bool  // skip: a unique key may defer the job, which the log does not show
 	started bool
-	ended   event // the last end
+	ended   event // its latest terminal event
 }
 
 func newLimitedJob(e event) *limitedJob {
 	j := &limitedJob{begin: max(e.nowMS, e.start()-(e.wallMS-e.nowMS))}
 	var o fsmpb.JobOptions
 	if proto.Unmarshal(e.submit.Options, &o) != nil || o.Unique != nil {
-		j.off = true
+		j.skip = true
 		return j
 	}
 	j.timeout, j.startBy = o.TimeoutMs, o.StartByMs
@@ -136,7 +137,8 @@ func newLimitedJob(e event) *limitedJob {
 	return j
 }
 
-// early says what is wrong with a job that a time limit has ended; judged is false for one that ended otherwise.
+// early returns a description if a timeout ended the job too soon. judged is false if the job ended
+// for another reason.
 func (j *limitedJob) early(last *fsm.JobView, g *dag.Graph) (text string, judged bool) {
 	if last == nil {
 		return "", false

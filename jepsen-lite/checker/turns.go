@@ -5,19 +5,20 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// turns notes where jobs start themselves anew. The log does not say so by itself: the first task of a run has another name in the world than it had.
-func turns(all []event) []event {
+// continuations inserts a continued event wherever a job continues as new. The log has no command
+// for that, but the first grant of the new run has a new idempotency key.
+func continuations(all []event) []event {
 	graph := graphs(all)
 	last := map[fsm.JobID]uint32{}
 	var noted []event
 	for i, e := range all {
-		if g := graph[e.job]; e.what == granted && g != nil && g.Again != nil && e.grant.Undone > last[e.job] {
+		if g := graph[e.job]; e.kind == granted && g != nil && g.Again != nil && e.grant.Undone > last[e.job] {
 			last[e.job] = e.grant.Undone
 			if noted == nil {
 				noted = append(make([]event, 0, len(all)+1024), all[:i]...)
 			}
 			turn := e
-			turn.what = turned
+			turn.kind = continued
 			noted = append(noted, turn)
 		}
 		if noted != nil {
@@ -30,8 +31,9 @@ func turns(all []event) []event {
 	return noted
 }
 
-// plain calls f for the plain tasks of a job: of those that start themselves anew nothing else is judged.
-func plain(g *dag.Graph, job fsm.JobID, f func(fsm.TaskRef)) {
+// forEachTaskStep calls f for the single-task steps of a job. Only these are checked in jobs that
+// continue as new.
+func forEachTaskStep(g *dag.Graph, job fsm.JobID, f func(fsm.TaskRef)) {
 	for i := range g.Steps {
 		if g.Steps[i].Kind == dag.StepTask {
 			f(fsm.TaskRef{Job: job, Step: uint32(i)})

@@ -10,32 +10,33 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// uniqueKey names a unique key: equal keys of different workflows, or modes, never meet.
+// uniqueKey identifies a unique key. Keys of different workflows or modes never conflict.
 type uniqueKey struct {
 	namespace, workflow, key string
 	mode                     fsmpb.Unique_Mode
 	derived                  bool
 }
 
-// claim is what the log says of a key so far.
+// claim is the state of a key at some point in the log.
 type claim struct {
-	// holder is the job that stands for others: the living one (UNIQUE), the one that began the period (THROTTLE), or
-	// the one that waits (DEBOUNCE). Zero: none.
+	// holder is the job that absorbs further submissions: the unfinished one (UNIQUE), the one that
+	// began the period (THROTTLE), or the waiting one (DEBOUNCE). It is zero if there is none.
 	holder fsm.JobID
-	until  int64             // unix ms, when holder has no claim any more; 0: no such time
-	since  int64             // DEBOUNCE: unix ms of the first submission of the wait
-	living map[fsm.JobID]int // KEEP_LATEST: how often each living job was granted a task
+	until  int64             // when the claim expires, in Unix ms; 0 for never
+	since  int64             // DEBOUNCE: time of the first submission of this wait, in Unix ms
+	living map[fsm.JobID]int // KEEP_LATEST: number of grants of each unfinished job
 }
 
-// uniqueFold folds the log over who has which unique key. Ends of jobs come after the commands of an entry, for which
-// command has ended a job is not said: what ends in the entry of a submission may have ended before it.
+// uniqueFold tracks the holder of each unique key through the log. An entry does not say which
+// command finished a job, so a job that finishes in the entry of a submission may have finished
+// before it.
 type uniqueFold struct {
 	v       map[fsmpb.Unique_Mode]*evidence.Verdict
 	claims  map[uniqueKey]*claim
 	keyOf   map[fsm.JobID]uniqueKey
 	options map[fsm.JobID]*fsmpb.Unique
 	ends    map[jobEnd]bool
-	merged  map[fsm.JobID]fsm.JobID // DEBOUNCE: the job that stands for each merged submission
+	merged  map[fsm.JobID]fsm.JobID // DEBOUNCE: the job that absorbed each merged submission
 }
 
 type jobEnd struct {
@@ -43,7 +44,7 @@ type jobEnd struct {
 	index uint64
 }
 
-// unique judges the four modes of unique keys.
+// unique checks the four modes of unique keys.
 func unique(all []event) []evidence.Verdict {
 	f := &uniqueFold{
 		v: map[fsmpb.Unique_Mode]*evidence.Verdict{
@@ -57,12 +58,12 @@ func unique(all []event) []evidence.Verdict {
 	}
 	graph := graphs(all)
 	for _, e := range all {
-		if e.what == ended {
+		if e.kind == ended {
 			f.ends[jobEnd{e.job, e.index}] = true
 		}
 	}
 	for _, e := range all {
-		switch e.what {
+		switch e.kind {
 		case submitted, deduplicated, rejected:
 			u := uniqueOf(e.submit)
 			if u == nil {
@@ -72,7 +73,7 @@ func unique(all []event) []evidence.Verdict {
 			if u.ByValue != "" {
 				k.key = u.ByValue
 			}
-			if g := graph[e.job]; e.what == submitted && g != nil {
+			if g := graph[e.job]; e.kind == submitted && g != nil {
 				k.workflow = g.Name
 			} else if g := decode(e.submit.Graph); g != nil {
 				k.workflow = g.Name
@@ -91,7 +92,7 @@ func unique(all []event) []evidence.Verdict {
 	return list
 }
 
-// submission judges what became of one.
+// submission checks the outcome of one submission.
 func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 	c := f.claims[k]
 	if c == nil {
@@ -105,13 +106,13 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 		v.Violate(fmt.Sprintf("index %d: unique key %q: ", e.index, k.key) + fmt.Sprintf(format, args...))
 	}
 	switch {
-	case e.what == rejected:
+	case e.kind == rejected:
 		if v.Count++; !held || u.OnConflict != fsmpb.Unique_REJECT {
 			broken("a submission is refused because it is held, and it is not")
 		}
-	case e.what == deduplicated:
+	case e.kind == deduplicated:
 		if string(e.submit.Job) == string(e.job[:]) || e.submit.Key != "" {
-			return // by its id, or by an idempotency key
+			return // deduplicated by job ID or idempotency key
 		}
 		v.Count++
 		switch {
@@ -158,17 +159,17 @@ func (c *claim) take(job fsm.JobID, now int64, u *fsmpb.Unique) {
 	}
 }
 
-// wait begins a debounced job's wait anew.
+// wait restarts a debounced job's delay.
 func (c *claim) wait(now int64, u *fsmpb.Unique) {
 	if c.until = now + u.PeriodMs; u.MaxMs > 0 {
 		c.until = min(c.until, c.since+u.MaxMs)
 	}
 }
 
-// later is what becomes of a job with a key.
+// later handles the events that follow the submission of a job with a unique key.
 func (f *uniqueFold) later(e event, k uniqueKey) {
 	c, u, v := f.claims[k], f.options[e.job], f.v[k.mode]
-	switch e.what {
+	switch e.kind {
 	case granted:
 		c.granted(e, k, u, v)
 	case ended:
@@ -189,7 +190,7 @@ func (f *uniqueFold) later(e event, k uniqueKey) {
 	}
 }
 
-// granted judges that a job may run by now.
+// granted checks that the key allows the job to run.
 func (c *claim) granted(e event, k uniqueKey, u *fsmpb.Unique, v *evidence.Verdict) {
 	switch k.mode {
 	case fsmpb.Unique_UNIQUE:
@@ -214,7 +215,7 @@ func (c *claim) granted(e event, k uniqueKey, u *fsmpb.Unique, v *evidence.Verdi
 	}
 }
 
-// uniqueOf is the unique key of a submission; nil: it has none.
+// uniqueOf returns the unique key of a submission, or nil.
 func uniqueOf(c *fsmpb.SubmitJob) *fsmpb.Unique {
 	var o fsmpb.JobOptions
 	if len(c.Options) == 0 || proto.Unmarshal(c.Options, &o) != nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// neverBack judges what nodes said of their states, from start to start.
+// neverBack checks that no node falls behind an index that it reported as flushed, even after a
+// restart.
 func neverBack(e *evidence.Evidence) evidence.Verdict {
 	v := evidence.Verdict{ID: "X3", Rule: "what a node said is on its disk is there when it comes back, and never less", Count: len(e.Samples)}
 	type disk struct {
@@ -36,8 +37,8 @@ func probes(e *evidence.Evidence) evidence.Verdict {
 	return v
 }
 
-// quiet judges what the processes wrote.
-func quiet(e *evidence.Evidence) evidence.Verdict {
+// noAlarms checks that no process logged a panic, a data race or a fatal error.
+func noAlarms(e *evidence.Evidence) evidence.Verdict {
 	v := evidence.Verdict{ID: "L5", Rule: "no process reports a panic, a data race or a fatal error", Count: e.Output.Lines}
 	for _, a := range e.Output.Alarms {
 		v.Violate(a)
@@ -45,7 +46,8 @@ func quiet(e *evidence.Evidence) evidence.Verdict {
 	return v
 }
 
-// damaged judges what is read of damaged logs. none: no log was damaged.
+// damaged checks the entries read from damaged logs. It returns no verdict if there are no such
+// logs.
 func damaged(e *evidence.Evidence) []evidence.Verdict {
 	if len(e.Ledger.Damaged) == 0 {
 		return nil

@@ -7,8 +7,8 @@ import (
 	"strconv"
 )
 
-// The ports are taken from below the range that systems hand out to outgoing connections, because a
-// node that was killed must find its port free again.
+// These ports lie below the ephemeral range, so that no outgoing connection takes the port of a
+// killed node before it restarts.
 const (
 	firstPort = 20_000
 	lastPort  = 31_999

@@ -1,8 +1,8 @@
-// Package child runs the processes of a cluster on this machine: nodes and workers, each an executable
-// (mostly the running one) started with a sub-command, its own log file, and ports of its own.
+// Package child is the process launcher for local clusters. A [Process] is a node or worker with
+// its own log file, and a [Cluster] builds the command lines of nodes.
 //
-// A child is given a pipe as its standard input and stops when the pipe closes (see WithParent). So
-// children never outlive their parent, however it dies, and can be stopped politely on every
+// A child's standard input is a pipe from its parent, and the child stops when the pipe closes (see
+// [WithParent]). So children never outlive their parent, and can be stopped gracefully on every
 // operating system.
 package child
 
@@ -43,7 +43,7 @@ func Start(name, log string, args ...string) (*Process, error) {
 	return StartExecutable(executable, name, log, args...)
 }
 
-// StartExecutable is Start of another executable, which has to know --with-parent.
+// StartExecutable is like Start for another executable, which must accept --with-parent.
 func StartExecutable(executable, name, log string, args ...string) (*Process, error) {
 	if err := os.MkdirAll(filepath.Dir(log), 0o755); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func StartExecutable(executable, name, log string, args ...string) (*Process, er
 	return p, nil
 }
 
-// PID is the process's id, also after its end.
+// PID returns the process ID, even after the process has exited.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 // Done is closed when the process has ended.
@@ -107,10 +107,10 @@ func (p *Process) Stop(ctx context.Context) error {
 	}
 }
 
-// Expect says whether the process is about to end by itself, which is no crash then.
+// Expect sets whether the process is expected to exit. Crashed ignores an expected exit.
 func (p *Process) Expect(end bool) { p.killed.Store(end) }
 
-// ExitCode is the code with which the process ended; -1 when it runs, or was ended by a signal.
+// ExitCode returns the exit code, or -1 if the process is running or was killed by a signal.
 func (p *Process) ExitCode() int {
 	if p.Running() {
 		return -1
@@ -118,7 +118,7 @@ func (p *Process) ExitCode() int {
 	return p.cmd.ProcessState.ExitCode()
 }
 
-// Crashed returns an error when the process ended although nobody stopped it.
+// Crashed returns an error if the process exited unexpectedly.
 func (p *Process) Crashed() error {
 	if p.Running() || p.killed.Load() {
 		return nil
@@ -138,8 +138,8 @@ func (p *Process) exitError() error {
 	return p.err
 }
 
-// WithParent returns a context that ends when standard input does, which is when the parent closes the
-// pipe or dies.
+// WithParent returns a context that is canceled at the end of standard input, which comes when the
+// parent closes the pipe or dies.
 func WithParent(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	go func() {
@@ -149,8 +149,8 @@ func WithParent(parent context.Context) (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// StopAll asks processes to stop, all at once, and waits; those that do not are killed. A nil one, or
-// one that has ended, is passed over.
+// StopAll stops processes concurrently, and kills those that are still running when ctx is done. It
+// skips nil and exited processes.
 func StopAll(ctx context.Context, processes []*Process) error {
 	results := make(chan error, len(processes))
 	for _, p := range processes {

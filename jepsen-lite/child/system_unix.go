@@ -11,7 +11,7 @@ import (
 // parent, which then stops its children in order.
 func detach(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
-// Freeze stops the process without its knowing (SIGSTOP); Thaw lets it go on.
+// Freeze suspends the process with SIGSTOP.
 func (p *Process) Freeze() error { return p.cmd.Process.Signal(syscall.SIGSTOP) }
 
 // Thaw continues a frozen process.

@@ -110,7 +110,8 @@ func bankDetail(r bank.Row) string {
 	return strings.TrimSpace(strings.Join(r.Caught, " ") + "  " + r.First)
 }
 
-// concludeBank prints the rows and turns them into an exit code. err is of a bank that was stopped.
+// concludeBank prints the rows and returns an error that carries the exit code. err is the error
+// that stopped the runs early, if any.
 func concludeBank(w io.Writer, rows []bank.Row, format string, err error) error {
 	if format == "json" {
 		data, failed := json.MarshalIndent(rows, "", "  ")

@@ -15,14 +15,14 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
 )
 
-// surroundings adds the flags by which a node's surroundings are made to fail, and returns what puts the
-// faults around its edges.
-func surroundings(cmd *cobra.Command) func(context.Context, *cluster.Config, ownLogs) error {
+// addFaultFlags adds the fault injection flags to the node command. It returns a function that
+// installs the faults in the node's configuration.
+func addFaultFlags(cmd *cobra.Command) func(context.Context, *cluster.Config, walOpener) error {
 	var address, first string
 	f := cmd.Flags()
 	f.StringVar(&address, inside.ListenFlag, "", "where to take orders for faults; none: no faults")
 	f.StringVar(&first, inside.FirstFlag, "{}", "the order in force from the start")
-	return func(ctx context.Context, c *cluster.Config, own ownLogs) error {
+	return func(ctx context.Context, c *cluster.Config, own walOpener) error {
 		if address == "" {
 			return nil
 		}
@@ -40,7 +40,7 @@ func surroundings(cmd *cobra.Command) func(context.Context, *cluster.Config, own
 	}
 }
 
-// faultCommands are the commands that only binaries with the faults have.
+// faultCommands returns the commands that exist only with the chaos build tag.
 func faultCommands(prefix []string) []*cobra.Command {
 	return []*cobra.Command{panicsCommand(prefix), {
 		Use: inside.ProbeCommand, Hidden: true, Args: cobra.NoArgs, Short: "Succeed: the faults are built in",

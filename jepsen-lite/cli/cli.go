@@ -1,4 +1,4 @@
-// Package cli is the commands of jepsen-lite: `go run ./jepsen-lite` and `fanfold chaos` are both made of it.
+// Package cli implements the commands of `go run ./jepsen-lite` and `fanfold chaos`.
 package cli
 
 import (
@@ -19,12 +19,12 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/workload"
 )
 
-// Exit codes beside 0.
+// Nonzero exit codes.
 const (
-	CodeViolated = 1 // an invariant was broken
+	CodeViolated = 1 // an invariant was violated
 	CodeUsage    = 2
-	CodeInvalid  = 3 // the run proves nothing
-	CodeFailed   = 4 // the run could not be run or judged
+	CodeInvalid  = 3 // the run is inconclusive
+	CodeFailed   = 4 // the run could not be completed or checked
 )
 
 // Error is an error with its exit code.
@@ -48,8 +48,8 @@ func CodeOf(err error) int {
 	return CodeUsage
 }
 
-// Command makes the command with all sub-commands. prefix are the arguments that lead to it when this very
-// executable is started again: none, or "chaos".
+// Command returns the root command. prefix holds the arguments that select it when the executable
+// starts itself as a child: none, or "chaos".
 func Command(use string, prefix ...string) *cobra.Command {
 	root := &cobra.Command{
 		Use: use, Short: "Run fault-injection tests against a local cluster",
@@ -133,7 +133,8 @@ func runDir(dir string) (string, error) {
 	return filepath.Abs(dir)
 }
 
-// conclude prints a summary, keeps it beside the evidence, and turns it into an exit code.
+// conclude prints a summary, saves it in the run's directory, and returns an error that carries the
+// exit code.
 func conclude(w io.Writer, s *trial.Summary, format string) error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err = errors.Join(err, s.Save()); err != nil {
@@ -167,7 +168,7 @@ func printSummary(w io.Writer, s *trial.Summary) {
 		mark := "ok      "
 		switch {
 		case v.Idle():
-			mark = "idle    " // nothing of the run could have broken it
+			mark = "idle    " // the run did not exercise it
 		case !v.Held():
 			mark = "VIOLATED"
 		}

@@ -19,10 +19,11 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/matrix"
 )
 
-// tierTime is how long the load of one trial lasts in each tier: the smoke tier has four minutes in all.
+// tierTime is the workload duration of one run in each tier. The smoke tier must fit in four
+// minutes.
 var tierTime = map[string]time.Duration{"smoke": 12 * time.Second, "nightly": time.Minute, "random": 20 * time.Second}
 
-// randomFor is how long the random tier begins new trials.
+// randomFor is how long the random tier keeps starting new runs.
 const randomFor = 2 * time.Hour
 
 func matrixCommand(prefix []string) *cobra.Command {
@@ -95,8 +96,8 @@ does not pass.`,
 	return cmd
 }
 
-// concludeMatrix prints the rows, keeps them beside the runs, and turns them into an exit code. err is of a matrix
-// that was stopped.
+// concludeMatrix prints the rows, saves them in dir, and returns an error that carries the exit
+// code. err is the error that stopped the matrix early, if any.
 func concludeMatrix(w io.Writer, o *matrix.Outcome, dir, format string, err error) error {
 	if failed := o.Save(dir); failed != nil {
 		return &Error{CodeFailed, errors.Join(err, failed)}

@@ -12,8 +12,9 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 )
 
-// inNamespace runs this very command again in a network namespace of its own, whose loopback device is up, when one
-// of the nemeses needs it. done is false when there is no need, or when this is that process.
+// inNamespace reruns the current command in a new network namespace if a nemesis needs one. Inside
+// that namespace it brings up the loopback device. done is false if the caller should perform the
+// run itself.
 func inNamespace(ctx context.Context, names []string) (done bool, err error) {
 	found, err := nemesis.Find(names)
 	needs := false
@@ -21,7 +22,7 @@ func inNamespace(ctx context.Context, names []string) (done bool, err error) {
 		needs = needs || n.Namespace
 	}
 	if err != nil || !needs {
-		return false, nil // an unknown name is refused where the run begins
+		return false, nil // the run reports unknown names
 	}
 	if os.Getenv(nemesis.NamespaceVariable) != "" {
 		if out, err := exec.CommandContext(ctx, "ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {

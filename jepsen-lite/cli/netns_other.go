@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 )
 
-// inNamespace refuses nemeses that need a network namespace: this system has none.
+// inNamespace rejects nemeses that need a network namespace, which only Linux has.
 func inNamespace(_ context.Context, names []string) (done bool, err error) {
 	found, err := nemesis.Find(names)
 	for _, n := range found {

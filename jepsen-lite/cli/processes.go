@@ -27,32 +27,33 @@ import (
 // wholeLog makes a node keep its log from the first entry on, so that it can be replayed.
 const wholeLog = 1 << 40
 
-// segmentBytes is small, so that a run has many segments of a log: their ends are where it could break.
+// segmentBytes is small so that a run crosses many WAL segment boundaries, where bugs are likely.
 const segmentBytes = 1 << 20
 
-// ownLogs opens logs in files of their own on a file system.
-type ownLogs = func(vfs.FS) func(dir string) (cluster.LogStores, error)
+// walOpener returns a function that opens a write-ahead log on the given file system.
+type walOpener = func(vfs.FS) func(dir string) (cluster.LogStores, error)
 
-// keeping keeps what is cut from the log in a directory; "": it does not.
-func keeping(kept string, open func(string) (cluster.LogStores, error)) func(string) (cluster.LogStores, error) {
+// withArchive wraps open so that compacted entries are saved in the directory kept, unless that is
+// "".
+func withArchive(kept string, open func(string) (cluster.LogStores, error)) func(string) (cluster.LogStores, error) {
 	if kept == "" {
 		return open
 	}
 	return archive.Logs(kept, open)
 }
 
-// nodeCommand is a node of a run: a server whose way to the others leads through the run's network.
+// nodeCommand runs a node that dials its peers through the fault-injecting proxies.
 func nodeCommand() *cobra.Command {
 	c := cluster.Config{Version: "chaos", TrailingLogs: wholeLog}
 	var peers []string
 	var doors, kept, vitals, logStore, acks string
-	var surround func(context.Context, *cluster.Config, ownLogs) error
+	var installFaults func(context.Context, *cluster.Config, walOpener) error
 	cmd := &cobra.Command{
 		Use: "node", Hidden: true, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := child.WithParent(cmd.Context())
 			defer cancel()
-			way, err := netem.ParseDoors(doors)
+			routes, err := netem.ParseDoors(doors)
 			if err != nil {
 				return err
 			}
@@ -65,12 +66,12 @@ func nodeCommand() *cobra.Command {
 				c.Peers = append(c.Peers, cluster.Peer{ID: id, RaftAddress: raft, APIAddress: api})
 			}
 			c.DialAPI = func(ctx context.Context, address string) (net.Conn, error) {
-				return way.DialContext(ctx, "tcp", address)
+				return routes.DialContext(ctx, "tcp", address)
 			}
 			c.DialRaft = func(address string, timeout time.Duration) (net.Conn, error) {
 				ctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
-				return way.DialContext(ctx, "tcp", address)
+				return routes.DialContext(ctx, "tcp", address)
 			}
 			c.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 			if vitals != "" {
@@ -84,13 +85,13 @@ func nodeCommand() *cobra.Command {
 				}
 			}
 			own := func(fs vfs.FS) func(string) (cluster.LogStores, error) {
-				return keeping(kept, cluster.WALLogsOn(fs, segmentBytes))
+				return withArchive(kept, cluster.WALLogsOn(fs, segmentBytes))
 			}
 			c.OpenLogs = own(vfs.Default)
 			if logStore == "bolt" {
-				c.OpenLogs, own = keeping(kept, cluster.BoltLogs), nil
+				c.OpenLogs, own = withArchive(kept, cluster.BoltLogs), nil
 			}
-			if err := surround(ctx, &c, own); err != nil {
+			if err := installFaults(ctx, &c, own); err != nil {
 				return err
 			}
 			node, err := cluster.Open(c)
@@ -104,7 +105,7 @@ func nodeCommand() *cobra.Command {
 			return err
 		},
 	}
-	surround = surroundings(cmd)
+	installFaults = addFaultFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&c.NodeID, "id", "", "name of the node")
 	f.StringVar(&c.DataDir, "data", "", "data directory")
@@ -126,7 +127,7 @@ func nodeCommand() *cobra.Command {
 	return cmd
 }
 
-// workerCommand is a worker of a run.
+// workerCommand runs a worker for the tasks of one workload.
 func workerCommand() *cobra.Command {
 	c := sdk.WorkerConfig{Queues: map[string]int{"default": 4}, LeaseTTL: 3 * time.Second}
 	var name, doors, dir, tls, token string
@@ -136,7 +137,7 @@ func workerCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := child.WithParent(cmd.Context())
 			defer cancel()
-			way, err := netem.ParseDoors(doors)
+			routes, err := netem.ParseDoors(doors)
 			if err != nil {
 				return err
 			}
@@ -145,7 +146,7 @@ func workerCommand() *cobra.Command {
 				return err
 			}
 			logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
-			client, err := sdk.NewClient(sdk.ClientConfig{Addresses: addresses, Dialer: way.DialContext, Logger: logger, Certificates: tls, Token: token})
+			client, err := sdk.NewClient(sdk.ClientConfig{Addresses: addresses, Dialer: routes.DialContext, Logger: logger, Certificates: tls, Token: token})
 			if err != nil {
 				return err
 			}

@@ -10,10 +10,10 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 )
 
-// surroundings leaves a node's edges as they are: the faults are in binaries built with the tag chaos.
-func surroundings(*cobra.Command) func(context.Context, *cluster.Config, ownLogs) error {
-	return func(context.Context, *cluster.Config, ownLogs) error { return nil }
+// addFaultFlags does nothing without the chaos build tag.
+func addFaultFlags(*cobra.Command) func(context.Context, *cluster.Config, walOpener) error {
+	return func(context.Context, *cluster.Config, walOpener) error { return nil }
 }
 
-// faultCommands are the commands that only binaries with the faults have.
+// faultCommands returns no commands without the chaos build tag.
 func faultCommands([]string) []*cobra.Command { return nil }

@@ -91,7 +91,8 @@ func printPlan(w io.Writer, tier string, seed uint64, keep sim.Keep) error {
 	return e.Encode(p)
 }
 
-// concludeSim prints what a campaign came to, and turns it into an exit code. err is of one that was stopped.
+// concludeSim prints a campaign's totals and returns an error that carries the exit code. err is
+// the error that stopped the campaign early, if any.
 func concludeSim(w io.Writer, t *sim.Totals, program, format string, err error) error {
 	if format == "json" {
 		e := json.NewEncoder(w)

@@ -14,11 +14,11 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// vitalsEvery is how often a node writes down how it is.
+// vitalsEvery is how often a node records its resource use.
 const vitalsEvery = 500 * time.Millisecond
 
-// writeVitals appends how this process is to a file until ctx ends, and at last once more, with the stacks of all
-// goroutines in a file beside.
+// writeVitals periodically appends the process's resource use to a file. When ctx is done, it
+// appends a last sample and dumps all goroutines to path+".goroutines".
 func writeVitals(ctx context.Context, path string) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
@@ -31,7 +31,7 @@ func writeVitals(ctx context.Context, path string) error {
 		for {
 			line, _ := json.Marshal(vitals())
 			if _, err := f.Write(append(line, '\n')); err != nil {
-				return // the disk is full: what is missing is not judged
+				return // the disk is full; missing samples are not checked
 			}
 			select {
 			case <-ticker.C:
@@ -51,7 +51,7 @@ func writeVitals(ctx context.Context, path string) error {
 
 func vitals() evidence.Vitals {
 	v := evidence.Vitals{PID: os.Getpid(), UnixMS: time.Now().UnixMilli(), Goroutines: runtime.NumGoroutine()}
-	all, err := os.ReadDir("/proc/self/fd") // where there is no such thing, files and sockets are not counted
+	all, err := os.ReadDir("/proc/self/fd") // without /proc, files and sockets are not counted
 	if err != nil {
 		return v
 	}

@@ -1,4 +1,5 @@
-// Package evidence is what a run leaves to be judged, and what judgements look like.
+// Package evidence defines the input and output of the checkers: the [Evidence] that a run
+// collects, and the [Verdict] on each invariant.
 package evidence
 
 import (
@@ -11,7 +12,7 @@ import (
 
 // Evidence is everything that is known of a run when its processes have ended.
 type Evidence struct {
-	Dir    string // of the run
+	Dir    string // the run's artifact directory
 	Ops    []history.Op
 	Ledger *ledger.Ledger
 	// Final is the state hash of each node at one common index, after healing.
@@ -19,46 +20,46 @@ type Evidence struct {
 	FinalIndex uint64
 	Counters   *apiv1.Counters
 	Faults     []Fault
-	// Exits are processes that ended although nobody had told them to.
+	// Exits describes the processes that exited unexpectedly.
 	Exits []string
-	// Samples are what nodes said of themselves during the run, in the order of time.
+	// Samples are the nodes' status reports during the run, in time order.
 	Samples []Sample
-	// Probes are hashes that nodes had of their state during the run.
+	// Probes are state hashes taken during the run.
 	Probes []Probe
-	// Lag is by how much the runner itself was kept from running, at most: more than an election takes says
-	// that the machine was starved.
+	// Lag is the longest scheduling delay of the runner. A lag near the election timeout means that
+	// the machine was overloaded.
 	Lag time.Duration
-	// Slow is how long a node took to say how it is, at most, of those that said so.
+	// Slow is the longest latency of a successful status request.
 	Slow time.Duration
-	// Moves says that the workload itself moves the leader.
+	// Moves is set if the workload itself transfers leadership.
 	Moves bool
-	// Strained says that a busy machine is no excuse for an election.
+	// Strained is set if the leader must stay even on an overloaded machine.
 	Strained bool
 	// Output is what was found in the logs of the processes.
 	Output Output
-	// Vitals are what nodes held before the load and after the run.
+	// Vitals is each node's resource use before the load and after the run.
 	Vitals []NodeVitals
-	// Settled is the judgement of what happened after healing.
+	// Settled holds the liveness verdicts for the time after healing.
 	Settled  []Verdict
 	Duration time.Duration
-	// Start is when the clock of Ops and Faults was at zero; Load is when on it the load ended.
+	// Start is time zero for Ops and Faults. Load is the time after Start at which the load ended.
 	Start time.Time
 	Load  time.Duration
 	// Submissions are counted by the checkers.
 	Submissions Submissions
 }
 
-// Sample is what a node said of itself.
+// Sample is one status report of a node.
 type Sample struct {
 	At   time.Duration `json:"at"`
 	Node string        `json:"node"`
 	// Disk counts how often the node's disk was replaced before.
 	Disk int `json:"disk"`
-	// Leader is who leads, as far as the node knows.
+	// Leader is the leader's ID as this node knows it.
 	Leader  string `json:"leader"`
 	Term    uint64 `json:"term"`
 	Applied uint64 `json:"applied"` // index
-	Flushed uint64 `json:"flushed"` // index up to which the state is on the disk
+	Flushed uint64 `json:"flushed"` // index up to which the state is durable
 }
 
 // Probe is the hash of a node's state at an index.
@@ -70,14 +71,14 @@ type Probe struct {
 
 // Output is what was found in the logs of the processes of a run.
 type Output struct {
-	Lines int // read
-	// Alarms are lines of a panic, a data race or a fatal error.
+	Lines int // number of lines read
+	// Alarms are the lines that report a panic, a data race or a fatal error.
 	Alarms []string
-	// Installs are how often a node has put the leader's state in the place of its own.
+	// Installs counts the snapshots installed, by node.
 	Installs map[string]int
 }
 
-// Installed is how often any node has.
+// Installed returns the number of snapshots that all nodes installed.
 func (o Output) Installed() (n int) {
 	for _, k := range o.Installs {
 		n += k
@@ -85,7 +86,7 @@ func (o Output) Installed() (n int) {
 	return n
 }
 
-// Vitals are what a process holds. Files and Sockets are 0 where the system does not tell.
+// Vitals is the resource use of a process. Files and Sockets are 0 on systems without /proc.
 type Vitals struct {
 	PID        int   `json:"pid"`
 	UnixMS     int64 `json:"unix_ms"`
@@ -94,7 +95,7 @@ type Vitals struct {
 	Sockets    int   `json:"sockets"`
 }
 
-// NodeVitals are those of a node, and the sizes of what it has on its disk.
+// NodeVitals is a node's resource use before and after a run, and its disk usage by directory.
 type NodeVitals struct {
 	Node   string           `json:"node"`
 	Before Vitals           `json:"before"`
@@ -102,40 +103,40 @@ type NodeVitals struct {
 	Bytes  map[string]int64 `json:"bytes"`
 }
 
-// Fault is one thing that a nemesis did.
+// Fault is one fault that a nemesis injected.
 type Fault struct {
 	Nemesis string        `json:"nemesis"`
 	Target  string        `json:"target"`
 	Begin   time.Duration `json:"begin"`
 	End     time.Duration `json:"end"`
-	// Effect says what was observed of it; "" makes the run invalid.
+	// Effect describes the observed effect. If it is empty, the run is inconclusive.
 	Effect string `json:"effect"`
 }
 
-// Verdict is the judgement on one invariant.
+// Verdict is the result of checking one invariant. Count is the number of cases checked.
 type Verdict struct {
 	ID    string `json:"id"`   // S1, A4 ...
 	Rule  string `json:"rule"` // in one sentence
 	Count int    `json:"count"`
-	// Violations say where it was broken, with ids and log indexes; empty: it held. At most 20.
+	// Violations describes the first 20 violations, with IDs and log indexes.
 	Violations []string `json:"violations,omitempty"`
 	// Total is how many violations there were in all.
 	Total int `json:"total"`
 }
 
-// violationsMax bounds what is kept of a verdict.
-const violationsMax = 20
+// maxViolations limits the descriptions that a verdict keeps.
+const maxViolations = 20
 
 // Violate adds a violation.
 func (v *Verdict) Violate(text string) {
 	v.Total++
-	if len(v.Violations) < violationsMax {
+	if len(v.Violations) < maxViolations {
 		v.Violations = append(v.Violations, text)
 	}
 }
 
-// Held reports whether nothing broke the invariant.
+// Held reports whether there was no violation.
 func (v *Verdict) Held() bool { return v.Total == 0 }
 
-// Idle reports whether the run had nothing that could have broken it.
+// Idle reports whether the run did not exercise the invariant.
 func (v *Verdict) Idle() bool { return v.Total == 0 && v.Count == 0 }

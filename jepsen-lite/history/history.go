@@ -1,5 +1,5 @@
-// Package history records what clients saw: every call, when it began and ended, and how. It is one side
-// of the evidence; the other is the committed log (package ledger).
+// Package history records the client history: the start, end and outcome of every call. The
+// checkers compare it with the committed log (package ledger).
 package history
 
 import (
@@ -17,7 +17,7 @@ type Outcome string
 const (
 	OK      Outcome = "ok"
 	Fail    Outcome = "fail"    // it certainly did not happen
-	Unknown Outcome = "unknown" // it may have happened, or happen yet
+	Unknown Outcome = "unknown" // it may have happened, or may still happen
 )
 
 // Op is one call of one client.
@@ -31,12 +31,12 @@ type Op struct {
 	Outcome Outcome       `json:"outcome"`
 	Error   string        `json:"error,omitempty"`
 
-	Answer string `json:"answer,omitempty"` // where Value is what was asked for; the code of an error that a node has answered
+	Answer string `json:"answer,omitempty"` // the reply if Value is the request, or a node's error code
 
-	// Of calls that one node was asked for by itself:
+	// Node and Index are set for calls that were sent to one particular node.
 
 	Node  string `json:"node,omitempty"`
-	Index uint64 `json:"index,omitempty"` // of the log, that the answer says it holds at
+	Index uint64 `json:"index,omitempty"` // log index that the reply reflects
 }
 
 // Recorder gathers the operations of one run. Its methods are safe for concurrent use.
@@ -50,7 +50,7 @@ type Recorder struct {
 	err error
 }
 
-// Create begins a history in a file, one JSON object a line. Time zero is now.
+// Create starts a history file with one JSON object per line. The time of the call is time zero.
 func Create(path string) (*Recorder, error) {
 	f, err := os.Create(path)
 	if err != nil {
@@ -77,14 +77,14 @@ func (r *Recorder) Add(op Op) {
 	r.err = errors.Join(r.err, err)
 }
 
-// Ops are the operations so far, in the order of their ends.
+// Ops returns the operations so far, in order of completion.
 func (r *Recorder) Ops() []Op {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.ops[:len(r.ops):len(r.ops)]
 }
 
-// Close writes the file out.
+// Close flushes and closes the file.
 func (r *Recorder) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

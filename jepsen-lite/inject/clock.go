@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
 )
 
-// Clock is the wall clock; nil: the system's.
+// Clock wraps a wall clock with the clock faults. If under is nil, it wraps time.Now.
 func (f *Faults) Clock(under func() time.Time) func() time.Time {
 	if under == nil {
 		under = time.Now

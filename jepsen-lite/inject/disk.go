@@ -14,14 +14,14 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
 )
 
-// What the faults say in a node's log.
+// These messages identify injected errors in a node's log.
 const (
 	failedText = "chaos: the disk failed on order"
 	fullText   = "chaos: the disk is full on order"
 )
 
-// write is asked before anything is written. It returns late, never, or with an error, as ordered. room
-// says that the write needs some.
+// write is called before each write. It delays, blocks or fails according to the current order.
+// room reports whether the write needs free space.
 func (f *Faults) write(concerns func(inside.Disk) bool, room bool) error {
 	o, _, lifted := f.current()
 	if !concerns(o.Disk) {
@@ -49,12 +49,13 @@ func (f *Faults) write(concerns func(inside.Disk) bool, room bool) error {
 func ofState(d inside.Disk) bool { return d.State }
 func ofLog(d inside.Disk) bool   { return d.Log }
 
-// FS is the file system below the state; nil: the operating system's.
+// FS wraps the state store's file system with the disk faults. If under is nil, it wraps the
+// operating system's.
 func (f *Faults) FS(under vfs.FS) vfs.FS { return f.fs(under, ofState) }
 
-// LogFS is the file system below a log in files of its own. Of the writes that should fail with EIO half succeed, so
-// that a sync fails, too: what was written may then be there or not.
-func (f *Faults) LogFS() vfs.FS { return f.fs(&forgetful{FS: vfs.Default, faults: f}, ofLog) }
+// LogFS returns the file system for the write-ahead log. Under the EIO fault half of the writes
+// succeed, so that syncs fail too and leave it unknown whether the data is on disk.
+func (f *Faults) LogFS() vfs.FS { return f.fs(&fsyncLossFS{FS: vfs.Default, faults: f}, ofLog) }
 
 func (f *Faults) fs(under vfs.FS, concerns func(inside.Disk) bool) vfs.FS {
 	if under == nil {

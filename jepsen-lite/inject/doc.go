@@ -1,7 +1,7 @@
-// Package inject is the faults inside a node. It has no code but with the build tag chaos: a release binary
-// does not contain it.
+// Package inject implements fault injection inside a node's process. It has code only with the
+// chaos build tag, so release binaries do not contain it.
 //
-// Nothing in the program knows of it. It takes hold of the edges that cluster.Config has as parameters: the
-// file system below the state, the stores of log and votes, the wall clock, the listener of the API,
-// and a hook at the end of each operation of the state machine.
+// The server does not know of this package. It wraps the dependencies in cluster.Config: the state
+// store's file system, the Raft log and stable stores, the wall clock, the API listener, and a hook
+// that runs after each operation of the state machine.
 package inject

@@ -24,19 +24,19 @@ func init() { inside.Built = true }
 type Faults struct {
 	mu     sync.Mutex
 	order  inside.Order
-	since  time.Time     // when it was given
-	lifted chan struct{} // closed when another order takes its place
+	since  time.Time     // when order was set
+	lifted chan struct{} // closed when order is replaced
 
 	slowed, hung, failed, refused, misread, dropped atomic.Int64
 }
 
-// New makes the faults of a node, with the order that is in force from its start.
+// New returns the faults of a node, with an initial order.
 func New(first inside.Order) *Faults {
 	return &Faults{order: first, since: time.Now(), lifted: make(chan struct{})}
 }
 
-// Install puts the faults around the edges of a node. APIAddress has to be set. ownLogs opens logs in files of their
-// own on a file system; nil: OpenLogs opens logs of another kind.
+// Install wraps the dependencies in c with the faults. c.APIAddress must be set. ownLogs opens a
+// write-ahead log on a given file system. If it is nil, Install wraps c.OpenLogs instead.
 func (f *Faults) Install(c *cluster.Config, ownLogs func(vfs.FS) func(dir string) (cluster.LogStores, error)) error {
 	listener, err := net.Listen("tcp", c.APIAddress)
 	if err != nil {
@@ -70,7 +70,7 @@ func (f *Faults) current() (o inside.Order, since time.Time, lifted <-chan struc
 	return f.order, f.since, f.lifted
 }
 
-// Effects are what has happened so far.
+// Effects returns the number of operations that faults have affected so far.
 func (f *Faults) Effects() inside.Effects {
 	return inside.Effects{
 		Slowed: f.slowed.Load(), Hung: f.hung.Load(), Failed: f.failed.Load(),
@@ -78,7 +78,7 @@ func (f *Faults) Effects() inside.Effects {
 	}
 }
 
-// Serve takes orders at address, which is on this machine, until ctx ends.
+// Serve accepts orders over HTTP at a local address until ctx is done.
 func (f *Faults) Serve(ctx context.Context, address string) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {

@@ -16,12 +16,13 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
 )
 
-// forgetful is the disk below a log in files of its own, behind a cache as Linux has it: a sync that fails says so once, and calls
-// what it could not write clean. It is read again, by the next process too, and the next sync has nothing to do.
+// fsyncLossFS simulates a failed fsync on Linux below the write-ahead log. The sync reports its
+// error once, and the kernel marks the unwritten pages clean. Reads still return the new data, even
+// in the next process, and the next sync succeeds without writing them.
 //
-// What is on the disk of such pages is kept in a file, for who makes the power fail. A page that is written again, and synced,
-// leaves it.
-type forgetful struct {
+// The on-disk contents of these pages are saved in a file, which inside.LosePower uses to simulate
+// a power failure. A page leaves that file when it is rewritten and synced.
+type fsyncLossFS struct {
 	vfs.FS
 	faults *Faults
 
@@ -32,15 +33,15 @@ type forgetful struct {
 
 const segmentSuffix = ".wal"
 
-func (d *forgetful) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+func (d *fsyncLossFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	f, err := d.FS.OpenReadWrite(name, c, o...)
 	if err != nil || !strings.HasSuffix(name, segmentSuffix) {
 		return f, err
 	}
-	return &forgetfulFile{f, d, name}, nil
+	return &fsyncLossFile{f, d, name}, nil
 }
 
-func (d *forgetful) Rename(from, to string) error {
+func (d *fsyncLossFS) Rename(from, to string) error {
 	err := d.FS.Rename(from, to)
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -51,14 +52,15 @@ func (d *forgetful) Rename(from, to string) error {
 	return err
 }
 
-type forgetfulFile struct {
+type fsyncLossFile struct {
 	vfs.File
-	disk *forgetful
+	disk *fsyncLossFS
 	name string
 }
 
-// file is where the order wants to be told what was forgotten; "" = there is no such order. failed says that a sync has failed.
-func (d *forgetful) file() (path string, failed bool) {
+// file returns the path where lost pages are saved, or "" if the fault is not active. failed
+// reports whether a sync has already failed.
+func (d *fsyncLossFS) file() (path string, failed bool) {
 	o, _, _ := d.faults.current()
 	if o.Disk.Does != inside.Forget {
 		return "", false
@@ -73,7 +75,7 @@ func (d *forgetful) file() (path string, failed bool) {
 	return o.Disk.Forgotten, err == nil
 }
 
-func (f *forgetfulFile) WriteAt(b []byte, at int64) (int, error) {
+func (f *fsyncLossFile) WriteAt(b []byte, at int64) (int, error) {
 	d := f.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -100,10 +102,10 @@ func (f *forgetfulFile) WriteAt(b []byte, at int64) (int, error) {
 	return f.File.WriteAt(b, at)
 }
 
-func (f *forgetfulFile) SyncData() error { return f.sync(f.File.SyncData) }
-func (f *forgetfulFile) Sync() error     { return f.sync(f.File.Sync) }
+func (f *fsyncLossFile) SyncData() error { return f.sync(f.File.SyncData) }
+func (f *fsyncLossFile) Sync() error     { return f.sync(f.File.Sync) }
 
-func (f *forgetfulFile) sync(do func() error) error {
+func (f *fsyncLossFile) sync(do func() error) error {
 	d := f.disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -113,7 +115,7 @@ func (f *forgetfulFile) sync(do func() error) error {
 	}
 	if !failed {
 		d.faults.failed.Add(1)
-		return errors.Join(syscall.EIO, d.tell(path))
+		return errors.Join(syscall.EIO, d.save(path))
 	}
 	if err := do(); err != nil {
 		return err
@@ -122,11 +124,11 @@ func (f *forgetfulFile) sync(do func() error) error {
 		delete(d.kept[f.name], page)
 	}
 	clear(d.wrote[f.name])
-	return d.tell(path)
+	return d.save(path)
 }
 
-// forget fails a transaction of bolt once. Each opening of a bolt file writes what an earlier one may not have: nothing is kept for
-// the failure of the power.
+// forget fails one bolt transaction. It saves no pages for the power failure, because opening a
+// bolt file rewrites whatever an earlier process may have failed to write.
 func (f *Faults) forget() error {
 	o, _, _ := f.current()
 	if o.Disk.Does != inside.Forget {
@@ -139,7 +141,7 @@ func (f *Faults) forget() error {
 	return errors.Join(syscall.EIO, os.WriteFile(o.Disk.Forgotten, []byte("{}"), 0o600))
 }
 
-func (d *forgetful) tell(path string) error {
+func (d *fsyncLossFS) save(path string) error {
 	content, err := json.Marshal(d.kept)
 	if err != nil {
 		return err

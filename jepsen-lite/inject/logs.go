@@ -12,7 +12,8 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 )
 
-// Votes opens the log and the votes. The log's disk has its faults below, by LogFS.
+// Votes wraps open so that faults affect the stable store but not the log store. Use it if the log
+// gets its faults from LogFS.
 func (f *Faults) Votes(open func(dir string) (cluster.LogStores, error)) func(dir string) (cluster.LogStores, error) {
 	return func(dir string) (cluster.LogStores, error) {
 		stores, err := f.Logs(open)(dir)
@@ -23,7 +24,7 @@ func (f *Faults) Votes(open func(dir string) (cluster.LogStores, error)) func(di
 	}
 }
 
-// Logs opens the log and the votes, of which each change is one transaction.
+// Logs wraps open so that faults affect each transaction of the log store and the stable store.
 func (f *Faults) Logs(open func(dir string) (cluster.LogStores, error)) func(dir string) (cluster.LogStores, error) {
 	return func(dir string) (cluster.LogStores, error) {
 		if err := f.write(ofLog, true); err != nil {
@@ -37,8 +38,8 @@ func (f *Faults) Logs(open func(dir string) (cluster.LogStores, error)) func(dir
 	}
 }
 
-// change does one transaction. One that fails with EIO may have happened: a failed fsync says nothing
-// of what is on the disk.
+// change runs one transaction under the faults. A transaction that fails with EIO takes effect half
+// of the time, because a failed fsync says nothing about what is on disk.
 func (f *Faults) change(do func() error) error {
 	err := f.write(ofLog, true)
 	if err == nil {

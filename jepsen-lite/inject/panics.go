@@ -4,8 +4,8 @@ package inject
 
 import "github.com/fanfold/fanfold/fsm"
 
-// PlantedPanic is a bug that strikes the jobs of one workflow at the end of one kind of operation,
-// when that has changed the state already.
+// PlantedPanic is a panic that hits the jobs of one workflow at the end of one kind of operation,
+// after the operation has changed the state.
 type PlantedPanic struct{ Workflow, Operation string }
 
 // PlantedPanics are the bugs that inside.Order.PlantPanics plants.

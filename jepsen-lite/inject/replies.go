@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// Listener is the API's listener. Where a reply is to be dropped, the connection is cut in the place of
-// its first byte; the call behind it has been carried out by then.
+// Listener wraps the API listener so that it can drop replies. It resets the connection just before
+// the reply's first byte, when the call has already taken effect.
 func (f *Faults) Listener(under net.Listener) net.Listener { return &listener{under, f} }
 
 type listener struct {
@@ -27,7 +27,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	return &conn{Conn: c, faults: l.faults}, nil
 }
 
-// conn is one connection, of HTTP/2 (from the SDK and from other nodes) or of HTTP/1.1.
+// conn is an HTTP/2 connection (from the SDK or another node) or an HTTP/1.1 connection.
 type conn struct {
 	net.Conn
 	faults *Faults
@@ -59,13 +59,13 @@ type frameReader struct {
 	begun  bool
 	http1  bool
 	tls    bool
-	header []byte // of the frame that begins, as far as it has come
+	header []byte // the part of the next frame header seen so far
 	body   int    // bytes of the current frame that are still to come
 }
 
 const (
 	frameHeader  = 9 // RFC 9113, section 4.1
-	frameHeaders = 1 // the type of a frame that begins a reply, or its trailers
+	frameHeaders = 1 // type of a HEADERS frame, which starts a reply or its trailers
 
 	tlsHandshake, tlsData = 22, 23 // record types: RFC 8446, section 5.1
 )

@@ -15,11 +15,13 @@ import (
 	"unsafe"
 )
 
-// A machine that sleeps, or that its hypervisor pauses, has a monotonic clock that stands still meanwhile. A process that is
-// stopped has one that goes on, and all timers fire as soon as it is continued: so it notices what a real machine does not.
+// The monotonic clock of a suspended machine stands still. That of a stopped process keeps running,
+// so its timers fire as soon as it resumes, and it notices a pause that a suspended machine would
+// not.
 //
-// Here the runtime reads its monotonic clock through clockGettime, which subtracts for how long the process was stopped. That is
-// in a file that is mapped here, and written by who stopped the process, before it goes on.
+// To simulate suspension, this file makes the runtime read its monotonic clock through
+// clockGettime, which subtracts the time for which the process was stopped. The runner writes that
+// time to a memory-mapped file before it resumes the process.
 
 var stood *int64 // nanoseconds; read by clockGettime
 
@@ -28,7 +30,8 @@ func clockGettime()
 
 var standing sync.Mutex
 
-// standStill makes the monotonic clock go by a file of 8 bytes, once in the life of a process.
+// standStill makes the monotonic clock subtract the nanoseconds stored in an 8-byte file. Only the
+// first successful call has an effect.
 func standStill(file string) error {
 	standing.Lock()
 	defer standing.Unlock()
@@ -56,15 +59,16 @@ func standStill(file string) error {
 //go:linkname gettimeofday runtime.vdsoGettimeofdaySym
 var gettimeofday uintptr
 
-// runtimeClock is the variable in which the runtime keeps what it reads the time by. The linker refuses to name it, but names its
-// neighbour: it is the one near by that holds the address of the system's clock_gettime.
+// runtimeClock returns the runtime's variable that points to clock_gettime. The linker forbids a
+// linkname for it but allows one for its neighbor, so runtimeClock searches the memory around the
+// neighbor for the function's address.
 func runtimeClock() (*uintptr, error) {
 	clock, err := systemClock()
 	if err != nil {
 		return nil, err
 	}
 	const around = 256 << 10
-	memory, err := os.Open("/proc/self/mem") // reading what is not mapped is an error there, and no fault
+	memory, err := os.Open("/proc/self/mem") // reading an unmapped page here returns an error instead of crashing
 	if err != nil {
 		return nil, err
 	}

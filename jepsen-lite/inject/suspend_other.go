@@ -2,5 +2,6 @@
 
 package inject
 
-// standStill does nothing here: the monotonic clock of a process that is stopped goes on.
+// standStill does nothing on this system, so the monotonic clock of a stopped process keeps
+// running.
 func standStill(string) error { return nil }

@@ -14,31 +14,31 @@ import (
 
 const module = "github.com/fanfold/fanfold"
 
-// Built says that this very binary has the faults: package inject sets it.
+// Built reports whether the running binary includes fault injection. Package inject sets it.
 var Built bool
 
-// ProbeCommand is a hidden command of jepsen-lite that only a binary with the faults has.
+// ProbeCommand is a hidden command that exists only in binaries with fault injection.
 const ProbeCommand = "faults"
 
-// made are the binaries that this process has built, so that many runs build once.
-var made = struct {
+// buildCache holds the binaries that this process has built, so that runs can share them.
+var buildCache = struct {
 	sync.Mutex
 	paths map[Kind]string
 }{paths: map[Kind]string{}}
 
-// Kind is what a binary is built with.
+// Kind selects the build options of a binary.
 type Kind struct {
-	Faults bool // the tag chaos
-	Race   bool // the race detector
+	Faults bool // build with the chaos tag
+	Race   bool // build with the race detector
 }
 
-// Build builds a jepsen-lite of a kind into dir, with the build tags of this binary beside, and
-// returns its path; a second call returns the same. It needs the go command and the module's source,
-// which are there where `go run ./jepsen-lite` was typed.
+// Build builds jepsen-lite into dir and returns its path. It keeps the running binary's build tags,
+// and builds each kind only once. It needs the go command, and the working directory must be inside
+// the module.
 func Build(ctx context.Context, dir string, k Kind) (string, error) {
-	made.Lock()
-	defer made.Unlock()
-	if was := made.paths[k]; was != "" {
+	buildCache.Lock()
+	defer buildCache.Unlock()
+	if was := buildCache.paths[k]; was != "" {
 		if _, err := os.Stat(was); err == nil {
 			return was, nil
 		}
@@ -51,11 +51,11 @@ func Build(ctx context.Context, dir string, k Kind) (string, error) {
 	if err := BuildWith(ctx, path, tags(k), more...); err != nil {
 		return "", fmt.Errorf("%w (or build it there, go build -tags chaos -o node ./jepsen-lite, and say --node-binary node)", err)
 	}
-	made.paths[k] = path
+	buildCache.paths[k] = path
 	return path, nil
 }
 
-// Source is where the module's source is around the working directory.
+// Source returns the root of the module that contains the working directory.
 func Source(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
 	dir := strings.TrimSpace(string(out))
@@ -65,8 +65,8 @@ func Source(ctx context.Context) (string, error) {
 	return dir, nil
 }
 
-// BuildWith builds a jepsen-lite with build tags, separated by commas, and further flags of `go build`. It needs the go
-// command and the module's source around the working directory.
+// BuildWith builds jepsen-lite at path, with comma-separated build tags and further `go build`
+// flags. It needs the go command, and the working directory must be inside the module.
 func BuildWith(ctx context.Context, path, tags string, flags ...string) error {
 	source, err := Source(ctx)
 	if err != nil {
@@ -81,7 +81,7 @@ func BuildWith(ctx context.Context, path, tags string, flags ...string) error {
 	return nil
 }
 
-// tags are this binary's own build tags, and chaos for one with the faults.
+// tags returns the running binary's build tags, plus chaos if k needs it.
 func tags(k Kind) string {
 	all := ""
 	if k.Faults {
@@ -97,7 +97,7 @@ func tags(k Kind) string {
 	return all
 }
 
-// Probe reports whether a binary has the faults.
+// Probe returns an error if binary lacks fault injection.
 func Probe(ctx context.Context, binary string) error {
 	var exited *exec.ExitError
 	err := exec.CommandContext(ctx, binary, ProbeCommand).Run()

@@ -12,11 +12,11 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 )
 
-// Path is where a node takes orders, as JSON; it answers with its Effects.
+// Path is the URL path at which a node accepts an Order as JSON. The node replies with its Effects.
 const Path = "/order"
 
-// Give gives an order to the node that listens for them at address, and returns what it has met with
-// until now. It tries again until ctx ends: a node that was started just now does not listen yet.
+// Give sends an order to the node at address and returns the node's effects so far. It retries
+// until ctx is done, because a node that has just started may not be listening yet.
 func Give(ctx context.Context, address string, o Order) (Effects, error) {
 	body, err := json.Marshal(o)
 	if err != nil {
@@ -25,7 +25,7 @@ func Give(ctx context.Context, address string, o Order) (Effects, error) {
 	return call(ctx, http.MethodPost, address, body)
 }
 
-// Ask returns what a node has met with until now.
+// Ask returns a node's effects so far.
 func Ask(ctx context.Context, address string) (Effects, error) {
 	return call(ctx, http.MethodGet, address, nil)
 }
@@ -46,7 +46,7 @@ func once(ctx context.Context, method, address string, body []byte) (e Effects, 
 	if err != nil {
 		return e, err
 	}
-	request.Close = true // a node that was killed leaves no connection behind that looks usable
+	request.Close = true // a pooled connection to a killed node would still look usable
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return e, err

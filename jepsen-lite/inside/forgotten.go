@@ -6,13 +6,15 @@ import (
 	"os"
 )
 
-// Forgotten are pages of files that the disk does not have as they are read: what it has in place of them, by file and number.
+// Forgotten holds the on-disk contents of the pages that a failed fsync did not write, by file name
+// and page number.
 type Forgotten map[string]map[int64][]byte
 
 // PageBytes is the size of a page.
 const PageBytes = 4096
 
-// LosePower makes the files of a process that has ended those that the disk has, and returns how many pages are lost by that.
+// LosePower simulates a power failure after a process has exited. It restores the on-disk contents
+// of the pages saved in the file told, and returns their number.
 func LosePower(told string) (pages int, err error) {
 	content, err := os.ReadFile(told)
 	if err != nil {

@@ -2,8 +2,8 @@ package inside
 
 import "context"
 
-// InHistory reports whether the program of a commit can be built: a shallow clone lacks most.
+// InHistory reports whether the clone contains a commit. A shallow clone lacks most commits.
 func InHistory(ctx context.Context, commit string) bool {
 	source, err := Source(ctx)
-	return err == nil && in(ctx, source, "", "git", "cat-file", "-e", commit+"^{tree}") == nil
+	return err == nil && runIn(ctx, source, "", "git", "cat-file", "-e", commit+"^{tree}") == nil
 }

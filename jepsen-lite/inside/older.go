@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 )
 
-// Older builds the jepsen-lite of an older commit of the source around the working directory, with the libraries of this one, and returns
-// its path. It stays in the user's cache, for further runs.
+// Older builds jepsen-lite from an older commit, with the current dependency versions, and returns
+// its path. The binary is kept in the user's cache directory for later runs.
 func Older(ctx context.Context, commit string) (string, error) {
-	made.Lock()
-	defer made.Unlock()
+	buildCache.Lock()
+	defer buildCache.Unlock()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
@@ -31,15 +31,15 @@ func Older(ctx context.Context, commit string) (string, error) {
 		return "", err
 	}
 	defer os.RemoveAll(dir)
-	index := "GIT_INDEX_FILE=" + filepath.Join(dir, "index") // the checkout's own stays as it is
-	if err := in(ctx, source, index, "git", "read-tree", commit); err != nil {
+	index := "GIT_INDEX_FILE=" + filepath.Join(dir, "index") // leave the checkout's index untouched
+	if err := runIn(ctx, source, index, "git", "read-tree", commit); err != nil {
 		return "", fmt.Errorf("commit %s is not in this clone, and `git fetch --unshallow` gets it: %w", commit, err)
 	}
 	tree := filepath.Join(dir, "source")
-	if err := in(ctx, source, index, "git", "checkout-index", "--all", "--prefix", tree+string(filepath.Separator)); err != nil {
+	if err := runIn(ctx, source, index, "git", "checkout-index", "--all", "--prefix", tree+string(filepath.Separator)); err != nil {
 		return "", err
 	}
-	for _, name := range []string{"go.mod", "go.sum"} { // today's libraries are compiled already
+	for _, name := range []string{"go.mod", "go.sum"} { // the current dependencies are already compiled
 		content, err := os.ReadFile(filepath.Join(source, name))
 		if err == nil {
 			err = os.WriteFile(filepath.Join(tree, name), content, 0o644)
@@ -49,14 +49,14 @@ func Older(ctx context.Context, commit string) (string, error) {
 		}
 	}
 	built := filepath.Join(dir, "jepsen-lite")
-	if err := in(ctx, tree, "", "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", built, "./jepsen-lite"); err != nil {
+	if err := runIn(ctx, tree, "", "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", built, "./jepsen-lite"); err != nil {
 		return "", err
 	}
-	return path, keep(built, path)
+	return path, install(built, path)
 }
 
-// keep moves a program to where other processes look for it, who never see a part.
-func keep(built, path string) error {
+// install copies a binary to path atomically, because other processes may look for it there.
+func install(built, path string) error {
 	program, err := os.ReadFile(built)
 	if err != nil {
 		return err
@@ -71,8 +71,8 @@ func keep(built, path string) error {
 	return os.Rename(whole, path)
 }
 
-// in runs a command in a directory, with one more variable of the environment.
-func in(ctx context.Context, dir, variable, name string, args ...string) error {
+// runIn runs a command in dir, with an optional extra environment variable.
+func runIn(ctx context.Context, dir, variable, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "PWD="+dir)

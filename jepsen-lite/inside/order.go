@@ -1,6 +1,8 @@
-// Package inside is the runner's side of the faults that happen inside a node: what can be ordered, and
-// the connection over which it is. What obeys is package inject, which only binaries built with the tag
-// chaos have.
+// Package inside is the fault injection client: the runner uses it to control disk, clock and reply
+// faults inside a node's process. An [Order] describes the faults, and [Give] sends it. The package
+// also builds the node binaries that a run needs.
+//
+// The server side is package inject, which exists only with the chaos build tag.
 package inside
 
 import (
@@ -9,54 +11,54 @@ import (
 	"time"
 )
 
-// Flags of a node that has the faults: where it takes orders, and the order that is in force from its start.
+// These flags of the node command set the address for orders and the initial order.
 const (
 	ListenFlag = "faults-listen"
 	FirstFlag  = "faults-first"
 )
 
-// Order is how a node's surroundings behave from now on. It replaces the order before; the zero value
-// is a healthy machine.
+// Order is the set of faults that are active in a node. It replaces the previous order. The zero
+// value is a healthy machine.
 type Order struct {
 	Disk  Disk  `json:"disk,omitzero"`
 	Clock Clock `json:"clock,omitzero"`
-	// DropReplies is the share of the API's replies, from 0 to 1, in whose place the connection is
-	// cut: the call was carried out, and its caller does not hear of it.
+	// DropReplies is the fraction of API replies, from 0 to 1, that are replaced by a connection
+	// reset. The call takes effect, but the caller does not learn of it.
 	DropReplies float64 `json:"drop_replies,omitempty"`
-	// SleptFile is a file of 8 bytes that says for how many nanoseconds the process was stopped. Its monotonic clock goes by it from
-	// then on: it stands still meanwhile, as in a machine that sleeps. Only on Linux on amd64.
+	// SleptFile names an 8-byte file that holds the nanoseconds for which the process was stopped.
+	// The monotonic clock subtracts them from then on, as on a suspended machine. It works only on
+	// linux/amd64.
 	SleptFile string `json:"slept_file,omitempty"`
 	// PlantPanics makes the state machine panic for the workflows that inject.PlantedPanics names.
 	// Only the first order counts, and all nodes must have it.
 	PlantPanics bool `json:"plant_panics,omitempty"`
 }
 
-// Behaviour is what a disk does to those who write to it. Reading works in all of them: the pages are
-// in the system's cache.
+// Behaviour is a disk fault that affects writes. Reads always work, as if from the page cache.
 type Behaviour string
 
 const (
 	Healthy Behaviour = ""
 	Slow    Behaviour = "slow"   // every write and sync takes Disk.Delay longer
 	Hang    Behaviour = "hang"   // no write ever returns
-	Error   Behaviour = "error"  // writes fail with EIO; of those to the log, half have happened nevertheless
-	Forget  Behaviour = "forget" // a sync of the log fails once, and what it should have written counts as written
-	Full    Behaviour = "full"   // what needs room fails with ENOSPC; removing and syncing works
+	Error   Behaviour = "error"  // writes fail with EIO; half of those to the log still take effect
+	Forget  Behaviour = "forget" // one sync of the log fails, and its pages are marked clean
+	Full    Behaviour = "full"   // writes that need space fail with ENOSPC; removing and syncing work
 )
 
-// Disk is the order for the disk, or for one of its two users.
+// Disk is a disk fault and the stores that it affects.
 type Disk struct {
 	Does  Behaviour     `json:"does,omitempty"`
-	Log   bool          `json:"log,omitempty"`   // the writes of the log and the votes
-	State bool          `json:"state,omitempty"` // the writes of the state
-	Delay time.Duration `json:"delay,omitempty"` // of Slow
-	// SyncsOnly: of files, only syncs are Slow.
+	Log   bool          `json:"log,omitempty"`   // affect the Raft log and stable store
+	State bool          `json:"state,omitempty"` // affect the state store
+	Delay time.Duration `json:"delay,omitempty"` // added latency for Slow
+	// SyncsOnly limits the fault in file systems to syncs.
 	SyncsOnly bool `json:"syncs_only,omitempty"`
-	// Forgotten is the file that says what the disk has in place of what was forgotten.
+	// Forgotten names the file in which the Forget fault saves the pages that it loses.
 	Forgotten string `json:"forgotten,omitempty"`
 }
 
-// String is how reports name an order.
+// String describes the order for reports.
 func (o Order) String() string {
 	var parts []string
 	if o.Disk.Does != Healthy {
@@ -84,24 +86,24 @@ func (o Order) String() string {
 	return strings.Join(parts, " ")
 }
 
-// Clock is the order for the wall clock.
+// Clock is a fault of the wall clock.
 type Clock struct {
-	Offset time.Duration `json:"offset,omitempty"` // beside the true time
-	Frozen bool          `json:"frozen,omitempty"` // it stands still from the order on
-	Drift  float64       `json:"drift,omitempty"`  // seconds that it gains in a second from the order on
+	Offset time.Duration `json:"offset,omitempty"` // added to the true time
+	Frozen bool          `json:"frozen,omitempty"` // stop the clock at the time of the order
+	Drift  float64       `json:"drift,omitempty"`  // seconds gained per second since the order
 }
 
-// Effects count what a node has met with since its process began.
+// Effects counts the operations that faults have affected since a node's process started.
 type Effects struct {
 	Slowed  int64 `json:"slowed"`  // writes
 	Hung    int64 `json:"hung"`    // writes
 	Failed  int64 `json:"failed"`  // writes
-	Refused int64 `json:"refused"` // writes, for want of room
-	Misread int64 `json:"misread"` // readings of a clock that was wrong
+	Refused int64 `json:"refused"` // writes that failed with ENOSPC
+	Misread int64 `json:"misread"` // readings of a wrong clock
 	Dropped int64 `json:"dropped"` // replies
 }
 
-// Minus is what has happened since an earlier count.
+// Minus returns the effects since an earlier count.
 func (e Effects) Minus(before Effects) Effects {
 	return Effects{
 		Slowed: e.Slowed - before.Slowed, Hung: e.Hung - before.Hung, Failed: e.Failed - before.Failed,

@@ -13,28 +13,29 @@ import (
 // Damaged is what could be read of a damaged log.
 type Damaged struct {
 	Name string
-	// Read is how many committed entries could be read; of those before the first that could not.
+	// Read is the number of committed entries that were read before the first error.
 	Read int
-	// Ended is why no more could be read; "": it was read to its end.
+	// Ended is the error that stopped the reading, or "" if it reached the end.
 	Ended string
-	// Wrong are entries that were given out although they are not what was committed.
+	// Wrong describes the entries that were returned but differ from the committed ones.
 	Wrong []string
 }
 
-// damagedPatience bounds the reading: pages of a damaged file may point in a circle.
-const damagedPatience = 20 * time.Second
+// damagedReadTimeout limits the reading, because the pages of a damaged file may form a cycle.
+const damagedReadTimeout = 20 * time.Second
 
-// ReadDamaged reads logs that were damaged, each in a directory as of a node, into Damaged.
+// ReadDamaged reads damaged logs and appends the results to l.Damaged. Each directory has the
+// layout of a node's data directory.
 func (l *Ledger) ReadDamaged(ctx context.Context, dirs []string) {
 	for _, dir := range dirs {
 		l.Damaged = append(l.Damaged, readDamaged(ctx, dir, l.whole))
 	}
 }
 
-// readDamaged reads a damaged log as a node does, and compares it with the committed entries. An entry of
-// another term may be one that was never committed, and is left out.
+// readDamaged reads a damaged log as a node does, and compares it with the committed entries. It
+// skips entries with a different term, which may never have been committed.
 func readDamaged(ctx context.Context, dir string, whole map[uint64]cluster.LogRecord) Damaged {
-	ctx, cancel := context.WithTimeout(ctx, damagedPatience)
+	ctx, cancel := context.WithTimeout(ctx, damagedReadTimeout)
 	defer cancel()
 	done := make(chan Damaged, 1)
 	go func() {
@@ -45,7 +46,7 @@ func readDamaged(ctx context.Context, dir string, whole map[uint64]cluster.LogRe
 				d.Ended = fmt.Sprint("panic: ", v)
 			}
 		}()
-		defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a page may point out of the file
+		defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a page may point outside the file
 		err := cluster.WalkLog(ctx, dir, func(e cluster.LogRecord) error {
 			switch want, ok := whole[e.Index]; {
 			case !ok || want.Term != e.Term:

@@ -1,5 +1,6 @@
-// Package ledger reads what a cluster has decided: the committed log of its stopped nodes, and what each
-// entry did when it is applied to an empty state machine. Most promises about tasks are plain folds over it.
+// Package ledger reads and replays the committed Raft log of a stopped cluster. It merges the logs
+// of all nodes, applies them to an empty state machine, and records each entry's result. Most
+// checkers are a single pass over these entries.
 package ledger
 
 import (
@@ -20,19 +21,19 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/archive"
 )
 
-// Node is where a stopped node's data is, and what it had applied when it was asked last.
+// Node locates a stopped node's log. Applied is the last applied index that the node reported.
 type Node struct {
 	ID, Data string
-	// Archive is where it kept what it cut from its log (package archive).
+	// Archive is the directory of its compacted entries (see package archive).
 	Archive string
-	// Walk visits its log in place of Data and Archive, for one that is in memory; nil: they are read.
+	// Walk, if set, visits an in-memory log, and Data and Archive are ignored.
 	Walk    func(visit func(cluster.LogRecord) error) error
 	Applied uint64
-	// Left says that it is no member any more: what is in its log after Applied may never have been committed.
+	// Left is set if the node has left the cluster. Its entries after Applied may be uncommitted.
 	Left bool
 }
 
-// Ahead is how far the wall time is ahead of the elapsed time.
+// Ahead returns the entry's wall time minus its elapsed time, in ms.
 func (e *Entry) Ahead() int64 {
 	if e.WallMS == 0 {
 		return 0
@@ -40,16 +41,16 @@ func (e *Entry) Ahead() int64 {
 	return e.WallMS - e.NowMS
 }
 
-// Entry is a committed entry of the log and what it did.
+// Entry is a committed log entry and its result.
 type Entry struct {
 	Index, Term uint64
 	NowMS       int64            // elapsed time
-	WallMS      int64            // 0: the same
-	AppendedAt  time.Time        // by the clock of the leader's machine; zero when it is not known
-	Commands    []*fsmpb.Command // nil for an entry of Raft's own
-	Result      *fsm.Result      // nil likewise
-	// Members are those that an entry makes the cluster's, as Raft names them; nil for all others. Voters are
-	// those of them that vote.
+	WallMS      int64            // wall time; 0 if equal to NowMS
+	AppendedAt  time.Time        // by the leader's clock; zero if unknown
+	Commands    []*fsmpb.Command // nil for Raft's internal entries
+	Result      *fsm.Result      // nil for Raft's internal entries
+	// Members lists the Raft server IDs in a configuration entry, and is nil for other entries.
+	// Voters is the subset that votes.
 	Members, Voters []string
 }
 
@@ -60,9 +61,10 @@ type Ledger struct {
 	Disagreements []string
 	// Damaged are the logs that were damaged.
 	Damaged []Damaged
-	// Hashes are the state's hashes at the HashState commands, by index, of the replay.
+	// Hashes holds the replay's state hash at each HashState command, by index.
 	Hashes map[uint64]string
-	// Bug is what the state machine panicked with; "" = it did not. Entries end before it then.
+	// Bug is the state machine's panic message, if any. Entries then stops before the failing
+	// entry.
 	Bug string
 	// Machine is the state after the last entry, in memory.
 	Machine *fsm.Machine
@@ -70,8 +72,8 @@ type Ledger struct {
 	whole map[uint64]cluster.LogRecord
 }
 
-// Read reads the logs of all nodes, compares them, and replays them into an empty machine. What any node
-// has applied is committed; of what is after that nothing is known, and it is left out.
+// Read reads the logs of all nodes, compares them, and replays them into an empty state machine. It
+// stops at the highest index that any node applied, because later entries may be uncommitted.
 func Read(ctx context.Context, nodes []Node, checkInvariants bool) (*Ledger, error) {
 	var committed uint64
 	for _, n := range nodes {
@@ -127,11 +129,11 @@ func sumOf(e cluster.LogRecord) [32]byte {
 	return [32]byte(h.Sum(nil))
 }
 
-// disagreementsMax bounds what is reported: the first says it all.
-const disagreementsMax = 20
+// maxDisagreements limits the report. Usually the first one explains the rest.
+const maxDisagreements = 20
 
 func (l *Ledger) disagree(format string, args ...any) {
-	if len(l.Disagreements) < disagreementsMax {
+	if len(l.Disagreements) < maxDisagreements {
 		l.Disagreements = append(l.Disagreements, fmt.Sprintf(format, args...))
 	}
 }
@@ -156,9 +158,9 @@ func (l *Ledger) replay(ctx context.Context, whole map[uint64]cluster.LogRecord,
 	m, err := fsm.Open(vfs.NewMem(), "ledger", fsm.Options{
 		Logger:          slog.New(slog.DiscardHandler),
 		CheckInvariants: checkInvariants,
-		CacheBytes:      16 << 20, // little: the machine is in memory as it is
+		CacheBytes:      16 << 20, // small, because the store is in memory anyway
 		OnHash:          func(h fsm.HashResult) { l.Hashes[h.Index] = h.Hash },
-		OnIncident:      func(i fsm.Incident) { l.Bug = i.String() }, // the nodes go on, but the run has failed
+		OnIncident:      func(i fsm.Incident) { l.Bug = i.String() }, // nodes survive an incident, but the run fails
 	})
 	if err != nil {
 		return err
@@ -184,7 +186,7 @@ func (l *Ledger) replay(ctx context.Context, whole map[uint64]cluster.LogRecord,
 		case err != nil:
 			return errors.Join(errors.New("replay of the log"), err)
 		}
-		entry.single()
+		entry.splitBatches()
 		l.Entries = append(l.Entries, entry)
 		if err := ctx.Err(); err != nil {
 			return err
@@ -193,8 +195,9 @@ func (l *Ledger) replay(ctx context.Context, whole map[uint64]cluster.LogRecord,
 	return nil
 }
 
-// single gives each task a grant, a report and an answer of its own: items of a map may have them together.
-func (e *Entry) single() {
+// splitBatches expands the batched grants and reports of map items, so that each task has its own
+// grant, command and answer.
+func (e *Entry) splitBatches() {
 	if e.Result == nil {
 		return
 	}
@@ -215,7 +218,7 @@ func (e *Entry) single() {
 	}
 }
 
-// apply applies an entry, and takes down what the state machine panics with.
+// apply applies an entry, and records a panic in l.Bug.
 func (l *Ledger) apply(e cluster.LogRecord) (*fsm.Result, error) {
 	defer func() {
 		if bug := recover(); bug != nil {
@@ -226,7 +229,7 @@ func (l *Ledger) apply(e cluster.LogRecord) (*fsm.Result, error) {
 }
 
 func members(configuration []byte) (all, voters []string) {
-	all = []string{} // not nil: it says that the entry is one
+	all = []string{} // non-nil marks a configuration entry
 	for _, s := range raft.DecodeConfiguration(configuration).Servers {
 		all = append(all, string(s.ID))
 		if s.Suffrage == raft.Voter {

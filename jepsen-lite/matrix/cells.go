@@ -1,4 +1,5 @@
-// Package matrix runs many trials: a table of workloads and of what goes wrong under each.
+// Package matrix runs the test matrix: many combinations of a workload and nemeses, each as one
+// trial.
 package matrix
 
 import (
@@ -16,15 +17,15 @@ import (
 type Cell struct {
 	Workload string   `json:"workload"`
 	Nemeses  []string `json:"nemeses"`
-	LogStore string   `json:"log_store"`       // where the nodes keep their logs
+	LogStore string   `json:"log_store"`       // "wal" or "bolt"
 	Proxy    bool     `json:"proxy,omitempty"` // clients and workers are behind a load balancer
-	Secure   bool     `json:"secure"`          // the cluster asks for certificates and tokens
+	Secure   bool     `json:"secure"`          // the cluster requires certificates and tokens
 }
 
-// cell is a cell before its log store is drawn.
+// cell returns a cell whose log store is not chosen yet.
 func cell(workload string, nemeses ...string) Cell { return Cell{Workload: workload, Nemeses: nemeses} }
 
-// secure is a cell whose cluster always asks who calls.
+// secure enables TLS and tokens for a cell.
 func secure(c Cell) Cell {
 	c.Secure = true
 	return c
@@ -35,7 +36,7 @@ func proxied(c Cell) Cell {
 	return c
 }
 
-// inBolt is a cell that runs with --log-store bolt, whatever the seed.
+// inBolt makes a cell use --log-store bolt, whatever the seed.
 func inBolt(c Cell) Cell {
 	c.LogStore = "bolt"
 	return c
@@ -55,7 +56,8 @@ func (c Cell) String() string {
 	return name
 }
 
-// smoke are the cells that run on every push, all within four minutes. What finds most comes first.
+// smoke lists the cells that run on every push, within four minutes in total. Those most likely to
+// find a bug come first.
 var smoke = []Cell{
 	cell("submit", "kill-leader", "kill-worker"),
 	secure(cell("map-reduce", "kill-leader", "kill-worker")),
@@ -77,11 +79,11 @@ var smoke = []Cell{
 	cell("submit"),
 }
 
-// column is a group of nemeses that one nightly trial draws its two from.
+// column is a group of related nemeses. A nightly trial picks up to two from one column.
 type column struct {
 	name    string
 	nemeses []string
-	useless []string // workloads for which it is not worth the time
+	useless []string // workloads that skip this column
 }
 
 var columns = []column{
@@ -102,8 +104,8 @@ var columns = []column{
 // Tiers are the names of the tiers.
 var Tiers = []string{"smoke", "nightly", "random"}
 
-// Cells lists a tier's cells, and says which of its table are left out because this program does not have them.
-// What is random of nightly cells comes from the seed.
+// Cells returns the cells of a tier, and the names of those cells or nemeses that this binary does
+// not support. The seed determines all random choices.
 func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	var workloads, nemeses, upgrades []string
 	for _, w := range workload.All() {
@@ -123,7 +125,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	case "nightly":
 		cells, left = append(nightly(workloads, nemeses, seed), upgraded(upgrades)...), lacking(nemeses)
 	case "random":
-		cells = anything(workloads, nemeses, seed)
+		cells = randomTier(workloads, nemeses, seed)
 	default:
 		err = fmt.Errorf("there is no tier %q; there are %s", tier, strings.Join(Tiers, ", "))
 	}
@@ -134,19 +136,19 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 		}
 		if tier != "smoke" {
 			upgrade := slices.ContainsFunc(cells[i].Nemeses, func(n string) bool { return slices.Contains(upgrades, n) })
-			cells[i].Secure = r.IntN(secureOneIn) == 0 && !upgrade // older programs know no certificates
+			cells[i].Secure = r.IntN(secureOneIn) == 0 && !upgrade // older releases do not support TLS
 		}
 	}
 	return cells, left, err
 }
 
-// secureOneIn says how many cells there are to one whose cluster asks for certificates and tokens, beside the smoke tier, which names them.
+// One in secureOneIn cells uses TLS and tokens. The smoke tier lists its secure cells explicitly.
 const secureOneIn = 4
 
-// boltOneIn says how many cells there are to one whose nodes keep their logs in bolt, which is not the default.
+// One in boltOneIn cells uses the bolt log store instead of the default.
 const boltOneIn = 4
 
-// only keeps the cells of what there is.
+// only returns the cells whose workload and nemeses exist, and the names of the others.
 func only(all []Cell, workloads, nemeses []string) (cells []Cell, left []string) {
 	for _, c := range all {
 		there := slices.Contains(workloads, c.Workload)
@@ -162,7 +164,7 @@ func only(all []Cell, workloads, nemeses []string) (cells []Cell, left []string)
 	return cells, left
 }
 
-// lacking are the nemeses of the columns that there are not.
+// lacking returns the names in columns that are not in nemeses.
 func lacking(nemeses []string) (left []string) {
 	for _, col := range columns {
 		for _, n := range col.nemeses {
@@ -174,10 +176,10 @@ func lacking(nemeses []string) (left []string) {
 	return left
 }
 
-// composed is how many nemeses of any columns the last cell of each workload has.
-const composed = 3
+// maxMixedNemeses is the number of nemeses in a cell that mixes all columns.
+const maxMixedNemeses = 3
 
-// nightly crosses every workload with every column; a nemesis that no column names is one by itself.
+// nightly crosses every workload with every column. A nemesis in no column forms its own.
 func nightly(workloads, nemeses []string, seed uint64) (cells []Cell) {
 	r := rand.New(rand.NewPCG(seed, 2<<32))
 	known := map[string]bool{}
@@ -206,7 +208,7 @@ func nightly(workloads, nemeses []string, seed uint64) (cells []Cell) {
 				cells = append(cells, cell(w, draw(r, col.nemeses, 2)...))
 			}
 		}
-		cells = append(cells, cell(w, draw(r, nemeses, composed)...))
+		cells = append(cells, cell(w, draw(r, nemeses, maxMixedNemeses)...))
 		if work, err := workload.Find(w); err == nil && !work.Moves {
 			cells = append(cells, cell(w))
 		}
@@ -214,7 +216,7 @@ func nightly(workloads, nemeses []string, seed uint64) (cells []Cell) {
 	return cells
 }
 
-// upgraded has each workload that older nodes can do under one upgrade, in turn.
+// upgraded pairs each workload that older releases support with one upgrade nemesis, round-robin.
 func upgraded(upgrades []string) (cells []Cell) {
 	for _, w := range workload.All() {
 		if !w.Recent {
@@ -224,21 +226,21 @@ func upgraded(upgrades []string) (cells []Cell) {
 	return cells
 }
 
-// randomMax is how many cells the random tier has: more than a week of them.
-const randomMax = 20_000
+// randomCells is the size of the random tier.
+const randomCells = 20_000
 
-// anything draws workloads in turn, each under one to composed nemeses of all that there are.
-func anything(workloads, nemeses []string, seed uint64) (cells []Cell) {
+// randomTier cycles through the workloads, and gives each from 1 to maxMixedNemeses random nemeses.
+func randomTier(workloads, nemeses []string, seed uint64) (cells []Cell) {
 	r := rand.New(rand.NewPCG(seed, 4<<32))
-	for len(cells) < randomMax {
+	for len(cells) < randomCells {
 		for _, w := range draw(r, workloads, len(workloads)) {
-			cells = append(cells, cell(w, draw(r, nemeses, 1+r.IntN(composed))...))
+			cells = append(cells, cell(w, draw(r, nemeses, 1+r.IntN(maxMixedNemeses))...))
 		}
 	}
 	return cells
 }
 
-// draw takes up to n of a list.
+// draw returns up to n random elements of list.
 func draw(r *rand.Rand, list []string, n int) []string {
 	list = slices.Clone(list)
 	r.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })

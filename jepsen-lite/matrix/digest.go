@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Digest writes many outcomes as one Markdown text: totals, how many runs each workload went through under
-// each nemesis, and every run that did not hold.
+// Digest summarizes outcomes in Markdown: the totals, the number of passed runs by workload and
+// nemesis, and every run that did not pass.
 func Digest(outcomes []*Outcome) string {
 	var rows []Row
 	var seconds float64
@@ -23,7 +23,7 @@ func Digest(outcomes []*Outcome) string {
 	for _, r := range rows {
 		if r.Verdict != Held {
 			fmt.Fprintf(&b, "\n- **%s**, %s: %s.\n", r.Verdict, r.Cell, cmp.Or(strings.Join(r.Broken, ", "), r.Why))
-			if r.Again != "" { // of a run that could not be judged, nothing says how it was called
+			if r.Again != "" { // a run that could not be checked has no command
 				fmt.Fprintf(&b, "  Again: `%s`\n", r.Again)
 			}
 		}
@@ -62,7 +62,8 @@ func totals(b *strings.Builder, rows []Row, seconds float64) {
 	}
 }
 
-// grid counts the runs of each workload that held under each nemesis; a run under three counts for each.
+// grid writes a table of the passed runs by workload and nemesis. A run counts for each of its
+// nemeses.
 func grid(b *strings.Builder, rows []Row) {
 	held := map[[2]string]int{}
 	workloads, nemeses := map[string]bool{}, map[string]bool{}

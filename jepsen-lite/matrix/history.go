@@ -6,7 +6,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 )
 
-// WithHistory keeps the cells whose nodes can begin with the program that they need. has reports whether that of a commit can be built.
+// WithHistory drops the cells that need an older release that cannot be built, and returns their
+// names in left. has reports whether a commit is available.
 func WithHistory(cells []Cell, has func(commit string) bool) (kept []Cell, left []string) {
 	for _, c := range cells {
 		if slices.ContainsFunc(nemesis.All(), func(n nemesis.Nemesis) bool {

@@ -123,8 +123,8 @@ func TestCells_TheTiersOfThisProgramAreNotEmpty(t *testing.T) {
 
 func TestCells_RandomTakesEveryWorkloadInTurn(t *testing.T) {
 	workloads, nemeses := []string{"submit", "timers", "lease"}, []string{"kill-all", "flap", "reset"}
-	cells := anything(workloads, nemeses, 7)
-	if diff := cmp.Diff(cells, anything(workloads, nemeses, 7)); diff != "" {
+	cells := randomTier(workloads, nemeses, 7)
+	if diff := cmp.Diff(cells, randomTier(workloads, nemeses, 7)); diff != "" {
 		t.Errorf("two lists of one seed differ:\n%s", diff)
 	}
 	for i := range 10 {
@@ -132,7 +132,7 @@ func TestCells_RandomTakesEveryWorkloadInTurn(t *testing.T) {
 		for _, c := range cells[3*i : 3*i+3] {
 			turn = append(turn, c.Workload)
 			distinct = slices.Compact(slices.Sorted(slices.Values(c.Nemeses)))
-			if n := len(c.Nemeses); n == 0 || n > composed || len(distinct) != n {
+			if n := len(c.Nemeses); n == 0 || n > maxMixedNemeses || len(distinct) != n {
 				t.Errorf("nemeses %v", c.Nemeses)
 			}
 		}

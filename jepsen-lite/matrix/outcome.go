@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 )
 
-// Outcome is what a matrix came to, as it keeps it beside the runs.
+// Outcome is the result of a matrix, as saved in its directory.
 type Outcome struct {
 	Tier    string  `json:"tier"`
 	Seed    uint64  `json:"seed"`
 	Seconds float64 `json:"seconds"`
 	Totals  Totals  `json:"totals"`
-	// LeftOut is of the tier's table, but not of this program.
+	// LeftOut names the parts of the tier that were skipped.
 	LeftOut []string `json:"left_out,omitempty"`
 	Rows    []Row    `json:"rows"`
 }

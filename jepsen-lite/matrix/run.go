@@ -16,37 +16,38 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 )
 
-// Verdict is what a cell came to.
+// Verdict is the result of a cell.
 type Verdict string
 
 const (
 	Held     Verdict = "held"
-	Violated Verdict = "VIOLATED" // an invariant was broken
-	Invalid  Verdict = "invalid"  // it proves nothing: a fault without effect, too little load
-	Failed   Verdict = "FAILED"   // it could not be run or judged
+	Violated Verdict = "VIOLATED" // an invariant was violated
+	Invalid  Verdict = "invalid"  // inconclusive: a fault had no effect, or the load was too low
+	Failed   Verdict = "FAILED"   // the run could not be completed or checked
 )
 
-// Row is a cell and what it came to.
+// Row is a cell and its result.
 type Row struct {
 	Cell
 	Seed    uint64  `json:"seed"`
 	Verdict Verdict `json:"verdict"`
-	// Runs is 2 when the first was invalid: it was run again with another seed.
+	// Runs is 2 if the first run was inconclusive and was repeated with another seed.
 	Runs    int     `json:"runs"`
 	Seconds float64 `json:"seconds"`
-	// Operations, Unknown and Entries are of the last run: calls of clients that succeeded, those whose outcome
-	// no client knows, and entries of the log.
+	// Operations counts the successful client calls of the last run, Unknown those with an unknown
+	// outcome, and Entries its log entries.
 	Operations int `json:"operations"`
 	Unknown    int `json:"unknown"`
 	Entries    int `json:"entries"`
 	Faults     int `json:"faults"`
-	// Broken are the ids of the invariants that were broken; Violations is how often, in all.
+	// Broken lists the IDs of the violated invariants. Violations is the total number of
+	// violations.
 	Broken     []string `json:"broken,omitempty"`
 	Violations int      `json:"violations"`
-	// Submissions are what became of the keys that clients submitted, by the log.
+	// Submissions counts the submitted keys by outcome.
 	Submissions evidence.Submissions `json:"submissions"`
 	LongestGap  time.Duration        `json:"longest_gap"`
-	// Why says why the verdict is neither held nor violated.
+	// Why explains a verdict of Invalid or Failed.
 	Why   string `json:"why,omitempty"`
 	Again string `json:"again"`
 	Dir   string `json:"dir"`
@@ -55,22 +56,23 @@ type Row struct {
 // Config says how to run a matrix.
 type Config struct {
 	Cells []Cell
-	// Trial is what the trials have in common; its workload, nemeses, seed and directory are those of the cells, and
-	// its log store too, unless it names one.
+	// Trial is the template for all trials. Each cell sets the workload, nemeses, seed and
+	// directory, and the log store unless Trial sets one.
 	Trial trial.Config
 	Seed  uint64
 	Dir   string
-	// Parallel is how many trials run at once. 0 = 1.
+	// Parallel is the number of concurrent trials. The default is 1.
 	Parallel int
-	// For is how long new cells are begun; those under way then are run to their end. 0 = until all have been.
+	// For is how long new cells are started. Running cells then finish. Zero means no limit.
 	For time.Duration
-	// Run runs one trial. nil = trial.Run.
+	// Run runs one trial. The default is trial.Run.
 	Run func(context.Context, trial.Config) (*trial.Summary, error)
-	// Done is told every row as it ends, one at a time.
+	// Done, if set, is called with each finished row. Calls do not overlap.
 	Done func(Row)
 }
 
-// Run runs all cells and returns their rows in the order of the cells; when ctx ends, those that it got to.
+// Run runs the cells and returns their rows in order. If ctx ends first, it returns the rows of the
+// cells that were started.
 func Run(ctx context.Context, c Config) ([]Row, error) {
 	if c.Run == nil {
 		c.Run = trial.Run
@@ -82,10 +84,10 @@ func Run(ctx context.Context, c Config) ([]Row, error) {
 		rows[i] = Row{Cell: cell, Seed: seeds.Uint64N(1 << 32)}
 	}
 	todo := make(chan int)
-	var hands sync.WaitGroup
+	var runners sync.WaitGroup
 	var done sync.Mutex
 	for range max(c.Parallel, 1) {
-		hands.Go(func() {
+		runners.Go(func() {
 			for i := range todo {
 				c.cell(ctx, &rows[i], i)
 				done.Lock()
@@ -111,7 +113,7 @@ begin:
 		}
 	}
 	close(todo)
-	hands.Wait()
+	runners.Wait()
 	var ran []Row
 	for _, r := range rows {
 		if r.Runs > 0 {
@@ -121,11 +123,11 @@ begin:
 	return ran, ctx.Err()
 }
 
-// runsMax is how often a cell is run at most: an invalid run says nothing, and gets a second chance.
-const runsMax = 2
+// maxRuns limits the runs of a cell. Only an inconclusive run is repeated.
+const maxRuns = 2
 
 func (c *Config) cell(ctx context.Context, r *Row, n int) {
-	for r.Runs < runsMax && ctx.Err() == nil {
+	for r.Runs < maxRuns && ctx.Err() == nil {
 		r.Runs++
 		t := c.Trial
 		t.Proxy = r.Proxy && !r.Secure
@@ -156,7 +158,7 @@ func (c *Config) cell(ctx context.Context, r *Row, n int) {
 		if r.Verdict != Invalid {
 			return
 		}
-		if r.Runs < runsMax {
+		if r.Runs < maxRuns {
 			r.Seed++
 		}
 	}
@@ -186,7 +188,8 @@ func (r *Row) take(s *trial.Summary) {
 	}
 }
 
-// tidy removes the evidence of a run that held, but for its summary and report: a night leaves gigabytes.
+// tidy removes the artifacts of a passed run, except for its summary and report. A nightly matrix
+// would otherwise leave gigabytes.
 func tidy(dir string) error {
 	all, err := os.ReadDir(dir)
 	for _, f := range all {
@@ -197,7 +200,7 @@ func tidy(dir string) error {
 	return err
 }
 
-// Totals are over all rows.
+// Totals sums the results of all rows.
 type Totals struct {
 	Cells      int `json:"cells"`
 	Held       int `json:"held"`

@@ -47,8 +47,8 @@ func init() {
 	})
 }
 
-// jumpClock chooses the leader, which stamps what is decided, or another node, to which it hands the leadership over: a term may
-// follow its leader's clock, or begin with it.
+// jumpClock disturbs the clock of the leader, or of a random node that it then makes the leader.
+// This covers both a jump during a term and a term that starts with a wrong clock.
 func jumpClock(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	n, err := s.AwaitLeader(ctx)
 	if err != nil {
@@ -72,7 +72,8 @@ func jumpClock(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(co
 	return target + handed, heal, nil
 }
 
-// handOver makes a node the leader, if it can be, and says so.
+// handOver tries to transfer leadership to a node, and returns a suffix for the fault's
+// description.
 func handOver(ctx context.Context, s *site.Site, to *site.Node) (string, error) {
 	from, err := s.AwaitLeader(ctx)
 	if err != nil || from == to {

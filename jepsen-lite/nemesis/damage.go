@@ -30,14 +30,15 @@ func init() {
 	})
 }
 
-// damagePatience bounds what a node may take to refuse, to catch up, or to join anew.
-const damagePatience = 40 * time.Second
+// damageTimeout is how long a node may take to refuse to serve, catch up or rejoin.
+const damageTimeout = 40 * time.Second
 
-// damaged is what both put to the test.
+// damaged is the invariant that corrupt-file and wipe test.
 var damaged = &Rule{"X5", "a node whose files are damaged or incomplete refuses to serve with code 75, or is right; with an empty disk it joins anew"}
 
-// victim kills a node whose disk the cluster can do without: every other node has what is committed, and knows
-// all members. Two of three must be there to take an emptied third back (docs/decisions/0015).
+// victim kills a node once the cluster can afford to lose its disk: every node has caught up and
+// knows the membership. The other two of three nodes are needed to readmit an empty one
+// (docs/decisions/0015).
 func victim(ctx context.Context, s *site.Site, r *rand.Rand) (*site.Node, error) {
 	n, err := leaderOrAny(ctx, s, r)
 	if err != nil {
@@ -52,14 +53,14 @@ func victim(ctx context.Context, s *site.Site, r *rand.Rand) (*site.Node, error)
 	return n, nil
 }
 
-// awaitMember waits until a node has all that was committed when it was asked first, and it and the leader
-// count it among all the voters.
+// awaitMember waits until a node has applied the leader's commit index from the time of the call,
+// both see it as a voter, and the leader lists at least as many members as the site has nodes.
 func awaitMember(ctx context.Context, s *site.Site, n *site.Node) error {
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	var commit uint64
 	for {
-		if leader := leads(ctx, s); leader != nil {
+		if leader := leaderSoon(ctx, s); leader != nil {
 			theirs, err := s.Status(ctx, leader)
 			if err == nil && commit == 0 {
 				commit = theirs.GetCommitIndex()
@@ -79,9 +80,9 @@ func awaitMember(ctx context.Context, s *site.Site, n *site.Node) error {
 	}
 }
 
-// leads returns the node of the run's own that leads, or nil when none does for a second: one that a workload has
-// added is asked to hand over.
-func leads(ctx context.Context, s *site.Site) *site.Node {
+// leaderSoon waits up to a second for one of the initial nodes to lead, and returns it or nil. A
+// leader that a workload added is asked to transfer leadership.
+func leaderSoon(ctx context.Context, s *site.Site) *site.Node {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	leader, err := s.AwaitLeader(ctx)
@@ -95,7 +96,7 @@ func votes(st *apiv1.ClusterStatusResponse, id string) bool {
 	return slices.ContainsFunc(st.GetNodes(), func(m *apiv1.Node) bool { return m.GetId() == id && m.GetVoter() })
 }
 
-// rejoin gives a node that does not run an empty disk, starts it, and waits until it has a vote again.
+// rejoin starts a stopped node with an empty disk, and waits until it is a voter again.
 func rejoin(ctx context.Context, s *site.Site, n *site.Node) (took time.Duration, err error) {
 	began := time.Now()
 	if err := s.ReplaceDisk(n); err != nil {
@@ -104,10 +105,10 @@ func rejoin(ctx context.Context, s *site.Site, n *site.Node) (took time.Duration
 	if err := s.StartNode(n); err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, damagePatience)
+	ctx, cancel := context.WithTimeout(ctx, damageTimeout)
 	defer cancel()
 	if err := awaitMember(ctx, s, n); err != nil {
-		return 0, &Broken{fmt.Sprintf("node %s, with an empty disk, has not joined within %v: %v", n.ID, damagePatience, err)}
+		return 0, &Broken{fmt.Sprintf("node %s, with an empty disk, has not joined within %v: %v", n.ID, damageTimeout, err)}
 	}
 	return time.Since(began).Round(time.Millisecond), nil
 }
@@ -134,7 +135,7 @@ func corruptFile(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(
 	}
 	return fmt.Sprintf("%s %s: %s", n.ID, name, hit.what), func(ctx context.Context) (string, error) {
 		how, err := serveOrRefuse(ctx, s, n)
-		if err == nil && how == right && hit.acknowledged {
+		if err == nil && how == servedCorrectly && hit.acknowledged {
 			err = &Broken{fmt.Sprintf("node %s serves, although what it had acknowledged is damaged in %s: %s", n.ID, name, hit.what)}
 		}
 		took, joined := rejoin(ctx, s, n)
@@ -142,14 +143,14 @@ func corruptFile(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(
 	}, nil
 }
 
-// serveOrRefuse starts a node that is damaged, and waits until it has refused to serve, or shown that it has
-// the leader's state. It does not run afterwards.
+// serveOrRefuse starts a damaged node, and waits until it either refuses to serve or has the
+// leader's state hash. The node is stopped afterwards.
 func serveOrRefuse(ctx context.Context, s *site.Site, n *site.Node) (string, error) {
 	if err := s.StartNode(n); err != nil {
 		return "", err
 	}
 	n.Process.Expect(true)
-	ctx, cancel := context.WithTimeout(ctx, damagePatience)
+	ctx, cancel := context.WithTimeout(ctx, damageTimeout)
 	defer cancel()
 	same, err := sameState(ctx, s, n)
 	if n.Process.Running() {
@@ -160,7 +161,7 @@ func serveOrRefuse(ctx context.Context, s *site.Site, n *site.Node) (string, err
 		case !same:
 			return "", &Broken{fmt.Sprintf("node %s, damaged, serves a state that is not the leader's", n.ID)}
 		}
-		return right, nil
+		return servedCorrectly, nil
 	}
 	if code := n.Process.ExitCode(); code != cluster.ExitCorruption {
 		return "", &Broken{fmt.Sprintf("node %s, damaged, ended with code %d in place of %d: see %s", n.ID, code, cluster.ExitCorruption, n.Log)}
@@ -168,10 +169,10 @@ func serveOrRefuse(ctx context.Context, s *site.Site, n *site.Node) (string, err
 	return fmt.Sprintf("it refused with %d", cluster.ExitCorruption), nil
 }
 
-// right is what serveOrRefuse says of a node that has the leader's state.
-const right = "it was right"
+// servedCorrectly is the result of serveOrRefuse for a node that has the leader's state.
+const servedCorrectly = "it was right"
 
-// sameState has the cluster hash its state, which reads all of it, and compares.
+// sameState compares the state hashes of n and the leader. Hashing reads the whole state.
 func sameState(ctx context.Context, s *site.Site, n *site.Node) (bool, error) {
 	if err := awaitMember(ctx, s, n); err != nil {
 		return false, err
@@ -191,7 +192,7 @@ func sameState(ctx context.Context, s *site.Site, n *site.Node) (bool, error) {
 			if index == 0 {
 				answer, err := api.HashState(ctx, connect.NewRequest(&apiv1.HashStateRequest{}))
 				if err != nil {
-					break // it does not lead any more
+					break // it lost leadership
 				}
 				index = answer.Msg.GetIndex()
 			}
@@ -209,7 +210,7 @@ func sameState(ctx context.Context, s *site.Site, n *site.Node) (bool, error) {
 	}
 }
 
-// chooseFile chooses what to damage: the log half of the times, else any file that is not empty.
+// chooseFile picks the file to damage: a log file half of the time, otherwise any nonempty file.
 func chooseFile(data string, r *rand.Rand) (string, error) {
 	if r.IntN(2) == 0 {
 		return chooseLogFile(data, r)
@@ -232,8 +233,8 @@ func chooseFile(data string, r *rand.Rand) (string, error) {
 	return all[r.IntN(len(all))], nil
 }
 
-// hit is what was done to a file. acknowledged: it lacks something that the node had told others it has, and
-// the format of the file is such that the node has to find it.
+// hit describes the damage to a file. acknowledged is set if it destroyed acknowledged data in a
+// format whose checks must detect that.
 type hit struct {
 	what         string
 	acknowledged bool
@@ -274,7 +275,7 @@ func damage(path string, r *rand.Rand) (hit, error) {
 	return hit{what: what}, os.WriteFile(path, content, 0o600)
 }
 
-// usedLength leaves zeros at the end of a file out: files are made large in advance.
+// usedLength returns the length of content without trailing zeros, because files are preallocated.
 func usedLength(content []byte) int {
 	n := len(content)
 	for n > 1 && content[n-1] == 0 {
@@ -283,7 +284,7 @@ func usedLength(content []byte) int {
 	return n
 }
 
-// wipe takes away all, or one part.
+// wipe deletes a node's whole data directory, or its state, log or stable store.
 func wipe(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	n, err := victim(ctx, s, r)
 	if err != nil {
@@ -307,7 +308,7 @@ func wipe(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context
 	n.LostPart()
 	return n.ID + " " + part, func(ctx context.Context) (string, error) {
 		how, err := serveOrRefuse(ctx, s, n)
-		if err == nil && how == right {
+		if err == nil && how == servedCorrectly {
 			return how + ", by its log", s.StartNode(n)
 		}
 		took, joined := rejoin(ctx, s, n)

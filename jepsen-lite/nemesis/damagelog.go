@@ -10,27 +10,27 @@ import (
 	"slices"
 )
 
-// What the damaging of a log has to know of the format of cluster/wal.
+// These constants mirror the file format of cluster/wal.
 const (
 	segmentSuffix = ".wal"
 	recordHeader  = 48
-	markFile      = "synced" // 8: number of the segment, 16: how far it was acknowledged
+	markFile      = "synced" // holds the segment number at byte 8, and its acknowledged length at byte 16
 )
 
 var (
-	boltLog  = filepath.Join("raft", "log.db")
-	ownLog   = filepath.Join("raft", "log")
-	leNumber = binary.LittleEndian
+	boltLog      = filepath.Join("raft", "log.db")
+	walDir       = filepath.Join("raft", "log")
+	littleEndian = binary.LittleEndian
 )
 
-// segments are the files of a node's own log, oldest first; none: its log is in bolt.
+// segments returns a node's WAL segment files, oldest first. A node that uses bolt has none.
 func segments(data string) ([]string, error) {
-	all, err := filepath.Glob(filepath.Join(data, ownLog, "*"+segmentSuffix))
+	all, err := filepath.Glob(filepath.Join(data, walDir, "*"+segmentSuffix))
 	slices.Sort(all)
 	return all, err
 }
 
-// chooseLogFile chooses a file of the log: where there are more than one, the newest half of the times.
+// chooseLogFile picks a log file. Half of the time it is the newest, otherwise a random one.
 func chooseLogFile(data string, r *rand.Rand) (string, error) {
 	all, err := segments(data)
 	if err != nil || len(all) == 0 {
@@ -43,27 +43,27 @@ func chooseLogFile(data string, r *rand.Rand) (string, error) {
 	return filepath.Rel(data, chosen)
 }
 
-// chooseLogPart chooses what of a log to take away: all of it, one segment, or the mark.
+// chooseLogPart picks what to delete: the whole log, one segment, or the mark file.
 func chooseLogPart(data string, r *rand.Rand) (string, error) {
 	all, err := segments(data)
 	switch {
 	case err != nil || len(all) == 0:
 		return boltLog, err
 	case r.IntN(3) == 0:
-		return ownLog, nil
+		return walDir, nil
 	case r.IntN(4) == 0:
-		return filepath.Join(ownLog, markFile), nil
+		return filepath.Join(walDir, markFile), nil
 	}
 	return chooseLogFile(data, r)
 }
 
-// damageSegment damages a segment of the own log. The node was killed, and the power was not lost: so whatever changes
-// what the mark says was acknowledged has to be found.
+// damageSegment damages a WAL segment. The node was killed without a power failure, so it must
+// detect any change to the range that the mark file records as acknowledged.
 func damageSegment(path string, content []byte, r *rand.Rand) (hit, error) {
 	end, marked := acknowledged(path, content)
 	before, size := bytes.Clone(content), len(content)
 	last := lastRecord(content, end)
-	// Where: anywhere, or in the last record's header or data.
+	// Hit the last record's header, the last record, or any position.
 	from, to := 0, end
 	switch r.IntN(4) {
 	case 0:
@@ -98,23 +98,24 @@ func damageSegment(path string, content []byte, r *rand.Rand) (hit, error) {
 	return h, os.WriteFile(path, content, 0o600)
 }
 
-// acknowledged is how far a segment was acknowledged by the mark beside it; without one that is of it, how much is
-// in use.
+// acknowledged returns a segment's acknowledged length from the mark file. If the mark is missing
+// or refers to another segment, it returns the used length and false.
 func acknowledged(path string, content []byte) (end int, marked bool) {
 	mark, err := os.ReadFile(filepath.Join(filepath.Dir(path), markFile))
-	if err == nil && len(mark) >= 24 && fmt.Sprintf("%016x%s", leNumber.Uint64(mark[8:]), segmentSuffix) == filepath.Base(path) {
-		if end := int(leNumber.Uint64(mark[16:])); end <= len(content) {
+	if err == nil && len(mark) >= 24 && fmt.Sprintf("%016x%s", littleEndian.Uint64(mark[8:]), segmentSuffix) == filepath.Base(path) {
+		if end := int(littleEndian.Uint64(mark[16:])); end <= len(content) {
 			return end, true
 		}
 	}
 	return usedLength(content), false
 }
 
-// lastRecord is where the record that ends at end begins; where none is found, a sector before.
+// lastRecord returns the offset of the record that ends at end, or one sector before end if it
+// finds none.
 func lastRecord(content []byte, end int) int {
 	for at := end - recordHeader; at >= 0; at-- {
 		if kind := content[at+4]; kind >= 1 && kind <= 3 && content[at+6] <= 1 && content[at+7] == 0 &&
-			uint64(leNumber.Uint32(content[at+32:]))+uint64(leNumber.Uint32(content[at+36:])) == uint64(end-at-recordHeader) {
+			uint64(littleEndian.Uint32(content[at+32:]))+uint64(littleEndian.Uint32(content[at+36:])) == uint64(end-at-recordHeader) {
 			return at
 		}
 	}

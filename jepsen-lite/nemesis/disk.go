@@ -32,8 +32,8 @@ func init() {
 	})
 }
 
-// slowDisk makes one node's disk slow. Where many writes make up one flush, that may take as long as a disk
-// that hangs: the node may stop, and is started again.
+// slowDisk makes one node's disk slow. A flush of many writes may then exceed the stall timeout. In
+// that case the node exits, and healing restarts it.
 func slowDisk(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	n, err := leaderOrAny(ctx, s, r)
 	if err != nil {
@@ -57,9 +57,9 @@ func slowDisk(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 				}
 				return "", nil
 			}
-			patience, cancel := context.WithTimeout(ctx, dyingPatience)
+			deadline, cancel := context.WithTimeout(ctx, exitTimeout)
 			defer cancel()
-			if code = awaitEnd(patience, n); code < 0 {
+			if code = awaitExit(deadline, n); code < 0 {
 				return "", err
 			}
 		}
@@ -70,7 +70,7 @@ func slowDisk(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 	}, nil
 }
 
-// breakDisk makes one node's disk fail: below the log, the state, or both.
+// breakDisk returns a strike that makes one node's disk fail for the log, the state, or both.
 func breakDisk(does inside.Behaviour) strike {
 	return func(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 		n, err := leaderOrAny(ctx, s, r)
@@ -80,15 +80,15 @@ func breakDisk(does inside.Behaviour) strike {
 		part := 1 + r.IntN(3)
 		o := inside.Order{Disk: inside.Disk{Does: does, Log: part&1 != 0, State: part&2 != 0}}
 		n.Process.Expect(true)
-		if err := doom(ctx, n, o); err != nil {
+		if err := giveFatal(ctx, n, o); err != nil {
 			return "", nil, err
 		}
-		return n.ID + " " + o.String(), deadly(s, map[*site.Node]inside.Order{n: o}, func(_ context.Context, n *site.Node) error { return s.StartNode(n) }), nil
+		return n.ID + " " + o.String(), healFatal(s, map[*site.Node]inside.Order{n: o}, func(_ context.Context, n *site.Node) error { return s.StartNode(n) }), nil
 	}
 }
 
-// fillDisks fills the disks of one to all nodes. A node that has stopped of it is first started on the full
-// disk, as a supervisor would do: it may only say so and end. Then there is room again.
+// fillDisks fills the disks of one or more nodes. A node that exits is first restarted on the full
+// disk, as a supervisor would do, and must not exit with code 0. Then space is freed.
 func fillDisks(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	o := inside.Order{Disk: inside.Disk{Does: inside.Full, Log: true, State: true}}
 	orders := map[*site.Node]inside.Order{}
@@ -107,11 +107,11 @@ func fillDisks(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(co
 		}
 		ids = append(ids, n.ID)
 		n.Process.Expect(true)
-		if err := doom(ctx, n, o); err != nil {
+		if err := giveFatal(ctx, n, o); err != nil {
 			return "", nil, err
 		}
 	}
-	return strings.Join(ids, "+"), deadly(s, orders, func(ctx context.Context, n *site.Node) error {
+	return strings.Join(ids, "+"), healFatal(s, orders, func(ctx context.Context, n *site.Node) error {
 		text, err := json.Marshal(o)
 		if err != nil {
 			return err
@@ -120,11 +120,11 @@ func fillDisks(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(co
 			return err
 		}
 		n.Process.Expect(true)
-		patience, cancel := context.WithTimeout(ctx, dyingPatience)
+		deadline, cancel := context.WithTimeout(ctx, exitTimeout)
 		defer cancel()
-		switch awaitEnd(patience, n) {
-		case -1: // it found nothing to write: it lives, and now there is room
-			return spare(ctx, n)
+		switch awaitExit(deadline, n) {
+		case -1: // it had nothing to write and is still running
+			return healSurvivor(ctx, n)
 		case 0:
 			return fmt.Errorf("node %s, started on a full disk, ended as if all were well: see %s", n.ID, n.Log)
 		}

@@ -21,7 +21,8 @@ func init() {
 	})
 }
 
-// failSync is the order of things that a supervisor and a failing disk make: what the second process reads was never written.
+// failSync makes an fsync of a node's log fail. It restarts the node, which then reads data from
+// the page cache that never reached the disk, and finally simulates a power failure.
 func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	n, err := leaderOrAny(ctx, s, r)
 	if err != nil {
@@ -30,15 +31,15 @@ func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 	told := fmt.Sprintf("%s-%d.forgotten", n.Data, n.Process.PID())
 	o := inside.Order{Disk: inside.Disk{Does: inside.Forget, Log: true, Forgotten: told}}
 	n.Process.Expect(true)
-	if err := doom(ctx, n, o); err != nil {
+	if err := giveFatal(ctx, n, o); err != nil {
 		return "", nil, err
 	}
 	return n.ID + " " + o.String(), func(ctx context.Context) (string, error) {
-		patience, cancel := context.WithTimeout(ctx, dyingPatience)
+		deadline, cancel := context.WithTimeout(ctx, exitTimeout)
 		defer cancel()
-		switch code := awaitEnd(patience, n); {
+		switch code := awaitExit(deadline, n); {
 		case code < 0: // nothing was written
-			return "", spare(ctx, n)
+			return "", healSurvivor(ctx, n)
 		case code != cluster.ExitLogStore:
 			return "", fmt.Errorf("node %s ended with %d of a sync that had failed, and should with %d: see %s", n.ID, code, cluster.ExitLogStore, n.Log)
 		}
@@ -49,7 +50,7 @@ func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 		if err := s.StartNode(n, "--"+inside.FirstFlag, string(again)); err != nil {
 			return "", err
 		}
-		if err := heardOf(ctx, s, n); err != nil {
+		if err := awaitContact(ctx, s, n); err != nil {
 			return "", err
 		}
 		n.Process.Kill()
@@ -61,7 +62,7 @@ func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 			return "", err
 		}
 		n.Process.Expect(true)
-		if err := heardOf(ctx, s, n); err != nil {
+		if err := awaitContact(ctx, s, n); err != nil {
 			return "", err
 		}
 		if n.Process.ExitCode() == cluster.ExitCorruption {
@@ -74,8 +75,9 @@ func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 	}, nil
 }
 
-// heardOf waits until a node that was started follows a leader, or leads: it has told others by then what it has.
-func heardOf(ctx context.Context, s *site.Site, n *site.Node) error {
+// awaitContact waits until a restarted node knows a leader. By then it has told its peers how much
+// of the log it has.
+func awaitContact(ctx context.Context, s *site.Site, n *site.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for n.Process.Running() {
@@ -83,7 +85,7 @@ func heardOf(ctx context.Context, s *site.Site, n *site.Node) error {
 			return nil
 		}
 		if !wait.Sleep(ctx, 20*time.Millisecond) {
-			return nil // without the others there may be no leader: its power fails all the same
+			return nil // there may be no leader; cut the power anyway
 		}
 	}
 	return nil

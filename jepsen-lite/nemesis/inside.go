@@ -12,16 +12,17 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 )
 
-// StallTimeout is when the nodes of a run with faults inside take a disk for dead.
+// StallTimeout is how long a write may block before a node with fault injection treats its disk as
+// failed.
 const StallTimeout = 3 * time.Second
 
-// orderPatience bounds how long a node may take to take an order.
-const orderPatience = 10 * time.Second
+// orderTimeout is how long a node may take to accept an order.
+const orderTimeout = 10 * time.Second
 
-// strike is what a Strike function is made of here.
+// strike is the type of Nemesis.Strike.
 type strike = func(context.Context, *site.Site, *rand.Rand) (string, func(context.Context) (string, error), error)
 
-// leaderOrAny chooses the leader twice as often as one of the nodes at random.
+// leaderOrAny returns the leader two times out of three, and otherwise a random node.
 func leaderOrAny(ctx context.Context, s *site.Site, r *rand.Rand) (*site.Node, error) {
 	if r.IntN(3) == 0 {
 		return s.Nodes[r.IntN(len(s.Nodes))], nil
@@ -29,8 +30,8 @@ func leaderOrAny(ctx context.Context, s *site.Site, r *rand.Rand) (*site.Node, e
 	return s.AwaitLeader(ctx)
 }
 
-// ordered gives orders to some nodes and lifts them later. Its effect is what count finds in what each of
-// them met with meanwhile.
+// ordered returns a strike that sends the orders from choose, and clears them on healing. Its
+// effect is the sum of count over the nodes' effects in between.
 func ordered(choose func(context.Context, *site.Site, *rand.Rand) (map[*site.Node]inside.Order, error), count func(inside.Effects) int64, what string) strike {
 	return func(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 		orders, err := choose(ctx, s, r)
@@ -67,13 +68,13 @@ func ordered(choose func(context.Context, *site.Site, *rand.Rand) (map[*site.Nod
 }
 
 func give(ctx context.Context, n *site.Node, o inside.Order) (inside.Effects, error) {
-	ctx, cancel := context.WithTimeout(ctx, orderPatience)
+	ctx, cancel := context.WithTimeout(ctx, orderTimeout)
 	defer cancel()
 	return inside.Give(ctx, n.Faults, o)
 }
 
-// doom gives an order that a node may die of before it can say that it has taken it.
-func doom(ctx context.Context, n *site.Node, o inside.Order) error {
+// giveFatal sends an order that may make the node exit before it replies.
+func giveFatal(ctx context.Context, n *site.Node, o inside.Order) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -90,26 +91,26 @@ func doom(ctx context.Context, n *site.Node, o inside.Order) error {
 	return err
 }
 
-// deadly gives an order that ends processes: of a disk that does not write, a node stops by itself, with an
-// exit code that says so. It is then started again, with further orders or on a healthy machine.
-func deadly(s *site.Site, orders map[*site.Node]inside.Order, again func(context.Context, *site.Node) error) func(ctx context.Context) (string, error) {
+// healFatal returns the heal function for disk faults that make nodes exit. It checks that each
+// exit code names the failed store, and restarts the node by calling again.
+func healFatal(s *site.Site, orders map[*site.Node]inside.Order, again func(context.Context, *site.Node) error) func(ctx context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		var seen []string
-		patience, cancel := context.WithTimeout(ctx, dyingPatience) // for all together
+		deadline, cancel := context.WithTimeout(ctx, exitTimeout) // shared by all nodes
 		defer cancel()
 		for _, n := range s.Nodes {
 			o, ok := orders[n]
 			if !ok {
 				continue
 			}
-			code := awaitEnd(patience, n)
+			code := awaitExit(deadline, n)
 			switch {
 			case code == cluster.ExitLogStore && o.Disk.Log, code == cluster.ExitStateStore && o.Disk.State:
 				seen = append(seen, fmt.Sprintf("%s stopped with %d", n.ID, code))
 			case code >= 0:
 				return "", fmt.Errorf("node %s ended with %d of a disk that should have made it end with %d or %d: see %s", n.ID, code, cluster.ExitLogStore, cluster.ExitStateStore, n.Log)
 			default: // nothing was written
-				if err := spare(ctx, n); err != nil {
+				if err := healSurvivor(ctx, n); err != nil {
 					return "", err
 				}
 				continue
@@ -122,20 +123,20 @@ func deadly(s *site.Site, orders map[*site.Node]inside.Order, again func(context
 	}
 }
 
-// dyingPatience is how long a node may take to notice that its disk is dead.
-const dyingPatience = StallTimeout + 2*time.Second
+// exitTimeout is how long a node may take to notice that its disk has failed.
+const exitTimeout = StallTimeout + 2*time.Second
 
-// awaitEnd waits for the end of a node's process and returns its exit code; -1 when patience ends first.
-func awaitEnd(patience context.Context, n *site.Node) int {
+// awaitExit waits for a node to exit and returns its exit code, or -1 if the context ends first.
+func awaitExit(deadline context.Context, n *site.Node) int {
 	select {
 	case <-n.Process.Done():
-	case <-patience.Done():
+	case <-deadline.Done():
 	}
 	return n.Process.ExitCode()
 }
 
-// spare makes the disk of a node well that has not noticed anything.
-func spare(ctx context.Context, n *site.Node) error {
+// healSurvivor clears the fault of a node that did not notice it.
+func healSurvivor(ctx context.Context, n *site.Node) error {
 	_, err := give(ctx, n, inside.Order{})
 	n.Process.Expect(false)
 	return err

@@ -24,8 +24,8 @@ func init() {
 	})
 }
 
-// losePackets drops packets of the loopback device as they are sent. The usual way, the queueing discipline netem, is
-// missing from many kernels of virtual machines; the classifier for BPF, which this takes, is nearly always there.
+// losePackets drops outgoing packets on the loopback device. It uses a BPF classifier, because many
+// virtual machine kernels lack the netem queueing discipline.
 func losePackets(ctx context.Context, _ *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	if os.Getenv(NamespaceVariable) == "" {
 		return "", nil, errors.New("the run has no network namespace of its own: it would lose packets of the whole machine")
@@ -42,7 +42,7 @@ func losePackets(ctx context.Context, _ *site.Site, r *rand.Rand) (string, func(
 		return "", nil, err
 	}
 	return fmt.Sprintf("%d %% of all packets", percent), func(ctx context.Context) (string, error) {
-		if err := tc(ctx, "qdisc", "del", "dev", "lo", "clsact"); err != nil { // and with it the filter
+		if err := tc(ctx, "qdisc", "del", "dev", "lo", "clsact"); err != nil { // this also removes the filter
 			return "", err
 		}
 		after, err := retransmitted()
@@ -53,8 +53,8 @@ func losePackets(ctx context.Context, _ *site.Site, r *rand.Rand) (string, func(
 	}, nil
 }
 
-// lossProgram is a program of classic BPF that drops a packet in so many of a hundred cases: load a random number,
-// jump by it, return TC_ACT_SHOT or TC_ACT_OK.
+// lossProgram returns a classic BPF program that drops a percentage of packets. It loads a random
+// number, compares it, and returns TC_ACT_SHOT or TC_ACT_OK.
 func lossProgram(percent int) string {
 	const random = 0xfffff000 + 56 // SKF_AD_OFF + SKF_AD_RANDOM
 	return fmt.Sprintf("4,32 0 0 %d,37 1 0 %d,6 0 0 2,6 0 0 0", uint32(random), uint64(percent)*(1<<32)/100)
@@ -67,7 +67,7 @@ func tc(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// retransmitted is how many TCP segments were sent again in this namespace.
+// retransmitted returns the number of TCP retransmissions in this network namespace.
 func retransmitted() (uint64, error) {
 	content, err := os.ReadFile("/proc/net/snmp")
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package nemesis is what goes wrong during a run.
+// Package nemesis injects faults into a running cluster: crashes, pauses, network partitions, and
+// disk and clock failures. Each kind of fault is a [Nemesis], registered by name.
 package nemesis
 
 import (
@@ -12,24 +13,26 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 )
 
-// Nemesis is one kind of fault. Strike makes it happen and returns what it hit; heal undoes it and says
-// what effect was observed ("" = none: the run is invalid then).
+// Nemesis is one kind of fault. Strike injects it and returns a description of the target. The heal
+// function removes the fault and describes its observed effect. An empty effect makes the run
+// inconclusive.
 type Nemesis struct {
 	Name string
-	// About says in one line what it does.
+	// About is a one-line description.
 	About string
-	// Least and Most bound how long a strike lasts before it is healed.
+	// Least and Most are the minimum and maximum time before the fault is healed.
 	Least, Most time.Duration
-	// Inside says that it happens inside the nodes, which must be built with the tag chaos for it.
+	// Inside is set for faults within a node's process, which need the chaos build tag.
 	Inside bool
-	// Namespace says that the run needs a network namespace of its own for it. Matrices leave it out: their runs
-	// share one.
+	// Namespace is set if the run needs its own network namespace. The matrix skips such nemeses,
+	// because its runs share one.
 	Namespace bool
-	// Secure says that the processes must have certificates for it.
+	// Secure is set if the cluster must use TLS.
 	Secure bool
-	// From is the commit whose program all nodes begin with, which it replaces; "": they have this one.
+	// From is the commit that an upgrade nemesis upgrades from. It is empty for other nemeses.
 	From string
-	// Proves is the invariant that it puts to the test by itself, and breaks with a *Broken error of heal; nil: none.
+	// Proves is the invariant that the nemesis checks itself, or nil. The heal function reports a
+	// violation as a *Broken error.
 	Proves *Rule
 	Strike func(ctx context.Context, s *site.Site, r *rand.Rand) (target string, heal func(context.Context) (effect string, err error), err error)
 }
@@ -37,7 +40,8 @@ type Nemesis struct {
 // Rule is an invariant.
 type Rule struct{ ID, Text string }
 
-// Broken is an error of heal: the nemesis is over, and has found that its invariant does not hold.
+// Broken is the error with which a heal function reports that the nemesis's invariant was violated.
+// The fault itself is over.
 type Broken struct{ What string }
 
 func (b *Broken) Error() string { return b.What }

@@ -58,14 +58,14 @@ func nodeIDs(s *site.Site) []string {
 	return ids
 }
 
-// ways of a cut: what the isolated hear, what they send.
+// These are the directions of a cut, as seen from the isolated hosts.
 const (
 	in   = 1
 	out  = 2
 	both = in | out
 )
 
-// cut separates some hosts from the others of a world.
+// cut partitions the isolated hosts from the rest of world, in the given directions.
 func cut(s *site.Site, isolated, world []string, ways int) (string, func(context.Context) (string, error), error) {
 	var cuts links
 	for _, a := range isolated {

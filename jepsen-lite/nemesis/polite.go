@@ -44,11 +44,11 @@ func init() {
 	})
 }
 
-// politePatience is how long a process may take to stop when it is asked to.
-const politePatience = 20 * time.Second
+// gracefulTimeout limits a graceful operation, such as a stop or a leadership transfer.
+const gracefulTimeout = 20 * time.Second
 
 func stop(ctx context.Context, p *child.Process) error {
-	ctx, cancel := context.WithTimeout(ctx, politePatience)
+	ctx, cancel := context.WithTimeout(ctx, gracefulTimeout)
 	defer cancel()
 	return p.Stop(ctx)
 }
@@ -73,10 +73,10 @@ func rollingRestart(ctx context.Context, s *site.Site, r *rand.Rand) (string, fu
 	}, nil
 }
 
-// replace is what people do with a machine that goes out of service.
+// replace decommissions a node and starts an empty one with the same identity.
 func replace(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	n := s.Nodes[r.IntN(len(s.Nodes))]
-	for _, other := range s.Nodes { // two of three have to take it back
+	for _, other := range s.Nodes { // the other nodes must form a majority to readmit it
 		if err := awaitMember(ctx, s, other); err != nil {
 			return "", nil, err
 		}
@@ -105,7 +105,7 @@ func transfer(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(con
 		return "", nil, err
 	}
 	return from.ID, func(ctx context.Context) (string, error) {
-		ctx, cancel := context.WithTimeout(ctx, politePatience)
+		ctx, cancel := context.WithTimeout(ctx, gracefulTimeout)
 		defer cancel()
 		to, err := s.AwaitLeader(ctx)
 		if err != nil || to == from {

@@ -38,7 +38,7 @@ func init() {
 	})
 }
 
-// links are pairs of hosts, by direction.
+// links is a list of directed host pairs.
 type links [][2]string
 
 func (all links) set(s *site.Site, f netem.Fault) {
@@ -47,7 +47,8 @@ func (all links) set(s *site.Site, f netem.Fault) {
 	}
 }
 
-// strike puts a fault on links until it is healed; the effect is what they held back or forwarded meanwhile.
+// strike sets a fault on the links. Its effect is the number of bytes that they held back or
+// throttled.
 func (all links) strike(s *site.Site, target string, f netem.Fault) (string, func(context.Context) (string, error), error) {
 	before := held(s, all)
 	moved := forwarded(s, all)
@@ -91,7 +92,7 @@ func ring(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.C
 	var cuts links
 	for i := range ids {
 		for j := range ids {
-			// Of three, everybody is a neighbour of everybody: then the first and the last are not.
+			// With three nodes all are neighbors, so cut between the first and the last.
 			far := (i-j+len(ids))%len(ids) > 1 && (j-i+len(ids))%len(ids) > 1
 			if far || len(ids) == 3 && i+j == 2 && i != j {
 				cuts = append(cuts, [2]string{ids[i], ids[j]})
@@ -115,7 +116,7 @@ func shaped(f netem.Fault) func(context.Context, *site.Site, *rand.Rand) (string
 	}
 }
 
-// flapEvery is half a flap.
+// flapEvery is how long a flapping link stays cut, and then connected.
 const flapEvery = 100 * time.Millisecond
 
 func flap(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {

@@ -23,12 +23,12 @@ func init() {
 }
 
 const (
-	// underWay is for how long answers to the leader are held back before it sleeps: longer than it rests between two
-	// heartbeats, shorter than it leads without an answer.
-	underWay = 120 * time.Millisecond
-	// resent is how long after the end of the sleep they arrive, those of the next leader as much later. Real ones are sent again, by
-	// each node when it thinks fit.
-	resent = 20 * time.Millisecond
+	// holdReplies is how long replies to the leader are held back before it is suspended. It is
+	// longer than the heartbeat interval and shorter than the leader lease.
+	holdReplies = 120 * time.Millisecond
+	// resendDelay is how long after the resume the held replies arrive. Those of the new leader
+	// take twice as long. This imitates TCP retransmissions, which each peer times independently.
+	resendDelay = 20 * time.Millisecond
 )
 
 func suspend(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
@@ -54,12 +54,12 @@ func suspend(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(cont
 		}
 	}
 	hold(netem.Fault{Cut: true})
-	time.Sleep(underWay)
+	time.Sleep(holdReplies)
 	if err := n.Process.Freeze(); err != nil {
 		hold(netem.Fault{})
 		return "", nil, err
 	}
-	time.Sleep(time.Millisecond) // until all of its threads stand still: its clock must not go back
+	time.Sleep(time.Millisecond) // let all its threads stop, or its clock could go back
 	began := time.Now()
 	return n.ID, func(ctx context.Context) (string, error) {
 		defer hold(netem.Fault{})
@@ -78,14 +78,14 @@ func suspend(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(cont
 		if err = errors.Join(err, n.Process.Thaw()); err != nil {
 			return "", err
 		}
-		time.Sleep(resent)
+		time.Sleep(resendDelay)
 		hold(netem.Fault{}, next)
-		time.Sleep(resent)
+		time.Sleep(resendDelay)
 		return fmt.Sprintf("the machine of process %d slept for %v", n.Process.PID(), time.Since(began).Round(time.Millisecond)), nil
 	}, nil
 }
 
-// overwrite changes a file in place: it is mapped.
+// overwrite changes a file in place, because the node has it memory-mapped.
 func overwrite(path string, content []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {

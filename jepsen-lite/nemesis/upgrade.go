@@ -14,7 +14,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// older are the commits whose programs a cluster may be upgraded from: one of each earlier version (docs/formats.md).
+// older lists the commits to upgrade from: one for each earlier cluster version (docs/formats.md).
 var older = []string{"9d9adf1", "053bf33", "5f62c72", "98b4efe"}
 
 func init() {
@@ -27,7 +27,8 @@ func init() {
 	}
 }
 
-// upgrade does what docs/upgrade.md says: followers first. A second one restarts the nodes.
+// upgrade performs the rolling upgrade of docs/upgrade.md, followers first, and rolls one node back
+// and forward again. Once all nodes are upgraded, it performs a rolling restart instead.
 func upgrade(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	if !slices.ContainsFunc(s.Nodes, func(n *site.Node) bool { return n.Older }) {
 		return rollingRestart(ctx, s, r)
@@ -51,7 +52,7 @@ func upgrade(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(cont
 		} else {
 			did = append(did, n.ID)
 		}
-		if err = restarted(ctx, s, n); err != nil {
+		if err = restartAndCatchUp(ctx, s, n); err != nil {
 			break
 		}
 	}
@@ -63,8 +64,8 @@ func upgrade(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(cont
 	}, nil
 }
 
-// restarted stops a node, starts it again, and waits until it has all that is committed.
-func restarted(ctx context.Context, s *site.Site, n *site.Node) error {
+// restartAndCatchUp restarts a node and waits until it has caught up.
+func restartAndCatchUp(ctx context.Context, s *site.Site, n *site.Node) error {
 	if err := stop(ctx, n.Process); err != nil {
 		return err
 	}
@@ -75,7 +76,7 @@ func restarted(ctx context.Context, s *site.Site, n *site.Node) error {
 }
 
 func finishUpgrade(ctx context.Context, s *site.Site) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, politePatience)
+	ctx, cancel := context.WithTimeout(ctx, gracefulTimeout)
 	defer cancel()
 	leader, err := s.AwaitLeader(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 )
 
-// balancerBodyMax is nginx's default limit of a request.
+// balancerBodyMax is nginx's default limit on a request body.
 const balancerBodyMax = 1 << 20
 
 // Balancer is an HTTP load balancer with the defaults of nginx: HTTP/1.1, complete requests of at

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// direction is the state of the bytes that flow one way between two hosts, in all connections.
+// direction is the state of one direction between two hosts, shared by all their connections.
 type direction struct {
 	mu      sync.Mutex
 	fault   Fault
@@ -58,21 +58,23 @@ func (d *direction) isCut() bool {
 	return f.Cut
 }
 
-// pieceBytes is how much is forwarded at a time: small enough that a throttled link moves evenly.
-const pieceBytes = 16 << 10
+// chunkBytes is the most that is forwarded at a time. It is small so that throttling is smooth.
+const chunkBytes = 16 << 10
 
-// piece is bytes on their way.
-type piece struct {
+// chunk is data in transit, with its delivery time.
+type chunk struct {
 	data []byte
 	due  time.Time
 }
 
-// copy forwards from src to dst until either ends or done closes. Reading and writing are two
-// goroutines, so that a delay is a delay and not a bound of the rate; the pieces between them are
-// bounded, so that a cut link pushes back on the sender as a full socket does. The end of the stream waits for a cut as its
-// bytes do; ended is called before it is passed on, when it is not nil.
+// copy forwards from src to dst until either ends or done closes. It reads in a separate goroutine,
+// so that a delay does not limit throughput. The queue in between is bounded, so that a cut link
+// applies backpressure like a full socket buffer.
+//
+// A cut also holds back the end of the stream. ended, if not nil, is called before that is passed
+// on.
 func (d *direction) copy(dst, src net.Conn, done <-chan struct{}, ended func()) {
-	pieces := make(chan piece, 64)
+	pieces := make(chan chunk, 64)
 	go d.read(src, pieces, done)
 	for p := range pieces {
 		if !d.wait(p, done) {
@@ -92,10 +94,10 @@ func (d *direction) copy(dst, src net.Conn, done <-chan struct{}, ended func()) 
 	}
 }
 
-func (d *direction) read(src io.Reader, pieces chan<- piece, done <-chan struct{}) {
+func (d *direction) read(src io.Reader, pieces chan<- chunk, done <-chan struct{}) {
 	defer close(pieces)
 	for {
-		buf := make([]byte, pieceBytes)
+		buf := make([]byte, chunkBytes)
 		n, err := src.Read(buf)
 		if n > 0 {
 			f, _ := d.get()
@@ -107,7 +109,7 @@ func (d *direction) read(src io.Reader, pieces chan<- piece, done <-chan struct{
 				d.held.Add(int64(n))
 			}
 			select {
-			case pieces <- piece{buf[:n], due}:
+			case pieces <- chunk{buf[:n], due}:
 			case <-done:
 				return
 			}
@@ -118,8 +120,8 @@ func (d *direction) read(src io.Reader, pieces chan<- piece, done <-chan struct{
 	}
 }
 
-// wait holds a piece until it may go.
-func (d *direction) wait(p piece, done <-chan struct{}) bool {
+// wait blocks until a chunk is due and the link is not cut. It returns false if done closes first.
+func (d *direction) wait(p chunk, done <-chan struct{}) bool {
 	pause := time.Until(p.due)
 	if f, _ := d.get(); f.BytesPerSecond > 0 {
 		pause = max(pause, 0) + time.Duration(len(p.data))*time.Second/time.Duration(f.BytesPerSecond)
@@ -138,7 +140,7 @@ func (d *direction) wait(p piece, done <-chan struct{}) bool {
 	return d.open(done)
 }
 
-// closeWrite passes the end of a stream on.
+// closeWrite half-closes a connection if possible, and otherwise closes it.
 func closeWrite(c net.Conn) error {
 	if t, ok := c.(*net.TCPConn); ok {
 		return t.CloseWrite()

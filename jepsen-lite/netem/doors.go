@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Doors say where a host finds the others: the address that everybody knows -> the door that only this
-// host uses. An address without a door is dialed as it is.
+// Doors is one host's routing table. It maps the advertised address of another host to a door: the
+// proxy that carries this host's traffic to that address. Other addresses are dialed directly.
 type Doors map[string]string
 
-// String is what ParseDoors reads.
+// String encodes d for ParseDoors.
 func (d Doors) String() string {
 	var pairs []string
 	for _, address := range slices.Sorted(maps.Keys(d)) {
@@ -23,7 +23,7 @@ func (d Doors) String() string {
 	return strings.Join(pairs, ",")
 }
 
-// ParseDoors reads address=door,...
+// ParseDoors parses comma-separated address=door pairs.
 func ParseDoors(text string) (Doors, error) {
 	d := Doors{}
 	for pair := range strings.SplitSeq(text, ",") {
@@ -39,7 +39,7 @@ func ParseDoors(text string) (Doors, error) {
 	return d, nil
 }
 
-// DialContext goes through the door of an address.
+// DialContext dials an address through its door, if it has one.
 func (d Doors) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	if door, ok := d[address]; ok {
 		address = door

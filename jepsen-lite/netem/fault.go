@@ -1,9 +1,9 @@
-// Package netem is the network between the processes of a run, made to fail: a TCP proxy for every
-// ordered pair of hosts, whose faults can be changed at any time.
+// Package netem emulates a faulty network between local processes. It runs a TCP proxy, called a
+// door, for each host and destination address. Faults can be changed at any time.
 //
-// It works on byte streams, so packets are neither lost nor reordered; a cut holds bytes back, as a
-// network does that drops packets until TCP sends them again. What is held back arrives when the
-// cut heals, if both ends still want it.
+// It works on byte streams, so it neither loses nor reorders packets. A cut holds bytes back, like
+// a network that drops packets until TCP retransmits them. They arrive when the cut heals, if the
+// connection is still open.
 package netem
 
 import (
@@ -14,15 +14,15 @@ import (
 
 // Fault is what happens to the bytes of one direction. The zero value is a healthy network.
 type Fault struct {
-	// Cut holds everything back. A connection that is opened meanwhile is held, too.
+	// Cut holds back all data and new connections.
 	Cut bool
-	// Delay holds every piece back for so long; Jitter adds a random part, from 0 to Jitter. Order is kept.
+	// Delay is added to all data, plus a random amount up to Jitter. Order is preserved.
 	Delay, Jitter time.Duration
-	// BytesPerSecond bounds the rate; 0 = no bound.
+	// BytesPerSecond limits the bandwidth. Zero means no limit.
 	BytesPerSecond int
 }
 
-// String is how reports name a fault.
+// String describes the fault for reports.
 func (f Fault) String() string {
 	if f == (Fault{}) {
 		return "healthy"

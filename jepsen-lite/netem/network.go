@@ -7,37 +7,37 @@ import (
 	"sync"
 )
 
-// Network is the links between named hosts. Its methods are safe for concurrent use.
+// Network is a set of links between named hosts. Its methods are safe for concurrent use.
 type Network struct {
-	mu    sync.Mutex
-	ways  map[way]*direction
-	doors map[door]*proxy
+	mu     sync.Mutex
+	routes map[route]*direction
+	doors  map[door]*proxy
 }
 
-// way is a direction between two hosts.
-type way struct{ from, to string }
+// route identifies a direction between two hosts.
+type route struct{ from, to string }
 
-// door is where a host finds an address of another.
+// door identifies a proxy by its route and its destination address.
 type door struct {
-	way
+	route
 	target string
 }
 
 // New makes a network without hosts.
 func New() *Network {
-	return &Network{ways: map[way]*direction{}, doors: map[door]*proxy{}}
+	return &Network{routes: map[route]*direction{}, doors: map[door]*proxy{}}
 }
 
-// Door returns the address under which host from reaches the address target of host to. The same
-// arguments give the same door.
+// Door returns the address of the proxy through which host from reaches target, an address of host
+// to. It starts the proxy on first use.
 func (n *Network) Door(from, to, target string) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	d := door{way{from, to}, target}
+	d := door{route{from, to}, target}
 	if p := n.doors[d]; p != nil {
 		return p.address.String(), nil
 	}
-	p, err := newProxy(target, n.direction(way{from, to}), n.direction(way{to, from}))
+	p, err := newProxy(target, n.direction(route{from, to}), n.direction(route{to, from}))
 	if err != nil {
 		return "", fmt.Errorf("netem: a door from %s to %s: %w", from, to, err)
 	}
@@ -45,57 +45,56 @@ func (n *Network) Door(from, to, target string) (string, error) {
 	return p.address.String(), nil
 }
 
-func (n *Network) direction(w way) *direction {
-	d := n.ways[w]
+func (n *Network) direction(w route) *direction {
+	d := n.routes[w]
 	if d == nil {
 		d = newDirection()
-		n.ways[w] = d
+		n.routes[w] = d
 	}
 	return d
 }
 
-// Set puts a fault on the bytes that flow from one host to another, in connections that either opened.
+// Set sets the fault for data sent from one host to another, whichever opened the connection.
 func (n *Network) Set(from, to string, f Fault) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.direction(way{from, to}).set(f)
+	n.direction(route{from, to}).set(f)
 }
 
 // Heal removes every fault.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, d := range n.ways {
+	for _, d := range n.routes {
 		d.set(Fault{})
 	}
 }
 
-// Reset breaks every connection between two hosts, whoever opened it, and returns how many streams
-// there were.
+// Reset resets every connection between two hosts, and returns the number of sockets it closed.
 func (n *Network) Reset(a, b string) (streams int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for d, p := range n.doors {
-		if d.way == (way{a, b}) || d.way == (way{b, a}) {
+		if d.route == (route{a, b}) || d.route == (route{b, a}) {
 			streams += p.reset()
 		}
 	}
 	return streams
 }
 
-// Held is how many bytes from one host to another have been held back so far: whether a fault had any
-// effect.
+// Held returns the number of bytes from one host to another that were cut off or delayed. It shows
+// whether a fault had an effect.
 func (n *Network) Held(from, to string) int64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.direction(way{from, to}).held.Load()
+	return n.direction(route{from, to}).held.Load()
 }
 
-// Forwarded is how many bytes from one host to another have arrived.
+// Forwarded returns the number of bytes delivered from one host to another.
 func (n *Network) Forwarded(from, to string) int64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.direction(way{from, to}).forwarded.Load()
+	return n.direction(route{from, to}).forwarded.Load()
 }
 
 // Hosts are the names that have links, sorted.
@@ -103,14 +102,14 @@ func (n *Network) Hosts() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var all []string
-	for w := range n.ways {
+	for w := range n.routes {
 		all = append(all, w.from, w.to)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// Close ends all links and waits until nothing of them runs.
+// Close stops all proxies and waits for their goroutines.
 func (n *Network) Close() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -7,16 +7,16 @@ import (
 	"syscall"
 )
 
-// A door that refuses has to keep its port: others would get it meanwhile. So a socket is bound to the port all along and
-// never listens; those that do come and go beside it.
+// A proxy stops listening to refuse connections, but must not lose its port to another process. So
+// one socket stays bound to the port without listening, and listeners share it by SO_REUSEPORT.
 
-// soReusePort lets several sockets of a user have one port. Package syscall lacks it.
+// soReusePort is SO_REUSEPORT, which package syscall lacks.
 const soReusePort = 15
 
-// mayRefuse says that a port can be kept without listening to it.
+// mayRefuse reports whether a port can be reserved without listening on it.
 const mayRefuse = true
 
-// listen listens to a port of this machine that a keeper has, or to a new one.
+// listen listens on a new or reserved local port.
 func listen(address string) (net.Listener, error) {
 	c := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var err error
@@ -32,8 +32,8 @@ func reuse(fd int) error {
 	return os.NewSyscallError("setsockopt", syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, soReusePort, 1))
 }
 
-// keep binds a socket to a port that this process listens to, until it is closed.
-func keep(at *net.TCPAddr) (keeper, error) {
+// reserve binds a socket to a port that this process listens on. Closing it ends the reservation.
+func reserve(at *net.TCPAddr) (reservation, error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return 0, os.NewSyscallError("socket", err)
@@ -45,10 +45,10 @@ func keep(at *net.TCPAddr) (keeper, error) {
 		_ = syscall.Close(fd)
 		return 0, err
 	}
-	return keeper(fd), nil
+	return reservation(fd), nil
 }
 
-// keeper is a socket that is bound and does not listen.
-type keeper int
+// reservation is a bound socket that does not listen.
+type reservation int
 
-func (k keeper) Close() error { return os.NewSyscallError("close", syscall.Close(int(k))) }
+func (k reservation) Close() error { return os.NewSyscallError("close", syscall.Close(int(k))) }

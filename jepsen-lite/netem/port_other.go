@@ -4,14 +4,14 @@ package netem
 
 import "net"
 
-// mayRefuse says that a port can be kept without listening to it. Here a door to a host that is down takes connections and
-// breaks them.
+// mayRefuse reports whether a port can be reserved without listening on it. On this system it
+// cannot, so a proxy for a host that is down accepts connections and resets them.
 const mayRefuse = false
 
 func listen(address string) (net.Listener, error) { return net.Listen("tcp", address) }
 
-func keep(*net.TCPAddr) (keeper, error) { return keeper{}, nil }
+func reserve(*net.TCPAddr) (reservation, error) { return reservation{}, nil }
 
-type keeper struct{}
+type reservation struct{}
 
-func (keeper) Close() error { return nil }
+func (reservation) Close() error { return nil }

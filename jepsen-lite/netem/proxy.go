@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// proxy forwards the connections that host a opens to one address of host b. While nobody listens there, it does not listen
-// either: a is refused, as it would be without a proxy between, and knows that nothing was sent. Over a cut link nobody is
-// refused.
+// proxy forwards the connections from host a to one address of host b. While the target is down,
+// the proxy stops listening too, so that a gets "connection refused" and knows that nothing was
+// sent. Over a cut link, connections hang instead.
 type proxy struct {
 	address *net.TCPAddr
-	keeper  keeper // of the port
+	port    reservation // holds the port while listener is nil
 	target  string
 	there   *direction // from a to b
 	back    *direction // from b to a
@@ -21,7 +21,7 @@ type proxy struct {
 	group   sync.WaitGroup
 
 	mu       sync.Mutex
-	listener net.Listener // nil: a is refused
+	listener net.Listener // nil while connections are refused
 	conns    map[*net.TCPConn]bool
 	closed   bool
 }
@@ -32,7 +32,7 @@ func newProxy(target string, there, back *direction) (*proxy, error) {
 		return nil, err
 	}
 	p := &proxy{address: listener.Addr().(*net.TCPAddr), target: target, there: there, back: back, done: make(chan struct{}), conns: map[*net.TCPConn]bool{}}
-	if p.keeper, err = keep(p.address); err != nil {
+	if p.port, err = reserve(p.address); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
 	p.listener = listener
@@ -50,7 +50,8 @@ func (p *proxy) accept(listener net.Listener) {
 	}
 }
 
-// serve connects to the target when the way there is open: over a cut link nobody answers a SYN.
+// serve forwards one connection. It dials the target only when the link is not cut, because a SYN
+// would get no answer otherwise.
 func (p *proxy) serve(from *net.TCPConn) {
 	if !p.track(from) {
 		return
@@ -59,10 +60,10 @@ func (p *proxy) serve(from *net.TCPConn) {
 	if !p.there.open(p.done) || !p.back.open(p.done) {
 		return
 	}
-	conn, err := net.DialTimeout("tcp", p.target, dialPatience)
+	conn, err := net.DialTimeout("tcp", p.target, dialTimeout)
 	if err != nil {
 		p.refuse()
-		_ = from.SetLinger(0) // it came before anybody knew
+		_ = from.SetLinger(0) // it was accepted before the target was known to be down
 		return
 	}
 	to := conn.(*net.TCPConn)
@@ -72,33 +73,34 @@ func (p *proxy) serve(from *net.TCPConn) {
 	defer p.untrack(to)
 	var both sync.WaitGroup
 	both.Go(func() { p.there.copy(to, from, p.done, nil) })
-	both.Go(func() { p.back.copy(from, to, p.done, p.look) })
+	both.Go(func() { p.back.copy(from, to, p.done, p.probe) })
 	both.Wait()
 }
 
 const (
-	dialPatience = 5 * time.Second
-	// lookEvery is how often a target that was gone is looked for.
-	lookEvery = 10 * time.Millisecond
+	dialTimeout = 5 * time.Second
+	// probeInterval is how often a target that is down is probed.
+	probeInterval = 10 * time.Millisecond
 )
 
-// gone reports whether nobody listens at the target.
-func (p *proxy) gone() bool {
-	conn, err := net.DialTimeout("tcp", p.target, dialPatience)
+// targetDown reports whether the target refuses connections.
+func (p *proxy) targetDown() bool {
+	conn, err := net.DialTimeout("tcp", p.target, dialTimeout)
 	if err == nil {
 		_ = conn.Close()
 	}
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// look is called when a target has ended a connection, before the other side hears of it: it may have ended altogether.
-func (p *proxy) look() {
-	if mayRefuse && p.gone() {
+// probe checks whether the target is down. It runs when the target closes a connection, before the
+// other side can notice and reconnect.
+func (p *proxy) probe() {
+	if mayRefuse && p.targetDown() {
 		p.refuse()
 	}
 }
 
-// refuse ends listening until somebody listens at the target again, or the link is cut.
+// refuse stops listening until the target is back or the link is cut.
 func (p *proxy) refuse() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,9 +112,9 @@ func (p *proxy) refuse() {
 	p.group.Go(p.await)
 }
 
-// await listens again when the target does.
+// await resumes listening once the target is back or the link is cut.
 func (p *proxy) await() {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(probeInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -120,7 +122,7 @@ func (p *proxy) await() {
 			return
 		case <-ticker.C:
 		}
-		if !p.there.isCut() && !p.back.isCut() && p.gone() {
+		if !p.there.isCut() && !p.back.isCut() && p.targetDown() {
 			continue
 		}
 		p.mu.Lock()
@@ -182,5 +184,5 @@ func (p *proxy) close() error {
 	}
 	p.reset()
 	p.group.Wait()
-	return errors.Join(err, p.keeper.Close())
+	return errors.Join(err, p.port.Close())
 }

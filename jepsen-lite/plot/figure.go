@@ -7,33 +7,34 @@ import (
 	"strings"
 )
 
-// Figure is a picture that stands alone: panels on one horizontal scale, two beside each other. It has
-// its own colours and paper, for light and dark.
+// Figure is a standalone SVG image. Its panels share a horizontal scale and are laid out two to a
+// row. It includes styles for light and dark mode.
 type Figure struct {
 	Title string
-	// Below are lines under the title: what was measured.
+	// Below holds the subtitle lines, which say what was measured.
 	Below []string
 	X     Axis
 	// Panels each have a vertical scale of their own.
 	Panels []Panel
-	// Notes are lines at the foot: the conditions, and what is missing.
+	// Notes holds the footer lines, such as test conditions and caveats.
 	Notes []string
 }
 
-// Axis is the horizontal one.
+// Axis describes the horizontal axis.
 type Axis struct {
 	Label string
-	// Log is a logarithmic scale; a value of 0 then has a place of its own at the left edge.
+	// Log selects a logarithmic scale. A value of 0 is then drawn at the left edge.
 	Log bool
-	// Format writes a value; nil is SI.
+	// Format formats a tick label. The default is SI.
 	Format func(float64) string
 }
 
-// Panel is a plot with a vertical scale from 0, or a logarithmic one where its values are far apart.
+// Panel is one plot. Its vertical scale starts at 0, or is logarithmic if its values span a wide
+// range.
 type Panel struct {
 	Label  string // with the unit
 	Series []Series
-	// Aim, if not 0, is drawn as a line across.
+	// Aim is a target value, drawn as a horizontal line unless it is 0.
 	Aim     float64
 	AimName string
 }
@@ -44,7 +45,7 @@ type Series struct {
 	Points []Point
 }
 
-// Measures of a figure, in the units of its view box.
+// These are the dimensions of a figure, in view box units.
 const (
 	panelWide  = 460.0
 	panelHigh  = 218.0
@@ -64,7 +65,7 @@ svg{--ink:#1d2733;--dim:#5c6773;--paper:#fff;--line:#dfe4ea;--aim:#c0392b;font:1
 .d0{fill:#3b7dd8}.d1{fill:#d9772b}.d2{fill:#8a63d2}.d3{fill:#2f9e8f}
 </style>`
 
-// lineKinds is how many colours a figure has.
+// lineKinds is the number of line colors.
 const lineKinds = 4
 
 // SVG draws the figure.
@@ -91,7 +92,7 @@ func (f Figure) SVG() string {
 	return b.String()
 }
 
-// lineWide is how many letters fit into a line of the figure.
+// lineWide is the number of characters that fit on a line.
 const lineWide = 150
 
 // wrap breaks lines between words.
@@ -142,7 +143,7 @@ func (f Figure) panel(p Panel) string {
 	for i, s := range p.Series {
 		kind := i % lineKinds
 		b.WriteString(Path(fmt.Sprintf("line k%d", kind), s.Name, x, y, s.Points))
-		if len(s.Points) <= dotsMost {
+		if len(s.Points) <= maxDots {
 			for _, point := range s.Points {
 				if !math.IsNaN(point.Y) {
 					fmt.Fprintf(&b, `<circle class="d%d" cx="%.1f" cy="%.1f" r="3"><title>%s at %s: %s</title></circle>`,
@@ -158,11 +159,11 @@ func (f Figure) panel(p Panel) string {
 	return b.String()
 }
 
-// dotsMost is above how many points a line has no dots.
-const dotsMost = 40
+// maxDots is the largest number of points for which a line is drawn with dots.
+const maxDots = 40
 
-// horizontal is the scale of all panels, and whether 0 has its own place at the left edge of a
-// logarithmic one.
+// horizontal returns the scale that all panels share. zero reports whether a logarithmic scale
+// needs a separate position for 0.
 func (f Figure) horizontal() (s Scale, zero bool) {
 	s = Scale{From: math.Inf(1), To: math.Inf(-1), Begin: plotLeft, End: plotRight, Log: f.X.Log}
 	for _, p := range f.Panels {
@@ -185,13 +186,13 @@ func (f Figure) horizontal() (s Scale, zero bool) {
 		s.From = min(s.From, 0)
 	}
 	if zero {
-		s.From /= math.Pow(s.To/s.From, 0.2) // room beside it
+		s.From /= math.Pow(s.To/s.From, 0.2) // leave a gap after 0
 	}
 	return s, zero
 }
 
-// ticks are the points' own places on a logarithmic scale while they are few, for that is where one
-// looks; else round values.
+// ticks returns round values, or the points' own positions if the scale is logarithmic and there
+// are few of them.
 func (f Figure) ticks(s Scale) []float64 {
 	if !s.Log {
 		return s.Ticks(8)
@@ -214,8 +215,8 @@ func (f Figure) ticks(s Scale) []float64 {
 	return all
 }
 
-// far is the ratio from which on values are drawn on a logarithmic scale.
-const far = 40
+// logRatio is the ratio of largest to smallest value above which a vertical scale is logarithmic.
+const logRatio = 40
 
 // vertical is the scale of a panel.
 func (p Panel) vertical() Scale {
@@ -237,17 +238,17 @@ func (p Panel) vertical() Scale {
 		most = 1
 	}
 	s := Scale{To: most * 1.08, Begin: plotBottom, End: plotTop}
-	if most/least > far {
+	if most/least > logRatio {
 		s.Log = true
 		s.From = math.Pow(10, math.Floor(math.Log10(least)))
 	}
 	return s
 }
 
-// SI writes a number with at most three digits and k, M or G.
+// SI formats a number with about three digits and an SI prefix.
 func SI(v float64) string { return shorten(v, 1000, []string{"", "k", "M", "G", "T"}) }
 
-// Bytes writes a number of bytes.
+// Bytes formats a byte count with a binary prefix.
 func Bytes(v float64) string {
 	return shorten(v, 1024, []string{" B", " KiB", " MiB", " GiB", " TiB"})
 }
@@ -261,7 +262,7 @@ func shorten(v, base float64, units []string) string {
 	return strconv.FormatFloat(rounded(v), 'f', -1, 64) + units[i]
 }
 
-// rounded keeps three digits, or the whole number.
+// rounded rounds to three significant digits, or to an integer from 100 on.
 func rounded(v float64) float64 {
 	if v == 0 || math.Abs(v) >= 100 {
 		return math.Round(v)

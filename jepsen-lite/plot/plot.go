@@ -1,5 +1,5 @@
-// Package plot draws SVG: scales, lines and marks for the pictures of a report, and whole figures that
-// stand alone (Figure). Whatever comes from outside is escaped by Text.
+// Package plot draws SVG charts. It provides scales, lines and legends for reports, and the
+// standalone [Figure]. All caller-supplied text is escaped with [Text].
 package plot
 
 import (
@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// Text escapes what goes between tags, or into an attribute.
+// Text escapes s for use as element content or an attribute value.
 func Text(s string) string { return html.EscapeString(s) }
 
-// Scale maps values to places on a picture: From is at Begin and To at End, in the units of the view box.
-// What lies outside is drawn at the edge.
+// Scale maps values to view box coordinates: From to Begin, and To to End. Values outside the range
+// are clamped.
 type Scale struct {
 	From, To   float64
 	Begin, End float64
-	Log        bool // From is above 0
+	Log        bool // logarithmic; From must be positive
 }
 
-// At is the place of a value.
+// At returns the coordinate of a value.
 func (s Scale) At(v float64) float64 {
 	part := 0.0
 	switch {
@@ -33,8 +33,9 @@ func (s Scale) At(v float64) float64 {
 	return s.Begin + min(max(part, 0), 1)*(s.End-s.Begin)
 }
 
-// Ticks are round values inside the scale, about n of them: powers of ten where a logarithmic one has
-// room for three, or 1, 2 and 5 times them; else values in equal steps of 1, 2 or 5 times a power of ten.
+// Ticks returns about n round values within the scale. A logarithmic scale uses powers of ten, or
+// 1, 2 and 5 times them, if that gives at least three. Otherwise the ticks are evenly spaced by 1,
+// 2 or 5 times a power of ten.
 func (s Scale) Ticks(n int) []float64 {
 	if s.Log {
 		for _, times := range [][]float64{{1}, {1, 2, 5}} {
@@ -51,7 +52,7 @@ func (s Scale) Ticks(n int) []float64 {
 		}
 	}
 	var all []float64
-	for i := int(math.Ceil(s.From/step - 1e-9)); float64(i)*step <= s.To*(1+1e-9); i++ { // an int has no -0
+	for i := int(math.Ceil(s.From/step - 1e-9)); float64(i)*step <= s.To*(1+1e-9); i++ { // an int avoids -0
 		if v := float64(i) * step; !s.Log || v > 0 {
 			all = append(all, v)
 		}
@@ -59,8 +60,8 @@ func (s Scale) Ticks(n int) []float64 {
 	return all
 }
 
-// powers are the powers of ten in the scale, and times of them; every second or third power where there
-// are too many.
+// powers returns the powers of ten, multiplied by each of times, that lie within the scale. It
+// skips powers if there are more than about n.
 func (s Scale) powers(n int, times []float64) (all []float64) {
 	first, last := math.Floor(math.Log10(s.From)), math.Floor(math.Log10(s.To)+1e-9)
 	apart := math.Max(1, math.Ceil((last-first)/float64(n)))
@@ -74,7 +75,7 @@ func (s Scale) powers(n int, times []float64) (all []float64) {
 	return all
 }
 
-// Point is a value of a line. A Y that is no number breaks the line.
+// Point is a point of a line. A NaN in Y leaves a gap.
 type Point struct{ X, Y float64 }
 
 // Path draws a line through points.
@@ -88,7 +89,7 @@ func Path(class, title string, x, y Scale, points []Point) string {
 		}
 		fmt.Fprintf(&b, "%s%.1f %.1f", pen, x.At(p.X), y.At(p.Y))
 		if pen == "M" {
-			b.WriteString("h0.1") // a point that stands alone is seen
+			b.WriteString("h0.1") // makes an isolated point visible
 		}
 		pen = "L"
 	}
@@ -101,7 +102,7 @@ func Grid(left, right float64, y Scale, v float64, label string) string {
 		left, right, y.At(v), y.At(v), left-6, y.At(v)+4, Text(label))
 }
 
-// Legend says what a line of a class is.
+// Legend draws a legend entry for the line style class.
 func Legend(class, label string, x, y float64) string {
 	return fmt.Sprintf(`<path class="%s" d="M%.0f %.0fh18"/><text class="scale" x="%.0f" y="%.0f">%s</text>`, class, x, y, x+23, y+4, Text(label))
 }

@@ -12,31 +12,31 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
-// Measures of every picture, in the units of its view box.
+// These are the dimensions of every chart, in view box units.
 const (
-	left    = 90.0 // of the plot, where names and scales end
+	left    = 90.0 // labels are to the left of this
 	right   = 1090.0
-	gutter  = 18.0 // below the plot, for the time
+	gutter  = 18.0 // space below the plot for the time axis
 	columns = int(right - left)
-	// headroom is above a plot, for the legend.
+	// headroom is the space above a plot for the legend.
 	headroom = 24.0
 )
 
-// canvas draws with one scale of time. Everything that comes from the run is escaped by plot.Text.
+// canvas draws charts that share a time scale. It escapes all text from the run with plot.Text.
 type canvas struct {
 	until   time.Duration
 	faults  []evidence.Fault
 	leaders []timeline.Leader
 }
 
-// scale is that of time, in nanoseconds.
+// scale returns the time scale, in nanoseconds.
 func (c *canvas) scale() plot.Scale {
 	return plot.Scale{To: float64(c.until), Begin: left, End: right}
 }
 
 func (c *canvas) x(at time.Duration) float64 { return c.scale().At(float64(at)) }
 
-// frame puts the bands of the faults, the begins of terms and the axis of time behind a plot.
+// frame wraps a plot in an SVG element with the fault bands, the term changes and the time axis.
 func (c *canvas) frame(height float64, drawn string) template.HTML {
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg viewBox="0 0 1100 %.0f" role="img">`, height+gutter)
@@ -61,7 +61,7 @@ func (c *canvas) frame(height float64, drawn string) template.HTML {
 	return template.HTML(b.String())
 }
 
-// tick is a round distance of the marks on the axis of time: about ten of them.
+// tick returns a round interval that gives about ten ticks on the time axis.
 func tick(until time.Duration) time.Duration {
 	for _, s := range []time.Duration{1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800} {
 		if until <= 12*s*time.Second {
@@ -71,10 +71,10 @@ func tick(until time.Duration) time.Duration {
 	return time.Hour
 }
 
-// logLeast is the bottom of a logarithmic scale, in seconds.
-const logLeast = 0.0001
+// logScaleMin is the bottom of a logarithmic scale, in seconds.
+const logScaleMin = 0.0001
 
-// line draws values of the slices of the run; a negative one breaks the line.
+// line draws one value per time bucket. A negative value leaves a gap.
 func (c *canvas) line(class, title string, values []float64, width time.Duration, y plot.Scale) string {
 	points := make([]plot.Point, len(values))
 	for i, v := range values {

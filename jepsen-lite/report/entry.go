@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// describe says in lines what an entry did; of one job when it is given, and then nothing when the entry does
-// not concern it.
+// describe returns the effects of an entry as lines of text. If job is not zero, it returns only
+// the lines about that job.
 func describe(e *ledger.Entry, job fsm.JobID) (lines []string) {
 	if e.Result == nil {
 		if job.IsZero() {
@@ -60,7 +60,7 @@ func answer(a fsm.Answer) string {
 	return ": accepted"
 }
 
-// command is a command in one line, and the job that it names.
+// command returns a one-line description of a command, and the job that it refers to.
 func command(c *fsmpb.Command) (string, fsm.JobID) {
 	task := func(verb string, session uint64, f *fsmpb.Fence, t *fsmpb.TaskRef) (string, fsm.JobID) {
 		job := jobOf(t.GetJob())
@@ -91,7 +91,7 @@ func command(c *fsmpb.Command) (string, fsm.JobID) {
 	return other(c), fsm.JobID{}
 }
 
-// other names any other command by its message, and shows the beginning of what is in it.
+// other describes any other command by its message type and the start of its JSON.
 func other(c *fsmpb.Command) string {
 	m := c.ProtoReflect()
 	field := m.WhichOneof(m.Descriptor().Oneofs().ByName("kind"))

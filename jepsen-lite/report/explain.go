@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// explanation is the first violation of a run with what the log and the clients say around it.
+// explanation is a run's first violation, with the related log entries and client operations.
 type explanation struct {
 	ID, Rule, Text, About string
 	Lines                 []line
@@ -28,18 +28,18 @@ type line struct {
 }
 
 const (
-	around    = 6  // entries before and after the one that the violation names
-	ofJobMost = 40 // entries that concern its job
-	opsMost   = 30
+	around        = 6  // entries before and after the one that the violation names
+	maxJobEntries = 40 // entries about the violation's job
+	maxOps        = 30
 )
 
-// Violations name their places: "index 17", and jobs by their ids.
+// These patterns find the log index and the job ID in the text of a violation.
 var (
 	indexText = regexp.MustCompile(`index (\d+)`)
 	jobText   = regexp.MustCompile(`\b[0-7][0-9A-HJKMNP-TV-Z]{25}\b`)
 )
 
-// explain looks the first violation up in the evidence; nil when there is none.
+// explain returns the explanation of the first violation, or nil if there is none.
 func explain(verdicts []evidence.Verdict, e *evidence.Evidence) *explanation {
 	for _, v := range verdicts {
 		if v.Held() {
@@ -60,7 +60,7 @@ func explain(verdicts []evidence.Verdict, e *evidence.Evidence) *explanation {
 		}
 		x.log(e, index, job)
 		for _, op := range e.Ops {
-			if named != "" && (op.Key == named || op.Value == named) && len(x.Ops) < opsMost {
+			if named != "" && (op.Key == named || op.Value == named) && len(x.Ops) < maxOps {
 				op.Error = short(op.Error)
 				x.Ops = append(x.Ops, op)
 			}
@@ -75,7 +75,7 @@ func (x *explanation) log(e *evidence.Evidence, index uint64, job fsm.JobID) {
 	for _, entry := range e.Ledger.Entries {
 		near := index > 0 && entry.Index+around >= index && entry.Index <= index+around
 		what := describe(&entry, job)
-		mine := len(what) > 0 && !job.IsZero() && ofJob < ofJobMost
+		mine := len(what) > 0 && !job.IsZero() && ofJob < maxJobEntries
 		if mine {
 			ofJob++
 		}
@@ -97,7 +97,7 @@ func (x *explanation) log(e *evidence.Evidence, index uint64, job fsm.JobID) {
 	x.About = "From the committed log: " + strings.Join(about, ", and ") + "."
 }
 
-// at is the leader's time of an entry on the run's clock.
+// at formats an entry's timestamp as time since the start of the run.
 func at(e *ledger.Entry, start time.Time) string {
 	if e.NowMS == 0 {
 		return ""

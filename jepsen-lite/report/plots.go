@@ -15,11 +15,11 @@ import (
 
 const rowHeight = 14.0
 
-// rank orders outcomes by how much they matter in one column of the picture.
+// rank orders outcomes by severity. A pixel column shows its most severe outcome.
 var rank = map[history.Outcome]int{history.OK: 1, history.Fail: 2, history.Unknown: 3}
 
-// operations draws a row for each nemesis, and one for each client. Operations that share a column and an
-// outcome become one rectangle, so that a picture stays small however many there are.
+// operations draws a row for each nemesis and each client. It merges adjacent operations with the
+// same outcome into one rectangle, so that the chart's size does not depend on their number.
 func (c *canvas) operations(ops []history.Op) template.HTML {
 	var b strings.Builder
 	y := 4.0
@@ -70,7 +70,7 @@ func (c *canvas) row(b *strings.Builder, ops []history.Op, y float64) {
 	}
 	told := 0
 	for _, op := range ops {
-		if op.Outcome != history.OK && told < toldMax {
+		if op.Outcome != history.OK && told < maxTooltips {
 			told++
 			fmt.Fprintf(b, `<rect class="tip" x="%.1f" y="%.1f" width="%.1f" height="%.0f"><title>%s %s, %s to %s: %s %s</title></rect>`,
 				c.x(op.Begin), y+2, max(1, c.x(op.End)-c.x(op.Begin)), rowHeight-4, plot.Text(op.Kind), plot.Text(op.Key), seconds(op.Begin), seconds(op.End), op.Outcome, plot.Text(short(op.Error)))
@@ -78,8 +78,8 @@ func (c *canvas) row(b *strings.Builder, ops []history.Op, y float64) {
 	}
 }
 
-// toldMax bounds how many operations of a client say more when the mouse is over them.
-const toldMax = 100
+// maxTooltips limits the tooltips in one client's row.
+const maxTooltips = 100
 
 func (c *canvas) throughput(ops []history.Op, width time.Duration) template.HTML {
 	const height = 160
@@ -107,7 +107,7 @@ func (c *canvas) throughput(ops []history.Op, width time.Duration) template.HTML
 	return c.frame(height, b)
 }
 
-// lineColors is how many the page has.
+// lineColors is the number of line colors in the page's style sheet.
 const lineColors = 6
 
 func legend(class, label string, i int) string {
@@ -116,7 +116,7 @@ func legend(class, label string, i int) string {
 
 func (c *canvas) latency(ops []history.Op, kind string, width time.Duration) template.HTML {
 	const height = 140
-	y := plot.Scale{From: logLeast, To: 0.01, Begin: height, End: headroom, Log: true}
+	y := plot.Scale{From: logScaleMin, To: 0.01, Begin: height, End: headroom, Log: true}
 	rates := timeline.Rates(ops, kind, width, c.until)
 	for _, r := range rates {
 		y.To = max(y.To, r.Max.Seconds())

@@ -1,5 +1,5 @@
-// Package report writes what a run came to as one HTML page that needs nothing beside it: no scripts, no
-// fonts, no network. The pictures are SVG, drawn here.
+// Package report writes the result of a run as one self-contained HTML page, with inline SVG charts
+// and no scripts or external resources.
 package report
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
-// Run is what a report is made of.
+// Run is the input of a report, besides the evidence.
 type Run struct {
 	Workload       string
 	Nemeses        []string
@@ -27,7 +27,7 @@ type Run struct {
 	// Again is the command that repeats the run.
 	Again    string
 	Verdicts []evidence.Verdict
-	// Invalid says why the run proves nothing.
+	// Invalid lists the reasons why the run is inconclusive.
 	Invalid     []string
 	Submissions evidence.Submissions
 	Gaps        []timeline.Gap
@@ -131,7 +131,7 @@ func view(r Run, e *evidence.Evidence) *pageView {
 	return v
 }
 
-// draw makes all pictures on one scale of time.
+// draw returns all charts, on a common time scale.
 func draw(r Run, e *evidence.Evidence) []picture {
 	until := e.Load
 	for _, op := range e.Ops {
@@ -144,8 +144,9 @@ func draw(r Run, e *evidence.Evidence) []picture {
 		return nil
 	}
 	c := canvas{until: until, faults: e.Faults, leaders: r.Leaders}
-	width := slice(until)
-	loaded := slices.DeleteFunc(slices.Clone(e.Ops), func(op history.Op) bool { return op.Begin >= e.Load }) // what settles would dwarf the rest
+	width := bucketWidth(until)
+	// Omit operations from the settling phase, whose latencies would dwarf the others.
+	loaded := slices.DeleteFunc(slices.Clone(e.Ops), func(op history.Op) bool { return op.Begin >= e.Load })
 	pictures := []picture{
 		{"Operations and faults", "A row for each client: green an operation that succeeds, yellow one that was refused, red one whose outcome stayed unknown. Bands are faults, dashed lines begin a term.", c.operations(e.Ops)},
 		{"Throughput", "Operations of the load that succeeded, per second, in slices of " + seconds(width) + ".", c.throughput(loaded, width)},
@@ -156,8 +157,8 @@ func draw(r Run, e *evidence.Evidence) []picture {
 	return pictures
 }
 
-// slice is the width of a slice of time: about 120 in a run, and not below 100 ms.
-func slice(until time.Duration) time.Duration {
+// bucketWidth returns a width of at least 100 ms that divides a run into at most 120 time buckets.
+func bucketWidth(until time.Duration) time.Duration {
 	steps := []time.Duration{100, 200, 500, 1000, 2000, 5000, 10_000, 30_000, 60_000, 600_000}
 	i := slices.IndexFunc(steps, func(ms time.Duration) bool { return until/(ms*time.Millisecond) <= 120 })
 	if i < 0 {
@@ -166,7 +167,7 @@ func slice(until time.Duration) time.Duration {
 	return steps[i] * time.Millisecond
 }
 
-// seconds writes a duration for people.
+// seconds formats a duration for display.
 func seconds(d time.Duration) string {
 	switch {
 	case d < time.Millisecond:

@@ -23,7 +23,7 @@ import (
 // examine stops the nodes, replays their log, and looks up every acknowledged job in the result.
 // Equal hashes show that the nodes had the state that the replay has.
 func (r *run) examine(ctx context.Context, acksFile string) error {
-	asking, cancel := context.WithTimeout(ctx, patience)
+	asking, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	if _, err := r.term(asking); err != nil {
 		return err
@@ -44,25 +44,25 @@ func (r *run) examine(ctx context.Context, acksFile string) error {
 	for _, n := range r.site.Nodes {
 		nodes = append(nodes, ledger.Node{ID: n.ID, Data: n.Data, Archive: n.Archive, Applied: index})
 	}
-	book, err := ledger.Read(ctx, nodes, false)
-	if book != nil {
-		defer book.Close()
+	replay, err := ledger.Read(ctx, nodes, false)
+	if replay != nil {
+		defer replay.Close()
 	}
 	if err != nil {
 		return err
 	}
-	if book.Bug != "" {
-		return errors.New("the replay of the log failed: " + book.Bug)
+	if replay.Bug != "" {
+		return errors.New("the replay of the log failed: " + replay.Bug)
 	}
-	r.report.Divergences = book.Disagreements
+	r.report.Divergences = replay.Disagreements
 	for i, hash := range hashes {
-		if hash != book.Hashes[index] {
+		if hash != replay.Hashes[index] {
 			r.report.Divergences = append(r.report.Divergences, fmt.Sprintf("the state of node %s differs from a replay of the log", nodes[i].ID))
 		}
 	}
-	r.report.Repeats = checker.Repeats(book.Entries)
-	return r.report.countJobs(string(acks), book.Entries, func(id fsm.JobID) error {
-		_, _, err := book.Machine.JobHead(id)
+	r.report.Repeats = checker.Repeats(replay.Entries)
+	return r.report.countJobs(string(acks), replay.Entries, func(id fsm.JobID) error {
+		_, _, err := replay.Machine.JobHead(id)
 		return err
 	})
 }

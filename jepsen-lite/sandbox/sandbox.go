@@ -30,8 +30,8 @@ type Config struct {
 }
 
 const (
-	// patience is how long the cluster may take to elect a leader on a loaded machine.
-	patience = time.Minute
+	// stepTimeout limits each step, such as an election. It allows for a loaded machine.
+	stepTimeout = time.Minute
 	// maxLogBytes ends a run, because the report replays the whole log in memory.
 	maxLogBytes = 256 << 20
 )
@@ -56,7 +56,7 @@ func Run(ctx context.Context, c Config) (_ *Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.site.Close()) }()
-	starting, cancel := context.WithTimeout(ctx, patience)
+	starting, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	if err := r.site.Start(starting); err != nil {
 		return nil, errors.Join(err, ctx.Err())
@@ -109,7 +109,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 // inject injects and heals one fault, and waits for the cluster to recover. The end of ctx only
 // shortens the fault.
 func (r *run) inject(ctx context.Context, kind nemesis.Nemesis, random *rand.Rand, length time.Duration) error {
-	step, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	step, cancel := context.WithTimeout(context.WithoutCancel(ctx), stepTimeout)
 	defer cancel()
 	before, err := r.term(step)
 	if err != nil {

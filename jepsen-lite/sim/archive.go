@@ -10,19 +10,20 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 )
 
-// archive is the committed log as far as any node has shown it. Nodes cut their logs, and a snapshot takes the
-// place of what they had; the judges want everything.
+// archive collects the whole committed log for the checkers, because nodes compact their logs and
+// replace them with snapshots.
 //
-// What a node has applied is committed, and where its log holds the last entry that it has applied, all of its
-// log before that is committed too (Raft's log matching). So before each change to a log that part is kept. The
-// first node to cut an entry off has applied it from its log, and so every entry comes here.
+// Applied entries are committed. If a node's log contains its last applied entry, all earlier
+// entries in it are committed too, by Raft's log matching property. That prefix is archived before
+// each change to a log. The first node to compact an entry has applied it from its own log, so no
+// entry is missed.
 type archive struct {
 	mu        sync.Mutex  // guards what follows
-	entries   []*raft.Log // entries[i] has index i+1; nil: not seen yet
+	entries   []*raft.Log // entries[i] has index i+1, and is nil if not seen yet
 	conflicts []string
 }
 
-// keep takes over the committed part of a node's log. Precondition: turn is held.
+// keep copies the committed prefix of a node's log to the archive. The caller must hold d.turn.
 func (d *logDisk) keep() {
 	if d.applied == nil || d.life.dead() {
 		return
@@ -62,7 +63,7 @@ func (a *archive) add(committed []*raft.Log) {
 	}
 }
 
-// records are the entries that were seen, in order.
+// records visits the archived entries in order.
 func (a *archive) records(visit func(cluster.LogRecord) error) error {
 	var seen []*raft.Log
 	for _, e := range a.entries {

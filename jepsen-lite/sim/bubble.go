@@ -16,7 +16,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// simulate runs one plan in a bubble of its own. What panics ends the process: Runner runs plans in another one.
+// simulate runs one plan in its own synctest bubble. A panic ends the process, which is why Runner
+// uses a child process.
 func simulate(t *testing.T, p Plan, logger *slog.Logger) *Result {
 	r := &Result{Plan: p}
 	begin := cpuTime()
@@ -37,7 +38,7 @@ func simulate(t *testing.T, p Plan, logger *slog.Logger) *Result {
 			r.Error = err.Error()
 		}
 		r.Virtual = time.Since(start)
-		time.Sleep(20 * time.Second) // what waits for those that are gone times out
+		time.Sleep(20 * time.Second) // let goroutines that wait for stopped peers time out
 		synctest.Wait()
 	})
 	emptyPools()
@@ -45,19 +46,19 @@ func simulate(t *testing.T, p Plan, logger *slog.Logger) *Result {
 	return r
 }
 
-// emptyPools makes what this bubble has left in the process's sync.Pools unreachable: Pebble keeps objects
-// with channels there, and a channel of one bubble must not be used in another. A pool survives one collection
-// and not two.
+// emptyPools clears all sync.Pools. Pebble pools objects that contain channels, and a channel must
+// not move from one bubble to another. A pooled object survives one garbage collection, but not
+// two.
 func emptyPools() {
 	runtime.GC()
 	runtime.GC()
 }
 
-// simulateCluster runs a plan of whole nodes.
+// simulateCluster runs a plan of the cluster tier.
 func simulateCluster(p Plan, logger *slog.Logger, r *Result) error {
 	w := newWorld(p, logger)
 	err := w.run()
-	f := found{plan: p, start: w.start}
+	f := observations{plan: p, start: w.start}
 	if err == nil && len(w.broken) == 0 {
 		if f.index, f.final, err = w.hashes(); err != nil {
 			w.violate("X1", "all nodes say the hash of their states", err.Error())
@@ -65,7 +66,7 @@ func simulateCluster(p Plan, logger *slog.Logger, r *Result) error {
 		}
 	}
 	if err == nil && len(w.broken) == 0 && p.Crash != nil {
-		err = w.again(&f)
+		err = w.restartAndHash(&f)
 	}
 	w.ending.Store(true)
 	w.net.Close() // first, so that no node waits for its clients to leave
@@ -88,8 +89,9 @@ func simulateCluster(p Plan, logger *slog.Logger, r *Result) error {
 	return r.judge(f)
 }
 
-// again stops all nodes, so that a crash may fall into that, starts them, and has them say their hashes once more.
-func (w *world) again(f *found) (err error) {
+// restartAndHash stops all nodes, so that the planned crash can hit a shutdown. It then restarts
+// them and collects their hashes again.
+func (w *world) restartAndHash(f *observations) (err error) {
 	for _, n := range w.nodes {
 		n.stop()
 	}
@@ -107,10 +109,10 @@ func (w *world) again(f *found) (err error) {
 }
 
 // judge fills in the verdicts.
-func (r *Result) judge(f found) error {
-	verdicts, n, book, err := judge(f)
-	if book != nil {
-		defer book.Close()
+func (r *Result) judge(f observations) error {
+	verdicts, n, replay, err := judge(f)
+	if replay != nil {
+		defer replay.Close()
 	}
 	r.Broken, r.Submissions = broken(verdicts), n
 	if err != nil {
@@ -120,14 +122,14 @@ func (r *Result) judge(f found) error {
 	for _, v := range verdicts {
 		r.Checked[v.ID] += v.Count
 	}
-	r.Entries, r.Digest = len(book.Entries), digest(book)
+	r.Entries, r.Digest = len(replay.Entries), digest(replay)
 	return nil
 }
 
-// digest is a hash of what the log says happened: times, kinds and outcomes, without the ids that are drawn.
-func digest(book *ledger.Ledger) string {
+// digest hashes the log's timestamps, command kinds and grants. It omits randomly generated IDs.
+func digest(replay *ledger.Ledger) string {
 	h := sha256.New()
-	for _, e := range book.Entries {
+	for _, e := range replay.Entries {
 		fmt.Fprintln(h, e.Index, e.Term, e.NowMS, len(e.Commands))
 		for _, c := range e.Commands {
 			fmt.Fprintf(h, "%T\n", c.Kind)

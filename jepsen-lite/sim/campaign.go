@@ -5,30 +5,30 @@ import (
 	"time"
 )
 
-// Campaign is many seeds.
+// Campaign runs the simulations for a range of seeds.
 type Campaign struct {
 	Runner *Runner
 	Tier   string
 	First  uint64
 	Seeds  int
-	// Keep changes each plan before it runs, for one that was shrunk; nil: as they are.
+	// Keep, if set, edits each plan before it runs. It serves to repeat a shrunk plan.
 	Keep func(*Plan) error
-	// Shrink tries to make what fails smaller.
+	// Shrink minimizes each failing plan.
 	Shrink bool
 	// Twice runs each plan a second time, to see whether the history is the same.
 	Twice bool
-	// Stop ends the campaign after so many failures; 0: never.
+	// Stop ends the campaign after this many failures. Zero means never.
 	Stop int
 	Note func(format string, args ...any)
 }
 
-// Totals are what a campaign came to.
+// Totals is the result of a campaign.
 type Totals struct {
 	Tier    string         `json:"tier"`
 	First   uint64         `json:"first"`
 	Seeds   int            `json:"seeds"`
 	Failed  int            `json:"failed"`
-	Virtual time.Duration  `json:"virtual"` // of clusters, added up
+	Virtual time.Duration  `json:"virtual"` // sum of the simulated times
 	CPU     time.Duration  `json:"cpu"`
 	Real    time.Duration  `json:"real"`
 	Entries int            `json:"entries"`
@@ -37,29 +37,29 @@ type Totals struct {
 	Checked map[string]int `json:"checked"`
 	Acked   int            `json:"acked"`
 	Writes  int            `json:"writes"`
-	// Same of Twice plans had the same history when they ran again.
+	// Twice counts the plans that ran twice, and Same those whose two histories were identical.
 	Same  int `json:"same,omitempty"`
 	Twice int `json:"twice,omitempty"`
 
 	Failures []Failure `json:"failures,omitempty"`
 }
 
-// Failure is a plan that found something.
+// Failure describes a plan that failed.
 type Failure struct {
 	Seed   uint64  `json:"seed"`
 	Why    string  `json:"why"`
-	Seeds  int     `json:"seeds"` // run until then, this one included
+	Seeds  int     `json:"seeds"` // seeds run so far, including this one
 	Again  string  `json:"again"` // arguments that repeat it
 	Result *Result `json:"result"`
-	// Repeats of Tries runs of the (shrunk) plan failed again.
+	// The (shrunk) plan was rerun Tries times, and failed Repeats times.
 	Repeats int `json:"repeats"`
 	Tries   int `json:"tries"`
 }
 
-// ClusterHours is the simulated time.
+// ClusterHours returns the simulated time in hours.
 func (t *Totals) ClusterHours() float64 { return t.Virtual.Hours() }
 
-// PerMinute is how many seeds a minute of processor time is enough for.
+// PerMinute returns the number of seeds per minute of CPU time.
 func (t *Totals) PerMinute() float64 {
 	if t.CPU == 0 {
 		return 0
@@ -145,13 +145,13 @@ func (t *Totals) add(r *Result) {
 	}
 }
 
-// again is how often a failure is repeated, to say how far it can be trusted to come again.
-const again = 5
+// reruns is how often a failing plan is rerun to measure how reproducible it is.
+const reruns = 5
 
 // failure shrinks a plan that failed, and repeats it.
 func (c *Campaign) failure(ctx context.Context, r *Result) (Failure, error) {
 	c.note("seed %d: %s", r.Plan.Seed, r.Why())
-	f := Failure{Seed: r.Plan.Seed, Why: r.Why(), Result: r, Tries: again}
+	f := Failure{Seed: r.Plan.Seed, Why: r.Why(), Result: r, Tries: reruns}
 	if c.Shrink {
 		small, err := c.shrink(ctx, r)
 		if err != nil {
@@ -160,7 +160,7 @@ func (c *Campaign) failure(ctx context.Context, r *Result) (Failure, error) {
 		f.Result, f.Why = small, small.Why()
 	}
 	f.Again = Arguments(f.Result.Plan)
-	for range again {
+	for range reruns {
 		r, err := c.Runner.Run(ctx, f.Result.Plan)
 		if err != nil {
 			return f, err
@@ -173,8 +173,8 @@ func (c *Campaign) failure(ctx context.Context, r *Result) (Failure, error) {
 	return f, nil
 }
 
-// same reports whether two results failed alike.
-func same(a, b *Result) bool {
+// sameFailure reports whether two results violate a common invariant, or both ended in an error.
+func sameFailure(a, b *Result) bool {
 	if len(a.Broken) == 0 || len(b.Broken) == 0 {
 		return a.Failed() && b.Failed() && (len(a.Broken) > 0) == (len(b.Broken) > 0)
 	}

@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-// testing/synctest needs a *testing.T, so a bubble is a test, in a program that is none. testing.Main is what
-// the package has for that. It ends the process when the tests are done, which suits a process that runs plans
-// for another one, and that one survives what kills it: a panic in some goroutine of a node, a deadlock.
+// testing/synctest needs a *testing.T, which a program that is not a test can get only from
+// testing.Main. That function exits when it is done, so plans run in a child process. The parent
+// then also survives a panic or deadlock in a simulated node.
 
-// Serve runs the plans that come on in, one JSON object a line, and writes a Result for each to out. It never
-// returns: the process ends with in.
+// Serve reads plans from in, one JSON object per line, and writes a Result for each to out. It
+// never returns: the process exits at the end of in.
 func Serve(in io.Reader, out io.Writer) {
 	testing.Init()
 	if err := flag.CommandLine.Parse([]string{"-test.timeout=0"}); err != nil {
@@ -35,11 +35,11 @@ func Serve(in io.Reader, out io.Writer) {
 			}
 		}
 	}}
-	debug.SetGCPercent(400) // a plan's garbage is small, and there are two collections after each
-	os.Stdout = os.Stderr   // what package testing has to say is nobody's result
+	debug.SetGCPercent(400) // a plan makes little garbage, and two collections follow it
+	os.Stdout = os.Stderr   // keep package testing's output out of the results
 	testing.Main(func(string, string) (bool, error) { return true, nil }, []testing.InternalTest{serve}, nil, nil)
 }
 
-// Environment is what a process that runs plans has in its environment: one thread, so that goroutines take
-// turns in one way rather than another, and a source of chance that can be seeded.
+// Environment holds the variables for a process that runs plans. They make runs more deterministic:
+// one thread, no asynchronous preemption, and a global random source that can be seeded.
 var Environment = []string{"GOMAXPROCS=1", "GODEBUG=randseednop=0,asyncpreemptoff=1"}

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// coreFaults are the kinds of faults of the core tier. Each is armed in a quarter of the plans.
+// coreFaults lists the faults of the core tier. Each is enabled in a quarter of the plans.
 var coreFaults = []string{
-	"kill",        // a node ends; what it wrote is on its disk
-	"power",       // a node loses what it had not synced
-	"leader-kill", // as power, of the leader
-	"blackout",    // as power, of all nodes
-	"away",        // a node is cut off
-	"lag",         // a node hears of nothing for a while
-	"depose",      // leadership moves
-	"install",     // a node is sent the state
+	"kill",        // a node crashes and keeps all its writes
+	"power",       // a node crashes and may lose unsynced writes
+	"leader-kill", // like power, for the leader
+	"blackout",    // like power, for all nodes
+	"away",        // a node is partitioned from the others
+	"lag",         // a follower receives nothing for a while
+	"depose",      // the leader steps down
+	"install",     // a node installs a snapshot
 	"flush",       // a node flushes its state
 	"clock-jump",  // a node's wall clock is set
-	"answers",     // answers to clients are lost
-	"worker-cut",  // a worker sees nobody
+	"answers",     // replies to clients are lost
+	"worker-cut",  // a worker is partitioned from the cluster
 	"clock-drift", // a node's wall clock runs at another rate for a while, stands still or goes back
 }
 
@@ -36,7 +36,7 @@ func (w *coreWorld) fault(f Fault) {
 	if f.Kind == "depose" {
 		w.depose()
 	}
-	if f.Kind != "worker-cut" { // longer than leases
+	if f.Kind != "worker-cut" { // only this fault must outlast a lease
 		f.For /= 4
 	}
 	for end := time.Now().Add(f.For); time.Now().Before(end); time.Sleep(driftStep) {
@@ -55,7 +55,7 @@ func (w *coreWorld) fault(f Fault) {
 	undo()
 }
 
-// strike does what a fault says; what is returned undoes it. Precondition: mu is held.
+// strike injects a fault and returns a function that heals it. The caller must hold w.mu.
 func (w *coreWorld) strike(f Fault) (undo func()) {
 	n := w.nodes[f.Node]
 	nothing := func() {}
@@ -78,15 +78,15 @@ func (w *coreWorld) strike(f Fault) (undo func()) {
 			}
 		}
 	case "away":
-		n.away = true
-		return func() { n.away = false }
+		n.partitioned = true
+		return func() { n.partitioned = false }
 	case "lag":
 		if f.Node != w.leader {
 			n.lags = true
 		}
 		return func() { n.lags = false }
 	case "install":
-		if l := w.leader; l >= 0 && l != f.Node && n.up() && w.nodes[l].up() && !n.away && !w.nodes[l].away {
+		if l := w.leader; l >= 0 && l != f.Node && n.up() && w.nodes[l].up() && !n.partitioned && !w.nodes[l].partitioned {
 			ghost, err := n.install(w.nodes[l])
 			if w.err = errors.Join(w.err, err); ghost != nil {
 				w.ghosts = append(w.ghosts, ghost)
@@ -109,15 +109,15 @@ func (w *coreWorld) strike(f Fault) (undo func()) {
 	return nothing
 }
 
-// down crashes a node; what is returned starts it. Precondition: mu is held.
+// down crashes a node and returns a function that restarts it. The caller must hold w.mu.
 func (w *coreWorld) down(n *coreNode, percent int) (up func()) {
 	if n.up() {
-		w.ghosts = append(w.ghosts, n.crash(percent, w.blows))
+		w.ghosts = append(w.ghosts, n.crash(percent, w.crashRand))
 	}
 	return func() { w.revive(n) }
 }
 
-// revive starts a node that is down. Precondition: mu is held.
+// revive restarts a node if it is down. The caller must hold w.mu.
 func (w *coreWorld) revive(n *coreNode) {
 	if n.up() {
 		return
@@ -141,7 +141,7 @@ func (w *coreWorld) heal() {
 	w.drop = 0
 	clear(w.cut)
 	for _, n := range w.nodes {
-		n.away, n.lags = false, false
+		n.partitioned, n.lags = false, false
 		w.revive(n)
 	}
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// coreOps are what clients of the core tier do. Each is in half of the plans.
+// coreOps lists the client operations of the core tier. Each is enabled in half of the plans.
 var coreOps = []string{"chain", "map", "twice", "unique", "delayed", "cancel", "retry", "limited", "schedule"}
 
-// The graphs of the core tier. Their tasks are lost and fail as often as it pleases chance.
+// These are the graphs of the core tier. Their retry limits are too high for faults to exhaust.
 var (
 	coreRetry = dag.Retry{MaxAttempts: 10_000, CrashLimit: 10_000, FirstMS: 50, CapMS: 500}
 	coreChain = coreGraph("chain", func(b *dag.Builder) dag.Expr {
@@ -50,14 +50,14 @@ func coreGraph(name string, build func(*dag.Builder) dag.Expr) []byte {
 	b.Output(build(b))
 	g, err := b.Build()
 	if err != nil {
-		panic(err) // a graph of this file
+		panic(err) // the graphs are constants
 	}
 	return dag.Encode(g)
 }
 
-// jobOf is the id of an operation's job.
+// jobOf returns the deterministic job ID for an operation's key.
 func (w *coreWorld) jobOf(key string) (id fsm.JobID) {
-	d := dice(w.plan.Seed, "job "+key)
+	d := newRand(w.plan.Seed, "job "+key)
 	binary.BigEndian.PutUint64(id[:], uint64(w.start.UnixMilli())<<16)
 	binary.BigEndian.PutUint64(id[8:], d.Uint64())
 	return id
@@ -88,7 +88,7 @@ func (w *coreWorld) op(o Op) {
 		w.submit(key, coreChain, `1`, nil)
 		time.Sleep(o.Pause / 8)
 		id := w.jobOf(key)
-		w.insist("cancel", key, func(ctx context.Context, e *engine.Engine) (string, error) {
+		w.retryCall("cancel", key, func(ctx context.Context, e *engine.Engine) (string, error) {
 			_, _, err := e.Cancel(ctx, id, "sim")
 			return id.String(), err
 		})
@@ -96,12 +96,12 @@ func (w *coreWorld) op(o Op) {
 		w.submit(key, coreStubborn, `1`, nil)
 		id := w.jobOf(key)
 		time.Sleep(o.Pause)
-		w.insist("retry", key, func(ctx context.Context, e *engine.Engine) (string, error) {
+		w.retryCall("retry", key, func(ctx context.Context, e *engine.Engine) (string, error) {
 			_, _, err := e.Retry(ctx, id)
 			return id.String(), err
 		})
 	case "limited":
-		w.insist("limit", key, func(ctx context.Context, e *engine.Engine) (string, error) {
+		w.retryCall("limit", key, func(ctx context.Context, e *engine.Engine) (string, error) {
 			_, err := e.SetLimit(ctx, &fsmpb.Limit{Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: limitedTask, Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: limitedN})
 			return "", err
 		})
@@ -109,7 +109,7 @@ func (w *coreWorld) op(o Op) {
 			w.submit(fmt.Sprintf("%s-%d", key, i), coreLimited, `1`, nil)
 		}
 	case "schedule":
-		w.insist("schedule", key, func(ctx context.Context, e *engine.Engine) (string, error) {
+		w.retryCall("schedule", key, func(ctx context.Context, e *engine.Engine) (string, error) {
 			_, _, err := e.SetSchedule(ctx, &fsmpb.SetSchedule{
 				Namespace: "default", Name: key, EveryMs: 1000 + o.Pause.Milliseconds(), Graph: coreOne, Input: &fsmpb.Value{Inline: []byte(`1`)},
 				Missed: fsmpb.Missed_MISSED_FIRE_ALL, Overlap: fsmpb.Overlap_OVERLAP_ALLOW, EndMs: w.start.Add(w.plan.Load + time.Second).UnixMilli(),
@@ -129,7 +129,7 @@ func (w *coreWorld) submit(key string, graph []byte, input string, change func(*
 	if s.Key == "" {
 		kind = "unique"
 	}
-	w.insist(kind, s.Key, func(ctx context.Context, e *engine.Engine) (string, error) {
+	w.retryCall(kind, s.Key, func(ctx context.Context, e *engine.Engine) (string, error) {
 		answers, _, err := e.Submit(ctx, []*fsmpb.SubmitJob{s})
 		if err != nil {
 			return "", err
@@ -141,9 +141,9 @@ func (w *coreWorld) submit(key string, graph []byte, input string, change func(*
 	})
 }
 
-// insist repeats a call until its outcome is known, and records each try.
-func (w *coreWorld) insist(kind, key string, call func(context.Context, *engine.Engine) (string, error)) {
-	d := dice(w.plan.Seed, "client "+kind+key)
+// retryCall repeats a call until it succeeds or is rejected, and records each try in the history.
+func (w *coreWorld) retryCall(kind, key string, call func(context.Context, *engine.Engine) (string, error)) {
+	d := newRand(w.plan.Seed, "client "+kind+key)
 	for w.stop.Err() == nil {
 		e := w.leading()
 		if e == nil {

@@ -19,24 +19,24 @@ import (
 // coreEntry is an entry of a simulated log.
 type coreEntry struct {
 	term uint64
-	data []byte // nil: the first entry of a term
+	data []byte // nil in the first entry of a term
 }
 
-// coreNode is a machine on a disk that forgets, and a simulated log.
+// coreNode is a state machine on a crashable in-memory disk, with a simulated Raft log.
 type coreNode struct {
-	index   int
-	disk    *vfs.MemFS
-	dir     string
-	machine *fsm.Machine // nil: it does not run
-	log     []coreEntry  // log[i] has index i+1
-	synced  int          // of log
-	away    bool         // cut off from all others
-	lags    bool         // it hears of nothing, and does not know
-	lives   int
-	again   uint64 // so many entries are handed to a new machine although it has them
-	flushed uint64 // what the state has promised to have on disk
-	hashes  map[uint64]string
-	clock   atomic.Int64 // how far its wall clock is off
+	index       int
+	disk        *vfs.MemFS
+	dir         string
+	machine     *fsm.Machine // nil while the node is down
+	log         []coreEntry  // log[i] has index i+1
+	synced      int          // number of durable entries in log
+	partitioned bool         // partitioned from all other nodes
+	lags        bool         // receives no messages
+	lives       int
+	redeliver   uint64 // applied entries that the next apply delivers again
+	flushed     uint64 // flushed index at the last crash
+	hashes      map[uint64]string
+	clock       atomic.Int64 // offset of its wall clock, in ns
 }
 
 func (n *coreNode) up() bool { return n.machine != nil }
@@ -64,12 +64,12 @@ func (n *coreNode) open() error {
 	}
 	n.machine = m
 	n.lives++
-	n.again = 20 // as Raft hands over what it does not know to be applied
+	n.redeliver = 20 // Raft redelivers entries after a restart
 	return nil
 }
 
-// crash ends the node, and returns the machine, which runs on as a ghost: somebody may be reading it. What was
-// not synced is left in part. Precondition: it runs.
+// crash takes a running node down. Each unsynced write survives with the given probability. It
+// returns the old state machine, which must stay open because a reader may still use it.
 func (n *coreNode) crash(percent int, r *rand.Rand) (ghost *fsm.Machine) {
 	left := n.disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: r})
 	ghost, n.flushed = n.machine, n.machine.Flushed().Index
@@ -81,7 +81,8 @@ func (n *coreNode) crash(percent int, r *rand.Rand) (ghost *fsm.Machine) {
 	return ghost
 }
 
-// adopt makes this log what the leader's is. It returns what that broke: what was applied is never taken back.
+// adopt makes the node's log match the leader's. It returns an error if that would replace an
+// applied entry.
 func (n *coreNode) adopt(leader []coreEntry) error {
 	same := min(len(n.log), len(leader))
 	for i := range same {
@@ -103,12 +104,13 @@ func (n *coreNode) adopt(leader []coreEntry) error {
 	return nil
 }
 
-// apply applies up to an index, some entries at a time, and returns the results by index.
+// apply applies entries up to index to, in batches of at most together, and returns the results by
+// index.
 func (n *coreNode) apply(to uint64, together int) (map[uint64]*fsm.Result, error) {
 	results := map[uint64]*fsm.Result{}
 	from := n.applied()
 	if to > from {
-		from, n.again = from-min(from, n.again), 0
+		from, n.redeliver = from-min(from, n.redeliver), 0
 	}
 	for at := from; at < to; {
 		var batch []fsm.LogEntry
@@ -135,7 +137,7 @@ func (n *coreNode) apply(to uint64, together int) (map[uint64]*fsm.Result, error
 	return results, nil
 }
 
-// install replaces the state by another node's, as a snapshot does, and returns the machine that was there.
+// install replaces the state with a snapshot of another node's, and returns the old state machine.
 func (n *coreNode) install(from *coreNode) (ghost *fsm.Machine, err error) {
 	var stream bytes.Buffer
 	w, err := from.machine.WriteSnapshot(&stream)
@@ -161,7 +163,7 @@ func (n *coreNode) install(from *coreNode) (ghost *fsm.Machine, err error) {
 	return ghost, n.open()
 }
 
-// coreRecords are the entries as the judges read them.
+// coreRecords adapts a log to ledger.Node.Walk.
 func coreRecords(log []coreEntry) func(func(cluster.LogRecord) error) error {
 	return func(visit func(cluster.LogRecord) error) error {
 		for i, e := range log {
@@ -177,12 +179,12 @@ func coreRecords(log []coreEntry) func(func(cluster.LogRecord) error) error {
 	}
 }
 
-// coreMembers is what stands in the first entry of each term.
+// coreMembers is the configuration in the first entry of each term.
 var coreMembers = raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{
 	{ID: "n1", Address: "n1:1"}, {ID: "n2", Address: "n2:1"}, {ID: "n3", Address: "n3:1"},
 }})
 
-// coreLog is engine.Log of one term.
+// coreLog implements engine.Log for one term.
 type coreLog struct {
 	w    *coreWorld
 	term uint64
@@ -191,7 +193,7 @@ type coreLog struct {
 func (l *coreLog) Propose(data []byte, done func(*fsm.Result, error)) {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
-	n := l.w.ruler()
+	n := l.w.liveLeader()
 	if n == nil || l.w.term != l.term {
 		go done(nil, engine.ErrNotLeader)
 		return
@@ -207,7 +209,7 @@ func (l *coreLog) Propose(data []byte, done func(*fsm.Result, error)) {
 func (l *coreLog) VerifyLeader(context.Context) error {
 	l.w.mu.Lock()
 	defer l.w.mu.Unlock()
-	if n := l.w.ruler(); n == nil || l.w.term != l.term || len(l.w.reachable(n)) < l.w.majority() {
+	if n := l.w.liveLeader(); n == nil || l.w.term != l.term || len(l.w.reachable(n)) < l.w.majority() {
 		return engine.ErrNotLeader
 	}
 	return nil

@@ -9,10 +9,11 @@ import (
 	"github.com/fanfold/fanfold/engine"
 )
 
-// replicate sends what the leader has, waits for the disks, and commits what a majority has on them.
+// replicate runs one round of replication. It sends the leader's log, waits for the syncs, and
+// commits the entries if a majority has synced them.
 func (w *coreWorld) replicate() {
 	w.mu.Lock()
-	l, term := w.ruler(), w.term
+	l, term := w.liveLeader(), w.term
 	if l == nil {
 		w.mu.Unlock()
 		return
@@ -24,7 +25,7 @@ func (w *coreWorld) replicate() {
 	}
 	var to []sent
 	for _, n := range w.reachable(l) {
-		if n != l && w.chance.IntN(100) < 15 { // it is late
+		if n != l && w.raftRand.IntN(100) < 15 { // this follower misses the round
 			continue
 		}
 		if err := n.adopt(l.log[:last]); err != nil {
@@ -33,15 +34,15 @@ func (w *coreWorld) replicate() {
 		to = append(to, sent{n, n.lives})
 	}
 	w.mu.Unlock()
-	time.Sleep(time.Duration(1+w.chance.Int64N(1+int64(w.plan.Sync/time.Microsecond))) * time.Microsecond)
+	time.Sleep(time.Duration(1+w.raftRand.Int64N(1+int64(w.plan.Sync/time.Microsecond))) * time.Microsecond)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.ruler() != l || w.term != term {
+	if w.liveLeader() != l || w.term != term {
 		return
 	}
 	on := 0
 	for _, s := range to {
-		if s.n.up() && s.n.lives == s.life && (s.n == l || !s.n.away && !l.away) {
+		if s.n.up() && s.n.lives == s.life && (s.n == l || !s.n.partitioned && !l.partitioned) {
 			s.n.synced = max(s.n.synced, min(last, len(s.n.log)))
 			on++
 		}
@@ -56,7 +57,7 @@ func (w *coreWorld) replicate() {
 	}
 }
 
-// firstOf is the index of the first entry of the leader's term. Precondition: mu is held.
+// firstOf returns the index of the first entry of the leader's term. The caller must hold w.mu.
 func (w *coreWorld) firstOf(l *coreNode) uint64 {
 	i := len(l.log)
 	for i > 0 && l.log[i-1].term == w.term {
@@ -65,20 +66,21 @@ func (w *coreWorld) firstOf(l *coreNode) uint64 {
 	return uint64(i) + 1
 }
 
-// applyAll has the nodes apply what is committed, the followers not always at once. Precondition: mu is held.
+// applyAll applies the committed entries on all reachable nodes. Followers sometimes skip a round.
+// The caller must hold w.mu.
 func (w *coreWorld) applyAll(l *coreNode) {
 	for _, n := range w.reachable(l) {
 		to := min(w.commit, uint64(len(n.log)))
 		if n != l {
 			to = min(to, uint64(n.synced))
-			if w.chance.IntN(4) == 0 {
+			if w.raftRand.IntN(4) == 0 {
 				continue
 			}
 			if !w.agrees(n, to) {
 				continue // it has not heard from this leader yet
 			}
 		}
-		results, err := n.apply(to, 1+w.chance.IntN(4))
+		results, err := n.apply(to, 1+w.raftRand.IntN(4))
 		if err != nil {
 			w.err = errors.Join(w.err, fmt.Errorf("n%d: %w", n.index+1, err))
 			return
@@ -99,15 +101,16 @@ func (w *coreWorld) applyAll(l *coreNode) {
 	}
 }
 
-// agrees reports whether a node's log is the committed one up to an index. Precondition: mu is held.
+// agrees reports whether a node's log matches the committed log up to index to. The caller must
+// hold w.mu.
 func (w *coreWorld) agrees(n *coreNode, to uint64) bool {
 	return to == 0 || n.log[to-1].term == w.decided[to-1].term
 }
 
-// beginEngine begins the leader's work. Precondition: mu is held.
+// beginEngine starts the engine of a new leader. The caller must hold w.mu.
 func (w *coreWorld) beginEngine(l *coreNode) {
 	log := &coreLog{w, w.term}
-	e, err := engine.New(engine.Config{Log: log, Machine: l.machine, EntryCommands: 1 + w.chance.IntN(8), Time: w.timeOf(l)})
+	e, err := engine.New(engine.Config{Log: log, Machine: l.machine, EntryCommands: 1 + w.raftRand.IntN(8), Time: w.timeOf(l)})
 	if err != nil {
 		w.err = errors.Join(w.err, err)
 		return

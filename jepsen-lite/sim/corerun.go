@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// simulateCore runs a plan of engines and machines.
+// simulateCore runs a plan of the core tier.
 func simulateCore(p Plan, r *Result) error {
 	w := newCoreWorld(p)
 	stop, cancel := context.WithCancel(context.Background())
@@ -71,7 +71,8 @@ func simulateCore(p Plan, r *Result) error {
 	return r.judge(f)
 }
 
-// settle waits until everything has ended.
+// settle waits until all client operations and jobs have finished, and records a violation if they
+// do not.
 func (w *coreWorld) settle(ended chan struct{}) {
 	limit := time.Now().Add(2 * time.Minute)
 	for time.Now().Before(limit) {
@@ -79,7 +80,7 @@ func (w *coreWorld) settle(ended chan struct{}) {
 		case <-ended:
 			w.mu.Lock()
 			var m *fsm.Machine
-			if l := w.ruler(); l != nil && w.engine != nil {
+			if l := w.liveLeader(); l != nil && w.engine != nil {
 				m = l.machine
 			}
 			failed := w.err != nil
@@ -104,8 +105,8 @@ func (w *coreWorld) settle(ended chan struct{}) {
 	w.violate("L1", "everything ends after healing", text)
 }
 
-// last is the hash of all nodes at one index.
-func (w *coreWorld) last() (f found) {
+// last collects the final state hash of every node at one index.
+func (w *coreWorld) last() (f observations) {
 	for range 100 {
 		if e := w.leading(); e != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)

@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// timeOf is the clock of a node that begins to lead: it hears the others' wall clocks, and has heard the time from the leader before.
-// Precondition: mu is held.
+// timeOf returns the cluster clock of a new leader. It can read the other nodes' wall clocks, and
+// continues from the previous leader's time. The caller must hold w.mu.
 func (w *coreWorld) timeOf(l *coreNode) *engine.Clock {
 	wall := func(n *coreNode) time.Time { return time.Now().Add(time.Duration(n.clock.Load())) }
 	up := func() time.Duration { return time.Since(w.start) }
@@ -34,7 +34,7 @@ func (w *coreWorld) timeOf(l *coreNode) *engine.Clock {
 	return c
 }
 
-// beginLog founds a new cluster; false: the term was over before that.
+// beginLog bootstraps a new cluster. It returns false if the term ends first.
 func beginLog(ctx context.Context, log engine.Log, seed uint64) bool {
 	id := [16]byte{15: 1}
 	binary.BigEndian.PutUint64(id[:], seed)

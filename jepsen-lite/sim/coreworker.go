@@ -12,16 +12,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// coreWorker is a worker at an engine's streams.
+// coreWorker is a simulated worker that uses the engine's stream API directly.
 type coreWorker struct {
 	w       *coreWorld
-	chance  *rand.Rand
+	random  *rand.Rand
 	session uint64
 	stream  *engine.Stream
-	at      *engine.Engine // of stream
+	at      *engine.Engine // the engine that stream belongs to
 	held    map[fsm.Fence]*coreTask
-	order   []fsm.Fence // of held
-	lost    []*coreTask // of sessions that are over: it may report them all the same
+	order   []fsm.Fence // keys of held, in grant order
+	lost    []*coreTask // tasks of expired sessions, which it still reports
 }
 
 type coreTask struct {
@@ -31,11 +31,11 @@ type coreTask struct {
 	sent  bool
 }
 
-// work is a worker, until the end.
+// work runs worker i until the simulation stops.
 func (w *coreWorld) work(i int) {
-	k := &coreWorker{w: w, chance: dice(w.plan.Seed, purpose("worker", i)), held: map[fsm.Fence]*coreTask{}}
+	k := &coreWorker{w: w, random: newRand(w.plan.Seed, purpose("worker", i)), held: map[fsm.Fence]*coreTask{}}
 	for w.stop.Err() == nil {
-		time.Sleep(time.Duration(10+k.chance.IntN(40)) * time.Millisecond)
+		time.Sleep(time.Duration(10+k.random.IntN(40)) * time.Millisecond)
 		w.mu.Lock()
 		blind, e := w.cut[i], w.engine
 		w.mu.Unlock()
@@ -60,7 +60,7 @@ func (k *coreWorker) connect(e *engine.Engine) {
 		k.stream = nil
 	}
 	nonce := make([]byte, 16)
-	binary.BigEndian.PutUint64(nonce, k.chance.Uint64())
+	binary.BigEndian.PutUint64(nonce, k.random.Uint64())
 	hello := engine.Hello{Session: k.session, Held: k.order, Open: &fsmpb.OpenSession{
 		Namespace: "default", Worker: "w", TtlMs: k.w.plan.LeaseTTL.Milliseconds(), Nonce: nonce,
 		Queues: []*fsmpb.QueueSlots{{Queue: "default", Slots: uint32(k.w.plan.Slots)}},
@@ -84,10 +84,11 @@ func (k *coreWorker) connect(e *engine.Engine) {
 	k.stream, k.at, k.session = s, e, welcome.Session
 }
 
-// abandon moves what the worker holds to what it has no right to any more.
+// abandon drops the leases of an expired session. It keeps most of them in lost, to send stale
+// reports later.
 func (k *coreWorker) abandon() {
 	for _, f := range k.order {
-		if t := k.held[f]; t != nil && k.chance.IntN(3) > 0 {
+		if t := k.held[f]; t != nil && k.random.IntN(3) > 0 {
 			k.lost = append(k.lost, t)
 		}
 	}
@@ -95,7 +96,7 @@ func (k *coreWorker) abandon() {
 	k.order = nil
 }
 
-// turn takes what there is and reports what is done.
+// turn sends a heartbeat, receives pending messages, and reports finished tasks.
 func (k *coreWorker) turn() {
 	k.stream.Heard()
 	var o engine.Outgoing
@@ -108,11 +109,11 @@ func (k *coreWorker) turn() {
 		return
 	}
 	for _, g := range fsm.EachGrant(o.Grants) {
-		took := time.Duration(k.chance.IntN(60)) * time.Millisecond
-		if k.chance.IntN(8) == 0 {
-			took = time.Duration(k.chance.IntN(3000)) * time.Millisecond
+		took := time.Duration(k.random.IntN(60)) * time.Millisecond
+		if k.random.IntN(8) == 0 {
+			took = time.Duration(k.random.IntN(3000)) * time.Millisecond
 		}
-		k.held[g.Fence] = &coreTask{grant: g, due: time.Now().Add(took), fate: k.chance.IntN(30)}
+		k.held[g.Fence] = &coreTask{grant: g, due: time.Now().Add(took), fate: k.random.IntN(30)}
 		k.order = append(k.order, g.Fence)
 	}
 	for _, a := range o.Acks {
@@ -128,7 +129,7 @@ func (k *coreWorker) turn() {
 	k.report()
 }
 
-// released is the fate of a task that is handed back.
+// released is the value of coreTask.fate for a task that the worker releases.
 const released = 4
 
 func (k *coreWorker) report() {
@@ -150,7 +151,7 @@ func (k *coreWorker) report() {
 		}
 	}
 	k.order = left
-	if len(k.lost) > 0 && k.chance.IntN(3) > 0 {
+	if len(k.lost) > 0 && k.random.IntN(3) > 0 {
 		add(k.lost[0])
 		k.lost = k.lost[1:]
 	}
@@ -162,7 +163,7 @@ func (k *coreWorker) report() {
 	}
 }
 
-// command is the report of a task.
+// command returns the report that the task's fate calls for.
 func (t *coreTask) command() *fsmpb.Command {
 	g := t.grant
 	session, fence, ref := g.Session, g.Fence.Proto(), g.Task.Proto()

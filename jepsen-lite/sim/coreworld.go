@@ -14,43 +14,43 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// coreWorld is engines and state machines on forgetful disks over a Raft that is not hashicorp's: one goroutine
-// that decides what is elected, replicated, synced and committed, by Raft's rules. It is for what the log says
-// and what becomes of it, and costs a tenth of a whole cluster.
+// coreWorld is the cluster of the core tier: real engines and state machines on crashable disks,
+// with a simulated Raft. One goroutine decides elections, replication, syncs and commits by Raft's
+// rules. It tests the log's contents and effects at a tenth of the cost of the cluster tier.
 type coreWorld struct {
-	plan   Plan
-	start  time.Time
-	chance *rand.Rand // of the goroutine that runs Raft
-	blows  *rand.Rand // of the crashes, under mu
-	stop   context.Context
+	plan      Plan
+	start     time.Time
+	raftRand  *rand.Rand // used only by the Raft goroutine
+	crashRand *rand.Rand // decides what crashes lose; guarded by mu
+	stop      context.Context
 
 	proposed chan struct{} // capacity 1
 
 	mu      lock // guards what follows
 	nodes   []*coreNode
-	leader  int // index; -1: none
-	life    int // of the leader when it was elected
+	leader  int // index into nodes, or -1
+	life    int // the leader's lives when it was elected
 	ghosts  []*fsm.Machine
 	term    uint64
 	commit  uint64
-	decided []coreEntry // what was ever committed
+	decided []coreEntry // the committed log
 	open    map[uint64]func(*fsm.Result, error)
-	heard   time.Time // when the leader had a majority last
+	heard   time.Time // when the leader last reached a majority
 	engine  *engine.Engine
-	time    *engine.Clock // of the leader that was the last to begin
-	end     func()        // of the engine; nil: it has not begun
+	time    *engine.Clock // clock of the most recent leader
+	end     func()        // stops the engine; nil if none is running
 	healed  bool
 	ops     []history.Op
 	fired   map[string]int
 	broken  []evidence.Verdict
 	err     error
-	cut     map[int]bool // workers that see nobody
+	cut     map[int]bool // partitioned workers
 	workers int
-	drop    int // percent of answers to clients that are lost
+	drop    int // percentage of replies to clients that are lost
 }
 
-// lock is a mutex, but for one thing: who waits for it is blocked in a way in which a bubble's time goes on. It is
-// held over writes to disks, and those may take time.
+// lock is a mutex built on a channel, so that virtual time advances while a goroutine waits for it.
+// That matters because it is held across disk writes, which take virtual time.
 type lock chan struct{}
 
 func (l lock) Lock()   { l <- struct{}{} }
@@ -59,7 +59,7 @@ func (l lock) Unlock() { <-l }
 const coreLease = 250 * time.Millisecond
 
 func newCoreWorld(p Plan) *coreWorld {
-	w := &coreWorld{mu: make(lock, 1), plan: p, chance: dice(p.Seed, "raft"), blows: dice(p.Seed, "blows"), proposed: make(chan struct{}, 1), leader: -1, open: map[uint64]func(*fsm.Result, error){}, fired: map[string]int{}, cut: map[int]bool{}}
+	w := &coreWorld{mu: make(lock, 1), plan: p, raftRand: newRand(p.Seed, "raft"), crashRand: newRand(p.Seed, "blows"), proposed: make(chan struct{}, 1), leader: -1, open: map[uint64]func(*fsm.Result, error){}, fired: map[string]int{}, cut: map[int]bool{}}
 	for i := range p.Nodes {
 		w.nodes = append(w.nodes, &coreNode{index: i, disk: vfs.NewCrashableMem(), dir: "state", hashes: map[uint64]string{}})
 		w.nodes[i].clock.Store(int64(p.Clocks[i]))
@@ -69,25 +69,27 @@ func newCoreWorld(p Plan) *coreWorld {
 
 func (w *coreWorld) majority() int { return len(w.nodes)/2 + 1 }
 
-// ruler is the leader while it lives; nil: there is none. Precondition: mu is held.
-func (w *coreWorld) ruler() *coreNode {
+// liveLeader returns the leader, or nil if there is none or it has crashed since its election. The
+// caller must hold w.mu.
+func (w *coreWorld) liveLeader() *coreNode {
 	if w.leader < 0 || !w.nodes[w.leader].up() || w.nodes[w.leader].lives != w.life {
 		return nil
 	}
 	return w.nodes[w.leader]
 }
 
-// reachable are the nodes that run and that a node can talk to, itself included. Precondition: mu is held.
+// reachable returns the running nodes that a node can reach, including itself. The caller must hold
+// w.mu.
 func (w *coreWorld) reachable(from *coreNode) (all []*coreNode) {
 	for _, n := range w.nodes {
-		if n.up() && (n == from || !n.away && !from.away && !n.lags) {
+		if n.up() && (n == from || !n.partitioned && !from.partitioned && !n.lags) {
 			all = append(all, n)
 		}
 	}
 	return all
 }
 
-// raft is the goroutine that runs Raft.
+// raft runs elections and replication until the simulation stops.
 func (w *coreWorld) raft() {
 	for w.stop.Err() == nil {
 		idle := time.NewTimer(40 * time.Millisecond)
@@ -100,21 +102,21 @@ func (w *coreWorld) raft() {
 		if w.lead() {
 			w.replicate()
 		} else {
-			time.Sleep(time.Duration(50+w.chance.IntN(150)) * time.Millisecond)
+			time.Sleep(time.Duration(50+w.raftRand.IntN(150)) * time.Millisecond)
 			w.elect()
 		}
 	}
 	w.depose()
 }
 
-// lead reports whether there is a leader, and ends the term of one that has lost its majority for too long.
+// lead reports whether there is a leader. It deposes one that has lacked a majority for too long.
 func (w *coreWorld) lead() bool {
 	w.mu.Lock()
 	if w.leader < 0 {
 		w.mu.Unlock()
 		return false
 	}
-	n := w.ruler()
+	n := w.liveLeader()
 	if n != nil && len(w.reachable(n)) >= w.majority() {
 		w.heard = time.Now()
 	}
@@ -126,7 +128,7 @@ func (w *coreWorld) lead() bool {
 	return !lost
 }
 
-// depose ends the term: what was proposed and not committed may yet be, or not.
+// depose ends the term. Uncommitted proposals fail with an unknown outcome.
 func (w *coreWorld) depose() {
 	w.mu.Lock()
 	end, open := w.end, w.open
@@ -148,7 +150,7 @@ func sortedIndexes(open map[uint64]func(*fsm.Result, error)) (all []uint64) {
 	return all
 }
 
-// elect makes a node the leader that has all that a majority has.
+// elect picks a random leader among the nodes whose log is at least as current as a majority's.
 func (w *coreWorld) elect() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -170,20 +172,20 @@ func (w *coreWorld) elect() {
 	if len(able) == 0 {
 		return
 	}
-	c := able[w.chance.IntN(len(able))]
+	c := able[w.raftRand.IntN(len(able))]
 	w.term++
 	w.leader, w.life, w.heard = c.index, c.lives, time.Now()
 	c.log = append(c.log, coreEntry{term: w.term})
 }
 
-// leading is the engine that answers; nil: none.
+// leading returns the leader's engine, or nil.
 func (w *coreWorld) leading() *engine.Engine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.engine
 }
 
-// violate notes what is broken. Precondition: mu is held.
+// violate records a violation. The caller must hold w.mu.
 func (w *coreWorld) violate(id, rule, text string) {
 	v := evidence.Verdict{ID: id, Rule: rule, Count: 1}
 	v.Violate(text)

@@ -4,7 +4,7 @@ package sim
 
 import "time"
 
-// cpuTime is the time since the process began, where its processor time is not to be had.
+// cpuTime returns the wall time since the process started, because CPU time is not available here.
 func cpuTime() time.Duration { return time.Since(began) }
 
 var began = time.Now()

@@ -7,9 +7,9 @@ import (
 	"strconv"
 )
 
-// dice is a source of chance for one purpose. What falls depends on the seed, the purpose and how often it was
-// asked, and on nothing else: a plan that was shrunk keeps the fates of what is left in it.
-func dice(seed uint64, purpose string) *rand.Rand {
+// newRand returns an independent random source for one purpose. Its values depend only on the seed
+// and the purpose, so removing parts of a plan does not change the outcomes of the rest.
+func newRand(seed uint64, purpose string) *rand.Rand {
 	h := fnv.New64a()
 	_, _ = io.WriteString(h, purpose)
 	return rand.New(rand.NewPCG(seed, h.Sum64()))

@@ -13,14 +13,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// life is one life of a node's process, from its start to its end by a crash or in order. It is what all that
-// touches the node's disk goes through, so that a crash falls between two writes.
+// incarnation is one run of a node's process, from its start to a crash or clean stop. All disk
+// writes go through it, so that a crash falls between two writes.
 //
-// Nothing can stop the goroutines of a process in this process. What crashed therefore runs on for a moment as
-// a ghost: its disk is a copy that nobody will read, and its network is gone.
-type life struct {
-	onWrite func(what string, count int, after bool) // by the node: it may end this life
-	delay   func() time.Duration                     // of a sync of the log
+// Goroutines cannot be killed, so a crashed process keeps running briefly as a ghost. It writes to
+// a disk that is never read again, and has no network.
+type incarnation struct {
+	onWrite func(what string, count int, after bool) // may crash the node
+	delay   func() time.Duration                     // returns the latency of a log sync
 
 	ended  atomic.Bool
 	stall  sync.Mutex // guards what follows
@@ -28,10 +28,10 @@ type life struct {
 	writes atomic.Int64
 }
 
-func (l *life) dead() bool { return l.ended.Load() }
+func (l *incarnation) dead() bool { return l.ended.Load() }
 
-// write marks the time before and the time after one write to the disk.
-func (l *life) write(what string, after bool) {
+// write is called before and after each disk write.
+func (l *incarnation) write(what string, after bool) {
 	l.wait()
 	if l.dead() {
 		return
@@ -43,15 +43,15 @@ func (l *life) write(what string, after bool) {
 	l.onWrite(what, int(n), after)
 }
 
-// sync is the time that a sync of the log takes.
-func (l *life) sync() {
+// sync sleeps for the latency of a log sync.
+func (l *incarnation) sync() {
 	if d := l.delay(); d > 0 && !l.dead() {
 		time.Sleep(d)
 	}
 }
 
-// hang makes writes wait until release.
-func (l *life) hang() {
+// hang blocks all writes until release is called.
+func (l *incarnation) hang() {
 	l.stall.Lock()
 	defer l.stall.Unlock()
 	if l.stuck == nil {
@@ -59,7 +59,7 @@ func (l *life) hang() {
 	}
 }
 
-func (l *life) release() {
+func (l *incarnation) release() {
 	l.stall.Lock()
 	defer l.stall.Unlock()
 	if l.stuck != nil {
@@ -68,7 +68,7 @@ func (l *life) release() {
 	}
 }
 
-func (l *life) wait() {
+func (l *incarnation) wait() {
 	l.stall.Lock()
 	stuck := l.stuck
 	l.stall.Unlock()
@@ -80,13 +80,13 @@ func (l *life) wait() {
 // stateDisk is the file system below a node's state.
 type stateDisk struct {
 	*vfs.MemFS
-	life *life
+	life *incarnation
 }
 
 func (d *stateDisk) Unwrap() vfs.FS { return d.MemFS }
 
-// crashed is what is left of the files after a crash: each block that was not synced is there with a chance of
-// percent.
+// crashed returns the files as they would be after a crash. Each unsynced block survives with the
+// given probability.
 func (d *stateDisk) crashed(percent int, r *rand.Rand) *vfs.MemFS {
 	return d.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: r})
 }
@@ -99,15 +99,15 @@ func (d *stateDisk) around(what string, do func() error) error {
 }
 
 func (d *stateDisk) file(what, name string, open func() (vfs.File, error)) (f vfs.File, err error) {
-	_ = d.around(what+sort(name), func() error { f, err = open(); return err })
+	_ = d.around(what+fileKind(name), func() error { f, err = open(); return err })
 	if err != nil {
 		return nil, err
 	}
-	return &stateFile{f, d, sort(name)}, nil
+	return &stateFile{f, d, fileKind(name)}, nil
 }
 
-// sort is what a file is for, after a blank.
-func sort(name string) string {
+// fileKind returns a label for the kind of a file, with a leading space.
+func fileKind(name string) string {
 	base := path.Base(name)
 	switch ext := path.Ext(base); {
 	case strings.HasPrefix(base, "MANIFEST"), strings.HasPrefix(base, "OPTIONS"), strings.HasPrefix(base, "marker."):
@@ -149,23 +149,23 @@ func (d *stateDisk) OpenDir(name string) (vfs.File, error) {
 }
 
 func (d *stateDisk) Link(from, to string) error {
-	return d.around("link"+sort(to), func() error { return d.MemFS.Link(from, to) })
+	return d.around("link"+fileKind(to), func() error { return d.MemFS.Link(from, to) })
 }
 
 func (d *stateDisk) Rename(from, to string) error {
-	return d.around("rename"+sort(to), func() error { return d.MemFS.Rename(from, to) })
+	return d.around("rename"+fileKind(to), func() error { return d.MemFS.Rename(from, to) })
 }
 
 func (d *stateDisk) Remove(name string) error {
-	return d.around("remove"+sort(name), func() error { return d.MemFS.Remove(name) })
+	return d.around("remove"+fileKind(name), func() error { return d.MemFS.Remove(name) })
 }
 
 func (d *stateDisk) RemoveAll(name string) error {
-	return d.around("remove"+sort(name), func() error { return d.MemFS.RemoveAll(name) })
+	return d.around("remove"+fileKind(name), func() error { return d.MemFS.RemoveAll(name) })
 }
 
 func (d *stateDisk) MkdirAll(name string, perm os.FileMode) error {
-	return d.around("mkdir"+sort(name), func() error { return d.MemFS.MkdirAll(name, perm) })
+	return d.around("mkdir"+fileKind(name), func() error { return d.MemFS.MkdirAll(name, perm) })
 }
 
 func (d *stateDisk) Lock(name string) (io.Closer, error) { return d.MemFS.Lock(name) }
@@ -173,25 +173,25 @@ func (d *stateDisk) Lock(name string) (io.Closer, error) { return d.MemFS.Lock(n
 type stateFile struct {
 	vfs.File
 	disk *stateDisk
-	sort string
+	kind string
 }
 
 func (f *stateFile) Write(p []byte) (n int, err error) {
-	_ = f.disk.around("write"+f.sort, func() error { n, err = f.File.Write(p); return err })
+	_ = f.disk.around("write"+f.kind, func() error { n, err = f.File.Write(p); return err })
 	return n, err
 }
 
 func (f *stateFile) WriteAt(p []byte, at int64) (n int, err error) {
-	_ = f.disk.around("write"+f.sort, func() error { n, err = f.File.WriteAt(p, at); return err })
+	_ = f.disk.around("write"+f.kind, func() error { n, err = f.File.WriteAt(p, at); return err })
 	return n, err
 }
 
-func (f *stateFile) Sync() error { return f.disk.around("sync"+f.sort, f.File.Sync) }
+func (f *stateFile) Sync() error { return f.disk.around("sync"+f.kind, f.File.Sync) }
 
-// SyncData takes its time: it is what an append to Raft's log waits for.
+// SyncData adds the sync latency for files of the Raft log, whose appends wait for it.
 func (f *stateFile) SyncData() error {
-	return f.disk.around("sync"+f.sort, func() error {
-		if f.sort == " log" {
+	return f.disk.around("sync"+f.kind, func() error {
+		if f.kind == " log" {
 			f.disk.life.sync()
 		}
 		return f.File.SyncData()
@@ -199,6 +199,6 @@ func (f *stateFile) SyncData() error {
 }
 
 func (f *stateFile) SyncTo(length int64) (full bool, err error) {
-	_ = f.disk.around("sync"+f.sort, func() error { full, err = f.File.SyncTo(length); return err })
+	_ = f.disk.around("sync"+f.kind, func() error { full, err = f.File.SyncTo(length); return err })
 	return full, err
 }

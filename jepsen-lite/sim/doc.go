@@ -1,13 +1,14 @@
-// Package sim runs whole clusters in one process under virtual time, breaks them by a seed, and judges what is
-// left: thousands of small histories where jepsen-lite's real processes have a few large ones.
+// Package sim runs simulation tests: whole clusters in one process, under virtual time, with faults
+// derived from a seed. It checks thousands of short histories, where runs with real processes check
+// a few long ones.
 //
-// Everything but the edges is the product: nodes with their Raft, engines and state machines, clients and
-// workers of the SDK. The edges are in memory and can fail: the network between nodes (wire.go) delays, drops,
-// repeats and reorders messages, disks (disk.go, logdisk.go) lose what was not synced when the power fails, at
-// any chosen write, and clocks are off. Time is the bubble's of testing/synctest: a minute of timeouts costs
+// Nodes, engines, state machines, and the SDK's clients and workers are the real code. Only their
+// I/O is simulated. The Raft network (transport.go) delays, drops, duplicates and reorders
+// messages. Disks (disk.go, logdisk.go) lose unsynced data in a power failure at any chosen write.
+// Wall clocks can be wrong. Time comes from testing/synctest, so a minute of timeouts costs
 // milliseconds.
 //
-// A seed gives a Plan: a cluster, what is submitted when, and what breaks when. Each kind of fault is armed in
-// a quarter of the plans, so that plans differ in kind and not only in order. A plan that fails is shrunk, and
-// named by a command that repeats it.
+// A seed generates a [Plan]: the cluster's settings, the client operations and the faults. Each
+// kind of fault is enabled in a quarter of the plans, so that plans differ in their mix of faults
+// and not only in order. A failing plan is shrunk, and reported with a command that reproduces it.
 package sim

@@ -7,29 +7,29 @@ import (
 	"github.com/fanfold/fanfold/engine"
 )
 
-// clusterFaults are the kinds of faults of whole clusters. Each is armed in a quarter of the plans.
+// clusterFaults lists the faults of the cluster tier. Each is enabled in a quarter of the plans.
 var clusterFaults = []string{
-	"kill",        // a process ends; what it wrote is on its disk, synced or not
-	"power",       // a node loses its power, and with it what it had not synced
-	"blackout",    // all nodes lose their power at once
-	"write-crash", // a node loses its power at one of its next writes
-	"leader-kill", // as power, of the leader
+	"kill",        // a node crashes and keeps all its writes
+	"power",       // a node loses power and may lose unsynced writes
+	"blackout",    // all nodes lose power at once
+	"write-crash", // a node loses power at one of its next writes
+	"leader-kill", // like power, for the leader
 	"partition",   // one node is cut off from the others, in both directions
 	"one-way",     // messages of one node do not reach another
-	"delay",       // messages between two nodes take up to half a second
-	"drop",        // messages between nodes are lost
-	"repeat",      // messages of a node arrive twice, the second time late
-	"hang",        // a node's disk and its network stand still
-	"slow-disk",   // a node's log takes its time
+	"delay",       // a node's messages take up to half a second
+	"drop",        // some of a node's messages are lost
+	"repeat",      // some of a node's messages arrive again later
+	"hang",        // a node's disk and network stop responding
+	"slow-disk",   // a node's log syncs are slow
 	"clock-jump",  // a node's wall clock is set
-	"transfer",    // leadership is handed over
-	"reset",       // the connections of a client break: requests and answers on their way are lost
-	"worker-kill", // a worker ends without a word
-	"worker-cut",  // a worker loses sight of the cluster, and comes back
+	"transfer",    // leadership is transferred
+	"reset",       // a client's connections reset, losing requests and replies
+	"worker-kill", // a worker crashes
+	"worker-cut",  // a worker is partitioned for a while
 	"clock-drift", // a node's wall clock runs at another rate for a while, stands still or goes back
 }
 
-// fault does what one fault of the plan says, and undoes it.
+// fault injects one fault at its planned time, and heals it later.
 func (w *world) fault(f Fault) {
 	time.Sleep(f.At)
 	n := w.nodes[f.Node]
@@ -105,7 +105,7 @@ func (w *world) fault(f Fault) {
 	}
 }
 
-// begin counts a fault; false: the time for faults is over.
+// begin counts a fault. It returns false if the cluster has already been healed for good.
 func (w *world) begin(kind string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -115,13 +115,13 @@ func (w *world) begin(kind string) bool {
 	return !w.healed
 }
 
-// kept is the chance of what was not synced to be on the disk after a power failure.
+// kept returns the probability, in percent, that an unsynced write survives a power failure.
 func (f Fault) kept() int { return []int{0, 0, 30, 70}[f.N%4] }
 
-// jump is how far a clock-jump sets a clock.
+// jump returns the offset of a clock-jump fault.
 func (f Fault) jump() time.Duration { return time.Duration(f.N-50) * 100 * time.Millisecond }
 
-// driftStep is how often a clock that drifts is set, and drift by how much each time.
+// driftStep is the interval at which a drifting clock is moved by Fault.drift.
 const driftStep = 20 * time.Millisecond
 
 func (f Fault) drift() time.Duration { return time.Duration(f.N-50) * driftStep / 25 }
@@ -135,7 +135,7 @@ func (f Fault) others(nodes int) (all []int) {
 	return all
 }
 
-// down crashes a node; the function that is returned starts it.
+// down crashes a node and returns a function that restarts it.
 func (w *world) down(n *node, f Fault) (up func()) {
 	percent := f.kept()
 	if f.Kind == "kill" {
@@ -149,13 +149,13 @@ func (w *world) down(n *node, f Fault) (up func()) {
 	}
 }
 
-// cut cuts the way from a node to others, and back.
+// cut cuts the links from a node to others, and the reverse links if both is set.
 func (w *world) cut(from int, both bool, to ...int) (mend func()) {
 	change := func(by int) {
 		for _, other := range to {
-			w.wires.change(from, other, func(l *link) { l.cut = max(0, l.cut+by) })
+			w.raftNet.change(from, other, func(l *link) { l.cut = max(0, l.cut+by) })
 			if both {
-				w.wires.change(other, from, func(l *link) { l.cut = max(0, l.cut+by) })
+				w.raftNet.change(other, from, func(l *link) { l.cut = max(0, l.cut+by) })
 			}
 			a, b := w.nodes[from].peer.ID, w.nodes[other].peer.ID
 			if both && by > 0 {
@@ -173,14 +173,14 @@ func (w *world) disturb(f Fault) (calm func()) {
 	set := func(on int) {
 		for _, other := range f.others(w.plan.Nodes) {
 			for _, way := range [][2]int{{f.Node, other}, {other, f.Node}} {
-				w.wires.change(way[0], way[1], func(l *link) {
+				w.raftNet.change(way[0], way[1], func(l *link) {
 					switch f.Kind {
 					case "delay":
 						l.slow = time.Duration(on*f.N) * 5 * time.Millisecond
 					case "drop":
 						l.lose = on * (5 + f.N/2)
 					case "repeat":
-						l.again = on * (5 + f.N/2)
+						l.duplicate = on * (5 + f.N/2)
 					}
 				})
 			}
@@ -190,8 +190,7 @@ func (w *world) disturb(f Fault) (calm func()) {
 	return func() { set(0) }
 }
 
-// hang is what can be had of a process that is stopped: nothing is written, and nothing comes or goes. Its
-// goroutines run.
+// hang approximates a paused process by blocking its disk and network. Its goroutines keep running.
 func (w *world) hang(n *node, f Fault) (undo func()) {
 	p := n.current()
 	if p == nil {
@@ -214,7 +213,7 @@ func (w *world) transfer(f Fault) {
 	}
 }
 
-// trips reports whether a crash was waiting for this write of a node.
+// trips reports whether a pending write-crash fault fires at this write.
 func (w *world) trips(n *node, after bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -234,7 +233,7 @@ func (w *world) trips(n *node, after bool) bool {
 	return false
 }
 
-// kept is how much of what was not synced survives a crash at a write.
+// kept returns the probability, in percent, that an unsynced write survives a write-crash fault.
 func (w *world) kept() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,41 +14,42 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// found is what a simulation leaves to be judged.
-type found struct {
+// observations is the input that a simulation gives to the checkers.
+type observations struct {
 	plan   Plan
 	start  time.Time // of the load
 	ops    []history.Op
 	exits  []string
 	final  map[string]string
-	index  uint64 // of final
+	index  uint64 // log index of the hashes in final
 	logs   []ledger.Node
-	broken []evidence.Verdict // what was noticed on the way
+	broken []evidence.Verdict // violations found during the run
 	took   time.Duration
 }
 
-// judge checks everything.
-func judge(f found) ([]evidence.Verdict, evidence.Submissions, *ledger.Ledger, error) {
-	book, err := ledger.Read(context.Background(), f.logs, f.plan.Tier == TierCluster || f.plan.Seed%8 == 0)
+// judge replays the log and runs all checkers.
+func judge(f observations) ([]evidence.Verdict, evidence.Submissions, *ledger.Ledger, error) {
+	replay, err := ledger.Read(context.Background(), f.logs, f.plan.Tier == TierCluster || f.plan.Seed%8 == 0)
 	if err != nil {
-		return f.broken, evidence.Submissions{}, book, err
+		return f.broken, evidence.Submissions{}, replay, err
 	}
 	e := &evidence.Evidence{
-		Ops: f.ops, Ledger: book, Final: f.final, FinalIndex: f.index, Exits: f.exits, Duration: f.took, Start: f.start, Faults: wrongClocks(f.plan, f.took),
+		Ops: f.ops, Ledger: replay, Final: f.final, FinalIndex: f.index, Exits: f.exits, Duration: f.took, Start: f.start, Faults: wrongClocks(f.plan, f.took),
 		Moves: len(f.plan.Faults) > 0 || f.plan.Crash != nil,
 	}
-	verdicts := slices.Concat(f.broken, checker.Check(e), []evidence.Verdict{ticks(book), atOnce(book), uniques(e)})
-	return verdicts, e.Submissions, book, nil
+	verdicts := slices.Concat(f.broken, checker.Check(e), []evidence.Verdict{ticks(replay), checkConcurrency(replay), uniques(e)})
+	return verdicts, e.Submissions, replay, nil
 }
 
-// wrongClocks says how far clocks were off, and from when on, as the checkers read it.
+// wrongClocks describes the plan's clock offsets as faults, in the format that the checkers parse.
 func wrongClocks(p Plan, took time.Duration) (all []evidence.Fault) {
 	add := func(off, from time.Duration) {
 		if off != 0 {
 			all = append(all, evidence.Fault{Nemesis: "clock", Target: fmt.Sprintf("clock %+.1f s", off.Seconds()), Begin: from, End: took + time.Hour, Effect: "by the plan"})
 		}
 	}
-	// One process after another may have been started again, too, until none was left that had counted the time.
+	// Successive crashes may restart every node, so that none keeps the elapsed time. Treat that as
+	// a blackout.
 	downs := map[string]int{"blackout": p.Nodes, "kill": 1, "power": 1, "leader-kill": 1, "write-crash": 1}
 	down := 0
 	for _, f := range p.Faults { // in the order of their times
@@ -73,7 +74,7 @@ func wrongClocks(p Plan, took time.Duration) (all []evidence.Fault) {
 	return all
 }
 
-// broken are the verdicts that did not hold.
+// broken returns the verdicts with violations.
 func broken(all []evidence.Verdict) (out []evidence.Verdict) {
 	for _, v := range all {
 		if !v.Held() {
@@ -83,10 +84,10 @@ func broken(all []evidence.Verdict) (out []evidence.Verdict) {
 	return out
 }
 
-// ticks checks that every tick of a schedule has one job, and that the schedule has counted them so.
-func ticks(book *ledger.Ledger) evidence.Verdict {
+// ticks checks that every scheduled run created one job, and that the schedule's counters agree.
+func ticks(replay *ledger.Ledger) evidence.Verdict {
 	one := evidence.Verdict{ID: "T2", Rule: "a schedule makes exactly one job for each tick"}
-	v := book.Machine.View()
+	v := replay.Machine.View()
 	defer v.Close()
 	type tick struct {
 		schedule string
@@ -129,11 +130,11 @@ func ticks(book *ledger.Ledger) evidence.Verdict {
 	return one
 }
 
-// atOnce checks the limit on limited tasks at every position of the log.
-func atOnce(book *ledger.Ledger) evidence.Verdict {
+// checkConcurrency checks the concurrency limit of limitedTask at every log entry.
+func checkConcurrency(replay *ledger.Ledger) evidence.Verdict {
 	limit := evidence.Verdict{ID: "T4", Rule: "no more tasks run at a time than their limit says"}
 	runs := map[fsm.Fence]uint64{} // sessions by lease
-	for _, entry := range book.Entries {
+	for _, entry := range replay.Entries {
 		if entry.Result == nil {
 			continue
 		}
@@ -159,8 +160,8 @@ func atOnce(book *ledger.Ledger) evidence.Verdict {
 	return limit
 }
 
-// uniques checks that jobs of unique keys that clients were told of are there. They have no key of their own, by
-// which the checkers would find them.
+// uniques checks that acknowledged jobs with a unique key exist. They have no idempotency key, so
+// the general checkers do not cover them.
 func uniques(e *evidence.Evidence) evidence.Verdict {
 	there := evidence.Verdict{ID: "S1", Rule: "an acknowledged submission with a unique key leads to a job that is there"}
 	v := e.Ledger.Machine.View()
@@ -181,7 +182,7 @@ func uniques(e *evidence.Evidence) evidence.Verdict {
 	return there
 }
 
-// runningJob names a job that has not ended.
+// runningJob describes an unfinished job, or returns "" if there is none.
 func runningJob(m *fsm.Machine) string {
 	v := m.View()
 	defer v.Close()

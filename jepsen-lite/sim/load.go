@@ -10,23 +10,23 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// clusterOps are what clients of a whole cluster do. Each is in half of the plans.
+// clusterOps lists the client operations of the cluster tier. Each is enabled in half of the plans.
 var clusterOps = []string{
 	"chain",    // three steps, one after another
-	"map",      // a plan, a map over its items, a fold
-	"twice",    // one key from two clients at the same time
+	"map",      // a task that lists items, a map over them, and a fold
+	"twice",    // two clients submit the same key concurrently
 	"unique",   // jobs that share a unique key
-	"delayed",  // not before a time
-	"cancel",   // a chain that is canceled on its way
-	"retry",    // a job that fails for good, and is run again
-	"limited",  // tasks of which few may run at a time
-	"schedule", // a job every second or so
+	"delayed",  // a job with a start time
+	"cancel",   // a chain that is canceled while it runs
+	"retry",    // a job that fails permanently and is retried
+	"limited",  // tasks under a concurrency limit
+	"schedule", // a schedule with an interval of a few seconds
 }
 
 // callTime is how long a client waits for one call.
 const callTime = 4 * time.Second
 
-// op does one operation of the plan, for as long as it takes.
+// op performs one operation of the plan, and returns when it has finished.
 func (w *world) op(ctx context.Context, o Op) {
 	time.Sleep(o.At)
 	key := fmt.Sprintf("%s-%d", o.Kind, o.ID)
@@ -71,7 +71,7 @@ func runJob[In any, Out comparable](ctx context.Context, w *world, client int, k
 	}
 }
 
-// submit submits until it is known that it worked. nil: the time was over.
+// submit retries a submission until it succeeds. It returns nil if it never does.
 func submit[In, Out any](ctx context.Context, w *world, client int, kind, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) *sdk.Job[Out] {
 	opts = append(opts, sdk.Header("sim-op", key))
 	if key != "" {
@@ -80,7 +80,7 @@ func submit[In, Out any](ctx context.Context, w *world, client int, kind, key st
 		opts = append(opts, sdk.JobID(sdk.NewJobID()))
 	}
 	var job *sdk.Job[Out]
-	w.insist(ctx, client, kind, key, func(ctx context.Context) (string, error) {
+	w.retryCall(ctx, client, kind, key, func(ctx context.Context) (string, error) {
 		var err error
 		if job, err = u.Submit(ctx, w.clients[client], in, opts...); err != nil {
 			return "", err
@@ -90,8 +90,9 @@ func submit[In, Out any](ctx context.Context, w *world, client int, kind, key st
 	return job
 }
 
-// insist repeats a call until it is known to have worked, or to be refused for good, and records each try.
-func (w *world) insist(ctx context.Context, client int, kind, key string, call func(context.Context) (string, error)) bool {
+// retryCall repeats a call until it succeeds or is rejected permanently, and records each try in
+// the history. It reports whether the call succeeded.
+func (w *world) retryCall(ctx context.Context, client int, kind, key string, call func(context.Context) (string, error)) bool {
 	for ctx.Err() == nil {
 		one, cancel := context.WithTimeout(ctx, callTime)
 		op := history.Op{Client: w.clientHost(client), Kind: kind, Key: key, Begin: time.Since(w.start)}
@@ -119,7 +120,7 @@ func (w *world) insist(ctx context.Context, client int, kind, key string, call f
 	return false
 }
 
-// outcomeOf says what a client knows after an error.
+// outcomeOf classifies the result of a call for the history.
 func outcomeOf(err error) history.Outcome {
 	switch {
 	case err == nil:
@@ -154,7 +155,7 @@ func (w *world) cancelOp(ctx context.Context, client int, key string, o Op) {
 		return
 	}
 	time.Sleep(o.Pause / 4)
-	acked := w.insist(ctx, client, "cancel", key, func(ctx context.Context) (string, error) { return job.ID(), job.Cancel(ctx, "sim") })
+	acked := w.retryCall(ctx, client, "cancel", key, func(ctx context.Context) (string, error) { return job.ID(), job.Cancel(ctx, "sim") })
 	got, err := job.Await(ctx)
 	switch {
 	case ctx.Err() != nil:
@@ -163,7 +164,7 @@ func (w *world) cancelOp(ctx context.Context, client int, key string, o Op) {
 	case err != nil || got != key:
 		w.violate("S7", "a job that was canceled is canceled, or has its result", fmt.Sprintf("job %s of %s: %v, %v", job.ID(), key, got, err))
 	case acked && err == nil:
-		// It had ended before: Cancel says ErrConflict then, or the first of two cancels was late.
+		// The job finished before the cancellation took effect.
 	}
 }
 
@@ -176,15 +177,15 @@ func (w *world) retryOp(ctx context.Context, client int, key string) {
 		if err != nil && ctx.Err() == nil {
 			w.violate("S2", "a job ends as its tasks do", fmt.Sprintf("job %s of %s, which fails: %v", job.ID(), key, err))
 		}
-		return // the attempt that was to fail was lost, and another one has succeeded
+		return // the failing attempt was lost, and a later one succeeded
 	}
-	if w.insist(ctx, client, "retry", key, func(ctx context.Context) (string, error) { return job.ID(), job.Retry(ctx) }) {
+	if w.retryCall(ctx, client, "retry", key, func(ctx context.Context) (string, error) { return job.ID(), job.Retry(ctx) }) {
 		await(ctx, w, key, job, key)
 	}
 }
 
 func (w *world) limitedOp(ctx context.Context, client int, key string, o Op) {
-	w.insist(ctx, client, "limit", key, func(ctx context.Context) (string, error) {
+	w.retryCall(ctx, client, "limit", key, func(ctx context.Context) (string, error) {
 		return "", w.clients[client].SetLimit(ctx, sdk.Limit{Scope: sdk.LimitTask, Name: limitedTask, Kind: sdk.LimitConcurrency, N: limitedN})
 	})
 	for i := range o.N {
@@ -193,11 +194,11 @@ func (w *world) limitedOp(ctx context.Context, client int, key string, o Op) {
 	}
 }
 
-// limitedN is how many limited tasks may run at a time.
+// limitedN is the concurrency limit of limitedTask.
 const limitedN = 1
 
 func (w *world) scheduleOp(ctx context.Context, client int, key string, o Op) {
-	w.insist(ctx, client, "schedule", key, func(ctx context.Context) (string, error) {
+	w.retryCall(ctx, client, "schedule", key, func(ctx context.Context) (string, error) {
 		return "", w.tasks.step.Schedule(ctx, w.clients[client], key, sdk.Schedule{
 			Name: key, Every: time.Second + o.Pause, Missed: sdk.MissedFireAll, Overlap: sdk.OverlapAllow, End: w.start.Add(w.plan.Load + 2*time.Second),
 		})

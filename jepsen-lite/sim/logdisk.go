@@ -18,24 +18,27 @@ import (
 
 const (
 	logDir = "/data/raft/log"
-	// logSegment is small, so that logs go over many files, which are used again.
+	// logSegment is small, so that logs span many segments and recycle them.
 	logSegment = 8 << 10
 )
 
-// logDisk is a node's log and votes. The log is the product's own, on the file system that loses what was not synced.
-// Votes, which are bolt's in the product, are in two images, one as the process sees it and one as it would be
-// found after a power failure: a change is in the first at once, in the second when its sync ends, and is
-// whole or not there.
+// logDisk is a node's Raft log and stable store. The log is the real WAL on a crashable file
+// system.
+//
+// The stable store replaces bolt with two maps: the process's view, and what would survive a power
+// failure. A write enters the first at once, and the second when its sync ends. Each write is
+// atomic.
 type logDisk struct {
 	*wal.Log
-	life    *life
+	life    *incarnation
 	archive *archive
-	// applied is the last entry that the node's state has, and its term.
+	// applied returns the index and term of the last entry that the node applied.
 	applied func() (index, term uint64)
-	// turn is held by who changes the log. Who waits for it waits in virtual time, and not for the log's mutex, whose
-	// holder may be waiting for a slow disk.
+	// turn serializes changes to the log. It is a channel so that virtual time advances while a
+	// goroutine waits. That would not happen on the log's own mutex, whose holder may be waiting
+	// for a slow disk.
 	turn chan struct{}
-	kept uint64 // index up to which the archive has this log; turn guards it
+	kept uint64 // highest index copied to the archive; guarded by turn
 
 	mu      sync.Mutex // guards what follows
 	now     map[string][]byte
@@ -48,7 +51,7 @@ type vote struct {
 	value []byte
 }
 
-func newLogDisk(l *life, a *archive, votes map[string][]byte) *logDisk {
+func newLogDisk(l *incarnation, a *archive, votes map[string][]byte) *logDisk {
 	if votes == nil {
 		votes = map[string][]byte{}
 	}
@@ -77,8 +80,8 @@ func (d *logDisk) open(files vfs.FS) (cluster.LogStores, error) {
 	return cluster.LogStores{Log: d, Stable: d, Close: d.Log.Close}, nil
 }
 
-// crashed are the votes that are left after a crash. percent is the chance of each change that was not synced, in
-// order, to be there: of a killed process all are.
+// crashed returns the stable store as it would be after a crash. A prefix of the unsynced writes
+// survives, each further one with the given probability.
 func (d *logDisk) crashed(percent int, r *rand.Rand) map[string][]byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -124,12 +127,12 @@ func (d *logDisk) Set(key, value []byte) error {
 	return nil
 }
 
-// sync makes the first n votes that are pending last.
+// sync makes the first n pending writes durable.
 func (d *logDisk) sync(n int) {
 	d.life.sync()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.life.dead() { // else its end came before that of the sync
+	if !d.life.dead() { // otherwise it crashed before the sync ended
 		n = min(n, len(d.pending))
 		for _, v := range d.pending[:n] {
 			d.synced[v.key] = v.value
@@ -160,7 +163,7 @@ func (d *logDisk) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// records are the entries of the log on a disk, in order.
+// records visits the entries of the log on a disk, in order.
 func records(files vfs.FS, visit func(cluster.LogRecord) error) error {
 	if _, err := files.Stat(logDir); err != nil {
 		return nil // the node has never been started

@@ -16,47 +16,47 @@ import (
 	"github.com/fanfold/fanfold/cluster"
 )
 
-// node is a member: its disk, which outlives its processes, and the process that runs.
+// node is a cluster member: a disk that survives restarts, and the current process.
 type node struct {
 	world *world
 	index int
 	peer  cluster.Peer
-	clock atomic.Int64 // how far its wall clock is off
+	clock atomic.Int64 // offset of its wall clock, in ns
 
 	mu     sync.Mutex        // guards what follows
-	files  *vfs.MemFS        // for the next life
-	votes  map[string][]byte // likewise
-	chance *rand.Rand        // of crashes and of the log's delays
-	now    *process          // nil: none
+	files  *vfs.MemFS        // the disk for the next process
+	votes  map[string][]byte // the stable store for the next process
+	random *rand.Rand        // decides what crashes lose, and sync latencies
+	now    *process          // nil while the node is down
 	lives  int
-	writes int // of all lives that ended
+	writes int // disk writes of all earlier processes
 }
 
-// process is a life of a node with all that is its own.
+// process holds the state of one run of a node.
 type process struct {
-	life *life
+	life *incarnation
 	disk *stateDisk
 	log  *logDisk
 	live *cluster.Node
 	done chan struct{} // closed when Run has returned
 
-	exited atomic.Bool // it has ended itself
+	exited atomic.Bool // the node stopped itself
 }
 
 func newNode(w *world, index int, peer cluster.Peer) *node {
-	n := &node{world: w, index: index, peer: peer, files: vfs.NewCrashableMem(), chance: dice(w.plan.Seed, purpose("node", index))}
+	n := &node{world: w, index: index, peer: peer, files: vfs.NewCrashableMem(), random: newRand(w.plan.Seed, purpose("node", index))}
 	n.clock.Store(int64(w.plan.Clocks[index]))
 	return n
 }
 
-// start begins a life on what is on the disk, unless one is under way.
+// start starts a process on the node's disk, unless one is running.
 func (n *node) start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.now != nil {
 		return nil
 	}
-	p := &process{life: &life{delay: n.syncDelay}, done: make(chan struct{})}
+	p := &process{life: &incarnation{delay: n.syncDelay}, done: make(chan struct{})}
 	before := n.writes
 	p.life.onWrite = func(what string, count int, after bool) {
 		if c := n.world.plan.Crash; c != nil && !n.world.ending.Load() && c.Node == n.index && c.Write == before+count && c.After == after {
@@ -70,7 +70,7 @@ func (n *node) start() error {
 	}
 	p.disk, p.log = &stateDisk{n.files, p.life}, newLogDisk(p.life, &n.world.archive, n.votes)
 	n.lives++
-	n.now = p // its writes may end it before it is open
+	n.now = p // set early, because a write during open may crash it
 	n.mu.Unlock()
 	live, err := n.open(p)
 	n.mu.Lock()
@@ -107,7 +107,7 @@ func (n *node) open(p *process) (*cluster.Node, error) {
 		NodeID: n.peer.ID, DataDir: "/data", FS: p.disk, Peers: n.world.peers,
 		OpenLogs: func(string) (cluster.LogStores, error) { return p.log.open(p.disk) },
 		RaftTransport: func() (raft.Transport, error) {
-			return n.world.wires.join(n.index, cluster.ServerAddress(n.peer.RaftAddress, n.peer.APIAddress), &p.life.ended), nil
+			return n.world.raftNet.join(n.index, cluster.ServerAddress(n.peer.RaftAddress, n.peer.APIAddress), &p.life.ended), nil
 		},
 		APIListener: listener,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
@@ -137,19 +137,19 @@ func (n *node) syncDelay() time.Duration {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return time.Duration(n.chance.Int64N(int64(most) + 1))
+	return time.Duration(n.random.Int64N(int64(most) + 1))
 }
 
-// crash ends a life at once. Of what was not synced each part is left with a chance of percent. Nothing that
-// the node says from here on is heard: first its clients are gone, then the other nodes, and only then is
-// looked at what is on the disk.
+// crash ends a process at once. Each unsynced write survives with the given probability. The node
+// is cut off from clients, then from peers, and only then is the disk copied, so it cannot
+// acknowledge a write that the copy lacks.
 func (n *node) crash(p *process, percent int) {
 	n.world.net.Kill(n.peer.ID)
 	if p.life.ended.Swap(true) {
 		return
 	}
 	n.mu.Lock()
-	n.files, n.votes = p.disk.crashed(percent, n.chance), p.log.crashed(percent, n.chance)
+	n.files, n.votes = p.disk.crashed(percent, n.random), p.log.crashed(percent, n.random)
 	n.end(p)
 	live := p.live
 	n.mu.Unlock()
@@ -159,7 +159,7 @@ func (n *node) crash(p *process, percent int) {
 	}
 }
 
-// end notes that a life is over. Precondition: mu is held.
+// end records that a process has ended. The caller must hold n.mu.
 func (n *node) end(p *process) {
 	if n.now == p {
 		n.now = nil
@@ -167,7 +167,7 @@ func (n *node) end(p *process) {
 	}
 }
 
-// current is the process that runs; nil: none.
+// current returns the running process, or nil.
 func (n *node) current() *process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -185,7 +185,7 @@ func (n *node) kill(percent int) bool {
 	return p != nil
 }
 
-// stop ends the node in good order, and leaves everything on the disk.
+// stop shuts the node down cleanly, keeping all its writes.
 func (n *node) stop() {
 	p := n.current()
 	if p == nil {
@@ -197,7 +197,7 @@ func (n *node) stop() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.now == p { // else it crashed meanwhile
-		n.files, n.votes = p.disk.MemFS, p.log.crashed(100, n.chance)
+		n.files, n.votes = p.disk.MemFS, p.log.crashed(100, n.random)
 		n.end(p)
 	}
 }

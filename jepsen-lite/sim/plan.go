@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Plan is all that is decided before a simulation begins. The same seed and tier give the same plan.
+// Plan is the complete input of a simulation. The same seed and tier give the same plan.
 type Plan struct {
 	Tier    string `json:"tier"`
 	Seed    uint64 `json:"seed"`
@@ -16,51 +16,54 @@ type Plan struct {
 	Slots   int    `json:"slots"` // of each worker
 	// LeaseTTL is how long the cluster waits for a silent worker.
 	LeaseTTL time.Duration `json:"lease_ttl"`
-	// Threshold and Trailing are when a node flushes its state, and how much of the log it keeps then, in entries.
+	// Threshold is the number of entries between state flushes. Trailing is the number of entries
+	// that compaction keeps.
 	Threshold uint64 `json:"threshold"`
 	Trailing  uint64 `json:"trailing"`
-	// Sync is the longest that a write to a log takes.
+	// Sync is the maximum latency of a log sync.
 	Sync time.Duration `json:"sync"`
-	// Load is how long there are operations and faults; then everything is healed, and has to end.
+	// Load is the duration of operations and faults. Then all faults are healed, and all jobs must
+	// finish.
 	Load   time.Duration `json:"load"`
 	Ops    []Op          `json:"ops"`
 	Faults []Fault       `json:"faults"`
-	// Clocks are how far the nodes' clocks are off from the start.
+	// Clocks holds the initial offset of each node's wall clock.
 	Clocks []time.Duration `json:"clocks"`
-	// Crash kills a node at one of its writes; nil: none. It is not of the seed: see Writes.
+	// Crash, if set, cuts a node's power at one of its writes. It does not come from the seed; see
+	// Campaign.Writes.
 	Crash *CrashAt `json:"crash,omitempty"`
 }
 
-// Op is something that a client does.
+// Op is a client operation.
 type Op struct {
 	ID   int           `json:"id"`
 	At   time.Duration `json:"at"`
 	Kind string        `json:"kind"`
-	N    int           `json:"n"` // how much of it
-	// Pause is how long the client waits before the second thing that it does, such as a cancel.
+	N    int           `json:"n"` // size, such as the number of items
+	// Pause is the delay before the operation's second action, such as a cancellation.
 	Pause time.Duration `json:"pause"`
 }
 
-// Fault is something that breaks.
+// Fault is a planned fault.
 type Fault struct {
 	ID   int           `json:"id"`
 	At   time.Duration `json:"at"`
 	For  time.Duration `json:"for"`
 	Kind string        `json:"kind"`
-	Node int           `json:"node"` // or worker, or client
+	Node int           `json:"node"` // index of the node, worker or client
 	Peer int           `json:"peer"`
-	N    int           `json:"n"` // how much: percent of packets, or which write
+	N    int           `json:"n"` // intensity from 0 to 99, interpreted by kind
 }
 
-// CrashAt is a power failure at the Nth write of a node, counted from its first start, before or after it.
+// CrashAt is a power failure just before or after a node's Nth write, counted from its first start.
 type CrashAt struct {
 	Node  int  `json:"node"`
 	Write int  `json:"write"`
 	After bool `json:"after"`
 }
 
-// armed is the share of plans, in percent, that a kind of fault is in.
-const armed = 25
+// faultPercent is the percentage of plans in which a kind of fault is enabled.
+const faultPercent = 25
 
 // Generate makes the plan of a seed.
 func Generate(tier string, seed uint64) (Plan, error) {
@@ -87,7 +90,7 @@ func Generate(tier string, seed uint64) (Plan, error) {
 	}
 	p.Sync = time.Duration(r.IntN(4)) * time.Millisecond
 	p.Clocks = make([]time.Duration, p.Nodes)
-	if chance(r, armed) {
+	if chance(r, faultPercent) {
 		for i := range p.Clocks {
 			p.Clocks[i] = between(r, -3*time.Second, 3*time.Second)
 		}
@@ -103,7 +106,7 @@ func Generate(tier string, seed uint64) (Plan, error) {
 		p.Ops = []Op{{Kind: ops[r.IntN(len(ops))], N: 4}}
 	}
 	for _, kind := range faults {
-		if chance(r, armed) {
+		if chance(r, faultPercent) {
 			for range 1 + r.IntN(3) {
 				p.Faults = append(p.Faults, Fault{
 					ID: len(p.Faults), At: between(r, 0, p.Load), For: between(r, 50*time.Millisecond, 6*time.Second), Kind: kind,

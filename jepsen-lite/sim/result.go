@@ -6,41 +6,41 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// Tiers names them.
+// Tiers lists the names of the tiers.
 var Tiers = []string{TierCore, TierCluster}
 
-// The tiers.
+// A tier selects how much of the real system a simulation includes.
 const (
-	TierCore    = "core"    // engines and state machines over a simulated Raft: many seeds
-	TierCluster = "cluster" // whole nodes, workers and clients: everything
+	TierCore    = "core"    // engines and state machines over a simulated Raft
+	TierCluster = "cluster" // whole nodes, workers and clients
 )
 
-// Result is what became of a plan.
+// Result is the outcome of one plan.
 type Result struct {
 	Plan Plan `json:"plan"`
-	// Broken are the invariants that did not hold, the first one to be believed first.
+	// Broken holds the violated invariants. Later ones may be consequences of the first.
 	Broken []evidence.Verdict `json:"broken,omitempty"`
-	// Error is why the plan could not be run or judged: a panic, a process that hangs.
+	// Error says why the plan could not be run or checked, such as a panic or a hang.
 	Error string `json:"error,omitempty"`
 
-	Virtual time.Duration  `json:"virtual"` // how long the simulation lasted for those in it
-	CPU     time.Duration  `json:"cpu"`     // and how long here
+	Virtual time.Duration  `json:"virtual"` // simulated time
+	CPU     time.Duration  `json:"cpu"`     // CPU time used
 	Entries int            `json:"entries"` // in the log
 	Ops     int            `json:"ops"`     // calls of clients
 	Fired   map[string]int `json:"fired,omitempty"`
-	Writes  []int          `json:"writes"` // of each node's disk
+	Writes  []int          `json:"writes"` // disk writes, by node
 
 	Submissions evidence.Submissions `json:"submissions"`
 	// Digest is a hash of the log, for comparing two runs of a plan.
 	Digest string `json:"digest"`
-	// Checked counts, by invariant, how many things were judged.
+	// Checked counts the cases checked, by invariant.
 	Checked map[string]int `json:"checked,omitempty"`
 }
 
-// Failed reports whether the plan found something.
+// Failed reports whether the plan violated an invariant or ended in an error.
 func (r *Result) Failed() bool { return len(r.Broken) > 0 || r.Error != "" }
 
-// Why names what was found first.
+// Why describes the first violation or the error.
 func (r *Result) Why() string {
 	switch {
 	case len(r.Broken) > 0:

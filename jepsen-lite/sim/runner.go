@@ -13,29 +13,31 @@ import (
 	"time"
 )
 
-// Runner runs plans in another process, which it starts again when a plan has ended it. Not for concurrent use.
+// Runner runs plans in a child process, which it restarts if a plan crashes it. It is not safe for
+// concurrent use.
 type Runner struct {
 	// Command starts a process that calls Serve on its standard input and output.
 	Command []string
-	// Patience is how long one plan may take in real time; default 2 min.
+	// Patience is the real-time timeout of one plan. The default is 2 minutes.
 	Patience time.Duration
 
 	process *exec.Cmd
 	plans   io.WriteCloser
 	results *json.Decoder
-	said    *tail
+	stderr  *stderrBuffer
 }
 
-// Run runs a plan. A plan that ends its process has a Result that says so; the error is of the runner itself.
+// Run runs a plan. A crash or timeout of the child is reported in the Result. An error means that
+// the child could not be started, or that ctx is done.
 func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 	if r.process == nil {
 		if err := r.start(); err != nil {
 			return nil, err
 		}
 	}
-	patience := r.Patience
-	if patience == 0 {
-		patience = 2 * time.Minute
+	timeout := r.Patience
+	if timeout == 0 {
+		timeout = 2 * time.Minute
 	}
 	type answer struct {
 		result *Result
@@ -51,7 +53,7 @@ func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 		err := r.results.Decode(&one)
 		answers <- answer{&one, err}
 	}()
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(timeout)
 	defer limit.Stop()
 	select {
 	case a := <-answers:
@@ -64,7 +66,7 @@ func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 		_ = r.process.Process.Kill()
 		<-answers
 		r.end()
-		return &Result{Plan: p, Error: fmt.Sprintf("the plan has not ended in %v", patience)}, nil
+		return &Result{Plan: p, Error: fmt.Sprintf("the plan has not ended in %v", timeout)}, nil
 	case <-ctx.Done():
 		_ = r.process.Process.Kill()
 		<-answers
@@ -79,8 +81,8 @@ func (r *Runner) start() (err error) {
 	}
 	r.process = exec.Command(r.Command[0], r.Command[1:]...)
 	r.process.Env = append(os.Environ(), Environment...)
-	r.said = &tail{}
-	r.process.Stderr = r.said
+	r.stderr = &stderrBuffer{}
+	r.process.Stderr = r.stderr
 	if r.plans, err = r.process.StdinPipe(); err != nil {
 		return err
 	}
@@ -92,11 +94,11 @@ func (r *Runner) start() (err error) {
 	return r.process.Start()
 }
 
-// end waits for the process's end and returns what it said.
+// end waits for the child to exit, and returns an excerpt of its standard error.
 func (r *Runner) end() string {
 	_ = r.process.Wait()
 	r.process = nil
-	return r.said.reason()
+	return r.stderr.reason()
 }
 
 // Close ends the process.
@@ -109,20 +111,20 @@ func (r *Runner) Close() error {
 	return err
 }
 
-// tail keeps the beginning of what a process said last.
-type tail struct{ buf bytes.Buffer }
+// stderrBuffer keeps about the first maxStderr bytes of the child's standard error.
+type stderrBuffer struct{ buf bytes.Buffer }
 
-const tailMax = 64 << 10
+const maxStderr = 64 << 10
 
-func (t *tail) Write(p []byte) (int, error) {
-	if t.buf.Len() < tailMax {
+func (t *stderrBuffer) Write(p []byte) (int, error) {
+	if t.buf.Len() < maxStderr {
 		t.buf.Write(p)
 	}
 	return len(p), nil
 }
 
-// reason is the panic and its goroutine, or the last lines.
-func (t *tail) reason() string {
+// reason returns up to 40 lines, starting at the panic or fatal error if there is one.
+func (t *stderrBuffer) reason() string {
 	text := t.buf.String()
 	if i := strings.Index(text, "panic: "); i >= 0 {
 		text = text[i:]

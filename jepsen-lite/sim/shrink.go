@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// shrinkRuns bounds the runs that are spent on making one plan smaller.
+// shrinkRuns limits the runs spent on shrinking one plan.
 const shrinkRuns = 150
 
-// shrink makes a failing plan smaller while it fails alike: it leaves faults out, then operations, halves and
-// then one by one (the delta debugging of Zeller and Hildebrandt), and then time. A run that does not fail
-// proves little where chance is left (see README), so each candidate has two tries.
+// shrink minimizes a failing plan while it keeps failing in the same way. It removes faults and
+// operations in ever smaller groups (Zeller and Hildebrandt's delta debugging), and then shortens
+// the load. Runs are not fully deterministic (see README), so each candidate gets two tries.
 func (c *Campaign) shrink(ctx context.Context, r *Result) (*Result, error) {
 	best, runs := r, 0
 	try := func(p Plan) (bool, error) {
@@ -27,7 +27,7 @@ func (c *Campaign) shrink(ctx context.Context, r *Result) (*Result, error) {
 			if err != nil {
 				return false, err
 			}
-			if got.Failed() && same(r, got) {
+			if got.Failed() && sameFailure(r, got) {
 				best = got
 				return true, nil
 			}
@@ -62,7 +62,8 @@ func (c *Campaign) shrink(ctx context.Context, r *Result) (*Result, error) {
 	return best, nil
 }
 
-// without leaves out parts of a list of n, large ones first, for as long as try says that it still fails.
+// without tries to remove ranges from a list of length n, largest first. try reports whether the
+// plan still fails without the range, in which case the range is gone.
 func without(n int, try func(from, to int) (bool, error)) error {
 	for size := max(1, n); n > 0; {
 		for at := 0; at < n; {
@@ -85,7 +86,7 @@ func without(n int, try func(from, to int) (bool, error)) error {
 	return nil
 }
 
-// Arguments are those of the command that repeat a plan: the seed, and what of its plan is left.
+// Arguments returns the command-line arguments that reproduce a possibly shrunk plan.
 func Arguments(p Plan) string {
 	args := []string{"sim", "--tier", p.Tier, "--first", strconv.FormatUint(p.Seed, 10), "--seeds", "1"}
 	whole, err := Generate(p.Tier, p.Seed)
@@ -115,14 +116,14 @@ func ids[T any](all []T, id func(T) int) string {
 	return strings.Join(text, ",")
 }
 
-// Keep is a part of a plan, as Arguments writes it.
+// Keep selects a part of a plan, in the format that Arguments writes.
 type Keep struct {
-	Ops, Faults string // ids with commas between, none, or "" for all
+	Ops, Faults string // comma-separated IDs, "none", or "" for all
 	Load        time.Duration
-	Crash       string // node/write/before or node/write/after, from 0 and 1
+	Crash       string // node/write/before or node/write/after; nodes count from 0, writes from 1
 }
 
-// Of cuts a plan down.
+// Of reduces a plan to the selected part.
 func (k Keep) Of(p *Plan) (err error) {
 	if p.Ops, err = keep(p.Ops, k.Ops, func(o Op) int { return o.ID }); err != nil {
 		return err

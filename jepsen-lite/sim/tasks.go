@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// tasks are the functions that workers run. What becomes of an attempt depends on the seed, the task's key and
-// how many attempts it has had.
+// tasks holds the task definitions that workers run. An attempt's outcome depends on the seed, the
+// task's key and the attempt's number.
 type tasks struct {
 	seed uint64
 
@@ -24,36 +24,36 @@ type tasks struct {
 	step, limited, stubborn *sdk.Task[string, string]
 }
 
-// patient outlives any number of faults.
-var patient = sdk.Retry(sdk.RetryPolicy{MaxAttempts: 10_000, CrashLimit: 10_000, First: 50 * time.Millisecond, Cap: time.Second})
+// retryForever is a retry policy that faults cannot exhaust.
+var retryForever = sdk.Retry(sdk.RetryPolicy{MaxAttempts: 10_000, CrashLimit: 10_000, First: 50 * time.Millisecond, Cap: time.Second})
 
 const limitedTask = "sim.limited"
 
 func newTasks(seed uint64) *tasks {
 	t := &tasks{seed: seed, attempts: map[string]int{}}
 	echo := func(ctx context.Context, in string) (string, error) { return in, t.attempt(ctx) }
-	t.step = sdk.NewTask("sim.step", echo, patient)
-	t.limited = sdk.NewTask(limitedTask, echo, patient)
+	t.step = sdk.NewTask("sim.step", echo, retryForever)
+	t.limited = sdk.NewTask(limitedTask, echo, retryForever)
 	t.stubborn = sdk.NewTask("sim.stubborn", func(ctx context.Context, in string) (string, error) {
 		if t.count("stubborn "+in) == 0 {
 			return "", sdk.Permanent(errors.New("not the first time"))
 		}
 		return in, t.attempt(ctx)
-	}, patient)
+	}, retryForever)
 	items := sdk.NewTask("sim.items", func(ctx context.Context, n int) ([]int, error) {
 		all := make([]int, n)
 		for i := range all {
 			all[i] = i + 1
 		}
 		return all, t.attempt(ctx)
-	}, patient)
-	square := sdk.NewTask("sim.square", func(ctx context.Context, n int) (int, error) { return n * n, t.attempt(ctx) }, patient)
+	}, retryForever)
+	square := sdk.NewTask("sim.square", func(ctx context.Context, n int) (int, error) { return n * n, t.attempt(ctx) }, retryForever)
 	total := sdk.NewTask("sim.total", func(ctx context.Context, all []int) (sum int, _ error) {
 		for _, n := range all {
 			sum += n
 		}
 		return sum, t.attempt(ctx)
-	}, patient)
+	}, retryForever)
 	t.chain = sdk.NewWorkflow("sim.chain", func(in sdk.Ref[string]) sdk.Ref[string] {
 		return sdk.Then(sdk.Then(sdk.Then(in, t.step), t.step), t.step)
 	})
@@ -67,10 +67,10 @@ func (t *tasks) units() []sdk.Registrable {
 	return []sdk.Registrable{t.chain, t.spread, t.limited, t.stubborn}
 }
 
-// squares is the answer of spread.
+// squares returns the expected result of the spread workflow.
 func squares(n int) int { return n * (n + 1) * (2*n + 1) / 6 }
 
-// count counts, from 0.
+// count returns the number of earlier calls with the same key.
 func (t *tasks) count(key string) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,14 +79,15 @@ func (t *tasks) count(key string) int {
 	return n
 }
 
-// attempt takes its time, and fails in its own way sometimes.
+// attempt simulates the work of a handler. It sleeps for a random time, and sometimes fails, panics
+// or snoozes.
 func (t *tasks) attempt(ctx context.Context) error {
-	key := sdk.Key(ctx) // begins with the job's id, which is drawn
+	key := sdk.Key(ctx) // starts with the job ID, which is random
 	if op := sdk.Headers(ctx)["sim-op"]; op != "" {
 		key = op + key[strings.IndexByte(key, '/'):]
 	}
 	n := t.count(key)
-	d := dice(t.seed, fmt.Sprintf("attempt %s %d", key, n))
+	d := newRand(t.seed, fmt.Sprintf("attempt %s %d", key, n))
 	took := time.Duration(d.IntN(60)) * time.Millisecond
 	if d.IntN(12) == 0 {
 		took = time.Duration(d.IntN(3000)) * time.Millisecond // longer than some leases

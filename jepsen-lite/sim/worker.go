@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// worker is a worker of the SDK on a host of its own.
+// worker is an SDK worker on its own simulated host.
 type worker struct {
 	host   string
 	client *sdk.Client
@@ -31,7 +31,7 @@ func (w *world) client(kind string) *sdk.Client {
 	}
 	c, err := sdk.NewClient(sdk.ClientConfig{Addresses: addresses, Dialer: w.net.Dialer(host), Logger: w.logger.With("host", host)})
 	if err != nil {
-		panic(err) // the addresses are our own
+		panic(err) // the addresses are generated and valid
 	}
 	return c
 }
@@ -66,7 +66,7 @@ func (w *world) worker(i int) *worker {
 	return w.workers[len(w.workers)-1-i%len(w.workers)]
 }
 
-// cutWorker takes a worker's sight of the nodes.
+// cutWorker partitions a worker from the nodes, and returns a function that reconnects it.
 func (w *world) cutWorker(i int) (mend func()) {
 	one := w.worker(i)
 	for _, p := range w.peers {
@@ -79,7 +79,7 @@ func (w *world) cutWorker(i int) (mend func()) {
 	}
 }
 
-// killWorker ends a worker without a word, and starts another one.
+// killWorker simulates the crash of a worker, and starts a replacement.
 func (w *world) killWorker(i int) {
 	one := w.worker(i)
 	w.cutWorker(i)

@@ -17,11 +17,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// world is one cluster under one plan.
+// world is the simulated cluster for one plan of the cluster tier.
 type world struct {
 	plan    Plan
 	net     *pipenet.Network
-	wires   *wires
+	raftNet *raftNetwork
 	peers   []cluster.Peer
 	nodes   []*node
 	clients []*sdk.Client
@@ -31,8 +31,8 @@ type world struct {
 	start   time.Time // of the load
 	slow    []atomic.Int64
 	archive archive
-	ending  atomic.Bool    // nothing crashes any more
-	ghosts  sync.WaitGroup // processes that have crashed and run on unheard
+	ending  atomic.Bool    // disables the planned crash
+	ghosts  sync.WaitGroup // crashed processes that are still shutting down
 	later   sync.WaitGroup // restarts
 
 	mu     sync.Mutex // guards what follows
@@ -45,7 +45,7 @@ type world struct {
 	spawn  int // workers so far
 }
 
-// trap is a crash at the nth write of a node from now on.
+// trap is a pending crash that fires after a number of writes by a node.
 type trap struct {
 	node  int
 	left  int
@@ -57,7 +57,7 @@ type trap struct {
 const healTime = 5 * time.Minute
 
 func newWorld(p Plan, logger *slog.Logger) *world {
-	w := &world{plan: p, net: pipenet.New(), wires: newWires(p.Seed), fired: map[string]int{}, slow: make([]atomic.Int64, p.Nodes), logger: logger}
+	w := &world{plan: p, net: pipenet.New(), raftNet: newRaftNetwork(p.Seed), fired: map[string]int{}, slow: make([]atomic.Int64, p.Nodes), logger: logger}
 	w.tasks = newTasks(p.Seed)
 	for i := range p.Nodes {
 		id := fmt.Sprintf("n%d", i+1)
@@ -69,7 +69,7 @@ func newWorld(p Plan, logger *slog.Logger) *world {
 	return w
 }
 
-// run does all that the plan says, and returns when everything has ended.
+// run executes the plan, and returns when all operations and jobs have finished.
 func (w *world) run() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -104,13 +104,13 @@ func (w *world) run() error {
 	if err := w.restartAll(); err != nil {
 		return err
 	}
-	limit := time.AfterFunc(healTime, cancel) // what has not ended by then never will
+	limit := time.AfterFunc(healTime, cancel) // anything still unfinished then is stuck
 	ops.Wait()
 	limit.Stop()
 	return w.settle()
 }
 
-// await waits until something holds; false: it did not within limit.
+// await polls a condition for up to limit, and reports whether it became true.
 func (w *world) await(limit time.Duration, holds func() bool) bool {
 	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if holds() {
@@ -125,7 +125,7 @@ func (w *world) heal() {
 	w.mu.Lock()
 	w.healed, w.traps = true, nil
 	w.mu.Unlock()
-	w.wires.heal()
+	w.raftNet.heal()
 	w.net.Heal()
 	for i, n := range w.nodes {
 		w.slow[i].Store(0)
@@ -133,7 +133,7 @@ func (w *world) heal() {
 			p.life.release()
 		}
 	}
-	w.addWorker() // whoever is left, somebody works
+	w.addWorker() // make sure that at least one worker is alive
 }
 
 func (w *world) restartAll() error {
@@ -145,7 +145,7 @@ func (w *world) restartAll() error {
 	return nil
 }
 
-// restartLater starts a node that has crashed again.
+// restartLater restarts a crashed node after a delay.
 func (w *world) restartLater(n *node, after time.Duration) {
 	w.later.Go(func() {
 		time.Sleep(after)
@@ -155,7 +155,8 @@ func (w *world) restartLater(n *node, after time.Duration) {
 	})
 }
 
-// settle waits until no job runs, and has all nodes say the hash of their states.
+// settle waits until there is a leader and all jobs have finished, and records a violation
+// otherwise.
 func (w *world) settle() error {
 	if !w.await(healTime, func() bool { return w.leader() != nil }) {
 		w.violate("L1", "a healthy cluster makes progress", "no leader after healing")
@@ -168,7 +169,7 @@ func (w *world) settle() error {
 	return nil
 }
 
-// running says which job has not ended, by the leader's state.
+// running describes an unfinished job in the leader's state, or returns "" if there is none.
 func (w *world) running() string {
 	p := w.leader()
 	if p == nil {
@@ -185,7 +186,7 @@ func (w *world) hashes() (index uint64, all map[string]string, err error) {
 		if index, all, err = w.hashesOnce(ctx); err == nil {
 			return index, all, nil
 		}
-		time.Sleep(500 * time.Millisecond) // a node that was sent the state meanwhile has none at that index
+		time.Sleep(500 * time.Millisecond) // a node that installed a snapshot has no hash at that index
 	}
 	return 0, nil, err
 }
@@ -220,7 +221,7 @@ func (w *world) hashesOnce(ctx context.Context) (uint64, map[string]string, erro
 	return index, all, nil
 }
 
-// leader is a process that leads and is ready; nil: none.
+// leader returns the process of a leader that is ready, or nil.
 func (w *world) leader() *process {
 	for _, n := range w.nodes {
 		if n.leads() {
@@ -230,7 +231,7 @@ func (w *world) leader() *process {
 	return nil
 }
 
-// close ends workers and clients. Nodes are stopped by their own.
+// close stops the workers and clients, but not the nodes.
 func (w *world) close() {
 	w.mu.Lock()
 	workers := w.workers

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// scenario is the plan that is crashed at every write: a bit of all kinds of work, while one node is cut off for
-// so long that it is sent a snapshot, with logs so short that the state is flushed and the log cut all the time.
+// scenario returns the plan that Writes crashes at every write. It mixes several kinds of work, and
+// partitions one node for long enough that it needs a snapshot. Its log is so short that flushes
+// and compactions happen constantly.
 func scenario(seed uint64) (Plan, error) {
 	p, err := Generate(TierCluster, seed)
 	if err != nil {
@@ -25,8 +26,8 @@ func scenario(seed uint64) (Plan, error) {
 	return p, nil
 }
 
-// Writes loses the power of each node at each of its writes, before it and after it, in one scenario each: every
-// run must recover with nothing lost. step leaves writes out: every step-th is crashed.
+// Writes reruns one scenario with a power failure before and after each write of each node. Every
+// run must recover without loss. Only every step-th write is tested.
 func (c *Campaign) Writes(ctx context.Context, step int) (*Totals, error) {
 	t := c.totals()
 	begin := time.Now()
@@ -74,7 +75,7 @@ func (c *Campaign) OneWrite(ctx context.Context, crash string) (*Totals, error) 
 	return t, c.crash(ctx, t, p)
 }
 
-// crash runs the scenario with the crash that is in it, and counts it.
+// crash runs a plan with a planned crash, and adds the result to t.
 func (c *Campaign) crash(ctx context.Context, t *Totals, p Plan) error {
 	r, err := c.Runner.Run(ctx, p)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// Backup writes a backup of the cluster, as one node has it, to a file.
+// Backup downloads a backup from one node to a file.
 func (s *Site) Backup(ctx context.Context, n *Node, path string) error {
 	transport, scheme := new(http.Transport), "http://"
 	var by http.RoundTripper = transport
@@ -58,7 +58,8 @@ func (s *Site) Backup(ctx context.Context, n *Node, path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// Beside restores a backup into a cluster of one node, in this process, beside the one of the run. It is worked on through the client until end is called.
+// Beside restores a backup into a separate single-node cluster in this process. It returns a client
+// of that cluster, and a function that stops both.
 func (s *Site) Beside(ctx context.Context, backup string) (client *sdk.Client, end func() error, err error) {
 	f, err := os.Open(backup)
 	if err != nil {
@@ -82,7 +83,7 @@ func (s *Site) Beside(ctx context.Context, backup string) (client *sdk.Client, e
 	go func() { ended <- node.Run(context.WithoutCancel(ctx)) }()
 	config := sdk.ClientConfig{Addresses: ports[:1], Logger: logger}
 	if s.secrets != nil {
-		config.Token = s.secrets.admin.secret // the state has its sum
+		config.Token = s.secrets.admin.secret // the backup contains this token's hash
 	}
 	client, err = sdk.NewClient(config)
 	end = func() error {

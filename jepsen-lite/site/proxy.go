@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 )
 
-// proxy is the only way of clients and workers to the nodes. It runs on the host Client.
+// proxy is a load balancer that all clients and workers must use. It runs on the host Client.
 type proxy struct {
 	*netem.Balancer
 	firewall net.Listener // stands in for the nodes: it accepts connections and never reads them
@@ -35,7 +35,7 @@ func (p *proxy) close() error {
 	return errors.Join(p.Close(), p.firewall.Close())
 }
 
-// entrance returns the addresses that a client or worker on a host is given, and its doors.
+// entrance returns the cluster addresses and the routing table for a client or worker on a host.
 func (s *Site) entrance(host string) (addresses []string, doors netem.Doors, err error) {
 	if doors, err = s.doorsOf(host); err != nil || s.proxy == nil {
 		return s.Addresses(), doors, err

@@ -19,11 +19,12 @@ import (
 )
 
 const (
-	runner           = "runner" // whose certificate the clients and workers have
-	certificatesLive = 90 * 24 * time.Hour
+	runner              = "runner" // name in the certificate of all clients and workers
+	certificateValidity = 90 * 24 * time.Hour
 )
 
-// secrets are what a secure site lets its parts in by: a CA, a folder for each, and two tokens. nil is an open site.
+// secrets holds the credentials of a secure site: a CA, certificate directories and two tokens. A
+// nil *secrets stands for a site without authentication.
 type secrets struct {
 	dir   string
 	ca    *authority.Authority
@@ -49,7 +50,7 @@ func (s *Site) newSecrets() (*secrets, error) {
 		return nil, err
 	}
 	x := &secrets{dir: dir, ca: ca, admin: newToken(sdk.RoleAdmin), work: newToken(sdk.RoleWork)}
-	_, err = ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: runner}}, certificatesLive)
+	_, err = ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: runner}}, certificateValidity)
 	for _, n := range s.Nodes {
 		err = errors.Join(err, x.issue(n.ID))
 	}
@@ -61,7 +62,7 @@ func (x *secrets) issue(node string) error {
 	if x == nil {
 		return nil
 	}
-	_, err := x.ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Node, Name: node}, Hosts: []string{"127.0.0.1"}}, certificatesLive)
+	_, err := x.ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Node, Name: node}, Hosts: []string{"127.0.0.1"}}, certificateValidity)
 	return err
 }
 
@@ -79,7 +80,7 @@ func (x *secrets) worker() []string {
 	return []string{"--tls", filepath.Join(x.dir, runner), "--token", x.work.secret}
 }
 
-// client gives a client of the run what it is let in by.
+// client adds the admin credentials to a client's configuration.
 func (x *secrets) client(c sdk.ClientConfig) sdk.ClientConfig {
 	if x != nil {
 		c.Certificates, c.Token = filepath.Join(x.dir, runner), x.admin.secret
@@ -87,8 +88,8 @@ func (x *secrets) client(c sdk.ClientConfig) sdk.ClientConfig {
 	return c
 }
 
-// close has the cluster ask for tokens from now on.
-func (x *secrets) close(ctx context.Context, by *sdk.Client) error {
+// requireTokens creates the tokens, which makes the cluster require authentication.
+func (x *secrets) requireTokens(ctx context.Context, by *sdk.Client) error {
 	if x == nil {
 		return nil
 	}
@@ -104,10 +105,10 @@ func (x *secrets) close(ctx context.Context, by *sdk.Client) error {
 	return nil
 }
 
-// certificatesSeen is within what everybody has looked at the folders again.
-const certificatesSeen = 2500 * time.Millisecond
+// certificateReload is long enough for every process to reload its certificates.
+const certificateReload = 2500 * time.Millisecond
 
-// ChangeCA makes all certificates anew, by a new CA, and has the old one trusted no more: in the steps of `fanfold tls rotate`.
+// ChangeCA replaces the CA and all certificates, in the steps of `fanfold tls rotate`.
 func (s *Site) ChangeCA(ctx context.Context) error {
 	x := s.secrets
 	for step := authority.Trusted; step <= authority.Replaced; step++ {
@@ -115,11 +116,11 @@ func (s *Site) ChangeCA(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if done, err := ca.Rotate(certificatesLive); err != nil || done != step {
+		if done, err := ca.Rotate(certificateValidity); err != nil || done != step {
 			return fmt.Errorf("step %d of a new CA ended as %d: %w", step, done, err)
 		}
 		x.ca = ca
-		if !wait.Sleep(ctx, certificatesSeen) {
+		if !wait.Sleep(ctx, certificateReload) {
 			return ctx.Err()
 		}
 	}

@@ -1,5 +1,5 @@
-// Package site is the place where a run happens: the processes of nodes and workers, and the network
-// between them and the clients.
+// Package site is the test cluster of a run: its node and worker processes, and the fault-injecting
+// network between them and the clients.
 package site
 
 import (
@@ -28,24 +28,24 @@ import (
 // Client is the host that all clients of the run are on.
 const Client = "client"
 
-// Config lays out a site.
+// Config configures a site.
 type Config struct {
 	Dir            string
 	Nodes, Workers int
-	Spares         int // places for nodes that join later
+	Spares         int // slots for nodes that join later
 	// Addresses are the API and Raft address of each node in turn. Default: free ports.
 	Addresses []string
 	// Command starts a process of the run: an executable and the arguments before the sub-command.
 	Command []string
-	// NodeCommand starts the nodes in place of Command, where it is given.
+	// NodeCommand, if set, starts the nodes instead of Command.
 	NodeCommand []string
-	// OlderCommand is an older program, which all nodes begin with. nil: none does.
+	// OlderCommand, if set, is an older release with which all nodes start.
 	OlderCommand []string
-	// OlderWorkers says that every other worker has that program, too, for good.
+	// OlderWorkers makes every second worker run OlderCommand for the whole run.
 	OlderWorkers bool
-	// Breakable says that NodeCommand has the faults of package inside.
+	// Breakable is set if the nodes' binary has fault injection (see package inside).
 	Breakable bool
-	// Secure gives everybody certificates and tokens.
+	// Secure enables mutual TLS and token authentication.
 	Secure bool
 	// Proxy puts all clients and workers behind one HTTP load balancer.
 	Proxy bool
@@ -53,27 +53,27 @@ type Config struct {
 	NodeArgs, WorkerArgs []string
 }
 
-// Site is used by one goroutine at a time, but for what says otherwise.
+// Site is a test cluster. It is not safe for concurrent use, except where a method says so.
 type Site struct {
 	Net     *netem.Network
 	Nodes   []*Node
 	Workers []*Worker
 	Spares  []*Spare
 	Formers []Former // nodes that were in Spares, and have left
-	Damaged []string // directories of logs that KeepLog kept
+	Damaged []string // directories of the logs that KeepLog copied
 	cfg     Config
-	doors   netem.Doors // of the clients
-	look    *sdk.Client // to ask nodes for their status
-	proxy   *proxy      // nil: there is none
-	secrets *secrets    // nil: the site is open
+	doors   netem.Doors // the clients' routing table
+	direct  *sdk.Client // bypasses the fault-injecting network
+	proxy   *proxy      // nil unless Config.Proxy is set
+	secrets *secrets    // nil unless Config.Secure is set
 }
 
-// Node is one place of the cluster: it stays the same while its process comes and goes.
+// Node is one of the initial members. Its ID, files and addresses stay the same across restarts.
 type Node struct {
 	ID, Data, API, Raft, Log string
-	Archive                  string         // what it cuts from its log
-	Vitals                   string         // what it says of its goroutines and files
-	Faults                   string         // where it takes orders for faults; "" when the site is not breakable
+	Archive                  string         // directory for compacted log entries
+	Vitals                   string         // file of resource usage samples
+	Faults                   string         // address for fault orders; "" unless Config.Breakable is set
 	Process                  *child.Process // nil before the first start
 	Starts                   int
 	Older                    bool // it is started with Config.OlderCommand
@@ -81,15 +81,15 @@ type Node struct {
 	disk atomic.Int64
 }
 
-// Disk counts how often the node's disk was replaced. It is safe for concurrent use.
+// Disk counts how often the node's disk was replaced or damaged. It is safe for concurrent use.
 func (n *Node) Disk() int { return int(n.disk.Load()) }
 
-// Worker is one place of a worker.
+// Worker is a worker whose ID and log file stay the same across restarts.
 type Worker struct {
 	ID, Log string
 	Process *child.Process
 	Starts  int
-	Older   bool // as a node's, for good
+	Older   bool // it runs Config.OlderCommand
 }
 
 // New lays out a site and starts nothing.
@@ -134,11 +134,11 @@ func New(cfg Config) (*Site, error) {
 			return nil, err
 		}
 	}
-	s.look, err = sdk.NewClient(s.secrets.client(sdk.ClientConfig{Addresses: s.Addresses()}))
+	s.direct, err = sdk.NewClient(s.secrets.client(sdk.ClientConfig{Addresses: s.Addresses()}))
 	return s, err
 }
 
-// doorsOf opens the doors by which a host reaches the nodes.
+// doorsOf starts the proxies through which a host reaches the nodes, and returns its routing table.
 func (s *Site) doorsOf(host string) (netem.Doors, error) {
 	doors := netem.Doors{}
 	open := func(to string, addresses ...string) error {
@@ -176,7 +176,7 @@ func (s *Site) Addresses() []string {
 	return all
 }
 
-// NewClient makes a client that reaches the nodes through the network of the run.
+// NewClient returns a client that connects through the fault-injecting network.
 func (s *Site) NewClient() (*sdk.Client, error) {
 	addresses, doors, err := s.entrance(Client)
 	if err != nil {
@@ -185,8 +185,7 @@ func (s *Site) NewClient() (*sdk.Client, error) {
 	return sdk.NewClient(s.secrets.client(sdk.ClientConfig{Addresses: addresses, Dialer: doors.DialContext}))
 }
 
-// StartNode starts the process of a node, on the directory and ports of before. more are further arguments
-// of this one start.
+// StartNode starts or restarts a node's process. more holds extra arguments for this start only.
 func (s *Site) StartNode(n *Node, more ...string) error {
 	doors, err := s.doorsOf(n.ID)
 	if err != nil {
@@ -219,19 +218,19 @@ func (n *Node) spec() child.Node {
 	return child.Node{ID: n.ID, Name: "node " + n.ID, Data: n.Data, Log: n.Log, API: n.API, Raft: n.Raft}
 }
 
-// LostPart says that a part of what is on the node's disk is lost: it may come back with less than it had.
+// LostPart records that the node's disk was damaged, so that the checkers allow it to restart with
+// less data.
 func (n *Node) LostPart() { n.disk.Add(1) }
 
-// KeepLog keeps a copy of the log of a node that does not run, for the judgement: what can be read of it has to
-// be what the cluster committed.
+// KeepLog copies a stopped node's damaged log. The checkers verify that every readable entry in it
+// matches the committed log.
 func (s *Site) KeepLog(n *Node) error {
 	dir := filepath.Join(s.cfg.Dir, fmt.Sprintf("%s-damaged-%d", n.ID, len(s.Damaged)+1))
 	s.Damaged = append(s.Damaged, dir)
 	return os.CopyFS(filepath.Join(dir, "raft"), os.DirFS(filepath.Join(n.Data, "raft")))
 }
 
-// ReplaceDisk gives a node that does not run an empty disk in the place of its own: started again, it joins the
-// cluster anew.
+// ReplaceDisk deletes a stopped node's data. When restarted, the node rejoins the cluster.
 func (s *Site) ReplaceDisk(n *Node) error {
 	n.disk.Add(1)
 	return os.RemoveAll(n.Data)
@@ -264,7 +263,7 @@ func (s *Site) Start(ctx context.Context) error {
 	if _, err := s.AwaitLeader(ctx); err != nil {
 		return err
 	}
-	if err := s.secrets.close(ctx, s.look); err != nil {
+	if err := s.secrets.requireTokens(ctx, s.direct); err != nil {
 		return err
 	}
 	for _, w := range s.Workers {
@@ -275,7 +274,7 @@ func (s *Site) Start(ctx context.Context) error {
 	return nil
 }
 
-// Status asks one node, past the network of the run, what it knows of the cluster. It is safe for
+// Status returns one node's view of the cluster, bypassing network faults. It is safe for
 // concurrent use.
 func (s *Site) Status(ctx context.Context, n *Node) (*apiv1.ClusterStatusResponse, error) {
 	api, err := s.API(n)
@@ -289,10 +288,10 @@ func (s *Site) Status(ctx context.Context, n *Node) (*apiv1.ClusterStatusRespons
 	return answer.Msg, nil
 }
 
-// API is one node's API, past the network of the run.
-func (s *Site) API(n *Node) (apiv1connect.FanfoldClient, error) { return s.look.At(n.API) }
+// API returns a client for one node that bypasses network faults.
+func (s *Site) API(n *Node) (apiv1connect.FanfoldClient, error) { return s.direct.At(n.API) }
 
-// Leader returns the node that says that it leads, or nil. Of two it is the one of the later term.
+// Leader returns the node that claims to lead, or nil. If several do, the highest term wins.
 func (s *Site) Leader(ctx context.Context) *Node {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -309,14 +308,14 @@ func (s *Site) Leader(ctx context.Context) *Node {
 	return leader
 }
 
-// AwaitLeader waits until one of the nodes of the run leads. A node that a workload has added (membership) is
-// asked to hand leadership over: nemeses strike the run's own.
+// AwaitLeader waits until one of s.Nodes leads. A leader that a workload has added is asked to
+// transfer leadership, because nemeses target only s.Nodes.
 func (s *Site) AwaitLeader(ctx context.Context) (*Node, error) {
 	var leader *Node
 	found := child.Poll(ctx, func() bool {
 		leader = s.Leader(ctx)
 		if leader == nil {
-			s.callBack(ctx)
+			s.reclaimLeadership(ctx)
 		}
 		return leader != nil
 	})
@@ -326,9 +325,9 @@ func (s *Site) AwaitLeader(ctx context.Context) (*Node, error) {
 	return leader, nil
 }
 
-// callBack asks a leader that is none of the run's nodes to hand over to one of them. It may be refused, or be
-// late: who waits for a leader asks again.
-func (s *Site) callBack(ctx context.Context) {
+// reclaimLeadership asks a leader outside s.Nodes to transfer leadership to one of them. It ignores
+// failures, because the caller polls.
+func (s *Site) reclaimLeadership(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	for _, n := range s.Nodes {
@@ -339,14 +338,14 @@ func (s *Site) callBack(ctx context.Context) {
 		if err != nil || st.GetLeaderId() == "" || st.GetLeaderAddress() == "" || slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.ID == st.GetLeaderId() }) {
 			continue
 		}
-		if api, err := s.look.At(st.GetLeaderAddress()); err == nil {
+		if api, err := s.direct.At(st.GetLeaderAddress()); err == nil {
 			_, _ = api.TransferLeadership(ctx, connect.NewRequest(&apiv1.TransferLeadershipRequest{To: n.ID}))
 		}
 		return
 	}
 }
 
-// Hosts are the names of all nodes, workers and the clients' host.
+// Hosts returns the host names of the nodes, the workers and the clients.
 func (s *Site) Hosts() (all []string) {
 	for _, n := range s.Nodes {
 		all = append(all, n.ID)
@@ -357,7 +356,7 @@ func (s *Site) Hosts() (all []string) {
 	return append(all, Client)
 }
 
-// StopWorkers asks all workers to hand back what they hold and to end.
+// StopWorkers stops all workers gracefully, so that they release their tasks.
 func (s *Site) StopWorkers(ctx context.Context) error {
 	var all []*child.Process
 	for _, w := range s.Workers {
@@ -366,7 +365,7 @@ func (s *Site) StopWorkers(ctx context.Context) error {
 	return child.StopAll(ctx, all)
 }
 
-// StopNodes asks all nodes to end.
+// StopNodes stops all nodes gracefully.
 func (s *Site) StopNodes(ctx context.Context) error {
 	var all []*child.Process
 	for _, n := range s.Nodes {
@@ -375,7 +374,7 @@ func (s *Site) StopNodes(ctx context.Context) error {
 	return child.StopAll(ctx, all)
 }
 
-// Close ends what still runs, and the network.
+// Close kills the remaining processes and closes the network.
 func (s *Site) Close() error {
 	for _, n := range s.Nodes {
 		if n.Process != nil && n.Process.Running() {
@@ -389,7 +388,7 @@ func (s *Site) Close() error {
 	}
 	s.closeSpares()
 	_ = s.proxy.close() // the run is over
-	err := s.look.Close()
+	err := s.direct.Close()
 	if errors.Is(err, net.ErrClosed) {
 		err = nil
 	}

@@ -10,12 +10,12 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// Spare is a place for nodes that join and leave while the founders stay. Each node in it has an identity and a
-// disk of its own. Nemeses leave it alone: it is used by the workload's goroutine.
+// Spare is a slot for nodes that join and leave the cluster. Each node in it gets a new ID and data
+// directory. Nemeses ignore spares, because the workload's goroutine owns them.
 type Spare struct {
 	Place     string // the name of its host in the network
 	API, Raft string
-	// ID is the node that is there, or was there last; "" before the first.
+	// ID is the current or most recent node, or "" before the first Join.
 	ID      string
 	Process *child.Process
 	log     string
@@ -25,16 +25,16 @@ type Spare struct {
 // Former is a node that has left the cluster.
 type Former struct {
 	ID, Data, Archive string
-	Applied           uint64 // what it had applied at least: all that is known to be committed in its log
+	Applied           uint64 // its log is known to be committed up to this index
 }
 
-// dirs are where the node that is in the place has its data, and what it cuts from its log.
+// dirs returns the data and archive directories of the slot's current node.
 func (s *Site) dirs(p *Spare) (data, archive string) {
 	data = filepath.Join(s.cfg.Dir, p.ID)
 	return data, data + "-cut"
 }
 
-// Join starts a node with a new identity and an empty disk in a place, which asks the founders to take it in.
+// Join starts a new node in a slot. It joins the cluster through the initial nodes.
 func (s *Site) Join(p *Spare) error {
 	doors, err := s.doorsOf(p.Place)
 	if err != nil {
@@ -53,13 +53,13 @@ func (s *Site) Join(p *Spare) error {
 	return err
 }
 
-// Leave ends the process of a node that has left the cluster, and keeps what is to be judged of it. applied is what
-// it had applied at least.
+// Leave stops a node that has been removed from the cluster, and adds it to s.Formers for the
+// checkers. applied is a lower bound on its applied index.
 func (s *Site) Leave(ctx context.Context, p *Spare, applied uint64) error {
 	var err error
 	if p.Process.Running() {
 		err = p.Process.Stop(ctx)
-		if p.Process.ExitCode() == cluster.ExitRemoved { // it has heard of it
+		if p.Process.ExitCode() == cluster.ExitRemoved { // it noticed its removal
 			err = nil
 		}
 	}
@@ -69,7 +69,7 @@ func (s *Site) Leave(ctx context.Context, p *Spare, applied uint64) error {
 	return err
 }
 
-// closeSpares ends what still runs in the places.
+// closeSpares kills the nodes that are still running in spare slots.
 func (s *Site) closeSpares() {
 	for _, p := range s.Spares {
 		if p.Process != nil && p.Process.Running() {

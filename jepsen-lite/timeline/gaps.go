@@ -1,5 +1,5 @@
-// Package timeline puts what is known of a run on one clock: when nothing succeeded, who led, how much was
-// done and how long it took.
+// Package timeline derives time series from a run: availability gaps, recovery times, leader
+// changes, throughput and latency.
 package timeline
 
 import (
@@ -17,14 +17,15 @@ const GapLeast = time.Second
 type Gap struct {
 	Begin time.Duration `json:"begin"`
 	End   time.Duration `json:"end"`
-	// Faults are the nemeses that were at work within it, or whose healing came less than GapLeast before it.
+	// Faults names the nemeses that were active during the gap, or were healed less than GapLeast
+	// before it.
 	Faults []string `json:"faults,omitempty"`
 }
 
 // Length is how long the gap is.
 func (g Gap) Length() time.Duration { return g.End - g.Begin }
 
-// Gaps finds the gaps of at least GapLeast between the begin of the run and until.
+// Gaps returns the gaps of at least GapLeast between the start of the run and until.
 func Gaps(ops []history.Op, faults []evidence.Fault, until time.Duration) (gaps []Gap) {
 	var ends []time.Duration
 	for _, op := range ops {
@@ -53,7 +54,7 @@ func within(faults []evidence.Fault, g Gap) (names []string) {
 	return names
 }
 
-// Longest is the length of the longest of gaps; 0 when there is none.
+// Longest returns the length of the longest gap, or 0 if there is none.
 func Longest(gaps []Gap) (most time.Duration) {
 	for _, g := range gaps {
 		most = max(most, g.Length())

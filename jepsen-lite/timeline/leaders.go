@@ -6,15 +6,14 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// Leader is the begin of a term of which something was committed. A term in which nobody won, or whose
-// leader committed nothing, is not in the log.
+// Leader is the start of a term in the log. Terms without a committed entry do not appear.
 type Leader struct {
 	Term  uint64        `json:"term"`
 	Index uint64        `json:"index"` // the term's first entry
 	At    time.Duration `json:"at"`    // of its first command, by the leader's clock
 }
 
-// Leaders reads the terms off the log. start is when the run's clock was at zero.
+// Leaders returns the terms in the log. start is time zero of the run.
 func Leaders(entries []ledger.Entry, start time.Time) (leaders []Leader) {
 	timed := true
 	for _, e := range entries {

@@ -7,14 +7,14 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// Rate is what one kind of operation did in one slice of the run, by the time of its end.
+// Rate summarizes the operations of one kind that ended in one time bucket.
 type Rate struct {
 	OK, Fail, Unknown int
-	// P50, P99 and Max are of the durations of those that succeeded; 0 when none did.
+	// P50, P99 and Max are latencies of the successful operations, or 0 if there are none.
 	P50, P99, Max time.Duration
 }
 
-// Rates cuts the time up to until into slices of the given width.
+// Rates returns a Rate for each bucket of the given width, up to until.
 func Rates(ops []history.Op, kind string, width, until time.Duration) []Rate {
 	rates := make([]Rate, int((until+width-1)/width))
 	took := make([][]time.Duration, len(rates))
@@ -42,7 +42,7 @@ func Rates(ops []history.Op, kind string, width, until time.Duration) []Rate {
 	return rates
 }
 
-// Kinds are the kinds of the operations, by name.
+// Kinds returns the distinct kinds of the operations, sorted.
 func Kinds(ops []history.Op) (kinds []string) {
 	seen := map[string]bool{}
 	for _, op := range ops {

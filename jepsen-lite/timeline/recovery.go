@@ -13,11 +13,13 @@ type Recovery struct {
 	Nemesis string        `json:"nemesis"`
 	Healed  time.Duration `json:"healed"`
 	Took    time.Duration `json:"took"`
-	// Done is false when the next fault, or the end of the load, came first: Took is the time until then.
+	// Done is false if the next fault or the end of the load came first. Took is then the time
+	// until that.
 	Done bool `json:"done"`
 }
 
-// Recoveries are those of all faults that were healed before until, which are in the order of time.
+// Recoveries returns the recovery from each fault that was healed before until. faults must be in
+// time order.
 func Recoveries(ops []history.Op, faults []evidence.Fault, until time.Duration) (all []Recovery) {
 	var ends []time.Duration
 	for _, op := range ops {

@@ -5,12 +5,12 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 )
 
-// revive starts again what has ended by itself, and notes it: nothing may, but where a nemesis expects it.
+// revive records and restarts the processes that exited unexpectedly.
 func (t *trial) revive() error {
 	note := func(p *child.Process) bool {
 		err := p.Crashed()
 		if err != nil {
-			t.found.Exits = append(t.found.Exits, err.Error())
+			t.evidence.Exits = append(t.evidence.Exits, err.Error())
 		}
 		return err != nil
 	}
@@ -31,11 +31,11 @@ func (t *trial) revive() error {
 	return nil
 }
 
-// gone notes, and reports, whether a node that was to give its last word has ended by itself.
+// gone reports whether a node exited unexpectedly, and records the exit.
 func (t *trial) gone(n *site.Node) bool {
 	err := n.Process.Crashed()
 	if err != nil {
-		t.found.Exits = append(t.found.Exits, err.Error())
+		t.evidence.Exits = append(t.evidence.Exits, err.Error())
 	}
 	return err != nil
 }

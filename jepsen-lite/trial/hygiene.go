@@ -9,16 +9,16 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// readVitals reads what the nodes wrote of themselves: the last before the load began, and the last of all, when
-// workers and clients had gone.
+// readVitals returns two resource samples of each node: the last before the load, and the very
+// last, which is taken after workers and clients have disconnected.
 func (t *trial) readVitals() (all []evidence.NodeVitals, err error) {
-	began := t.found.Start.UnixMilli()
+	began := t.evidence.Start.UnixMilli()
 	for _, n := range t.site.Nodes {
 		v := evidence.NodeVitals{Node: n.ID, Bytes: map[string]int64{}}
 		err = errors.Join(err, scan(n.Vitals, func(_ int, line string) {
 			var now evidence.Vitals
 			if json.Unmarshal([]byte(line), &now) != nil {
-				return // of a process that was killed
+				return // a killed process left a torn line
 			}
 			if now.UnixMS <= began {
 				v.Before = now
@@ -33,7 +33,7 @@ func (t *trial) readVitals() (all []evidence.NodeVitals, err error) {
 	return all, err
 }
 
-// sizeOf is how many bytes the files below a directory have.
+// sizeOf returns the total size of the files below dir.
 func sizeOf(dir string) (bytes int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
@@ -41,7 +41,7 @@ func sizeOf(dir string) (bytes int64) {
 				bytes += info.Size()
 			}
 		}
-		return nil // what vanishes meanwhile has no size
+		return nil // skip files that are deleted during the walk
 	})
 	return bytes
 }

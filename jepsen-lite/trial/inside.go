@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 )
 
-// chooseNodes finds the binary that the nodes run, and refuses nemeses that it cannot have.
+// chooseNodes selects or builds the nodes' binary, and checks that it supports the nemeses.
 func (t *trial) chooseNodes(ctx context.Context) error {
 	t.breakable = t.Mode == Strained || slices.ContainsFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.Inside })
 	binary, kind := t.NodeBinary, inside.Kind{Faults: t.breakable, Race: t.Race}
@@ -34,8 +34,8 @@ func (t *trial) chooseNodes(ctx context.Context) error {
 	return nil
 }
 
-// nodeArgs are the settings of the nodes. Nodes with faults inside flush their state often, so that its disk is
-// busy, and give a hanging disk up before the run ends. A workload's own settings go before.
+// nodeArgs returns the nodes' flags. With fault injection, nodes flush often to keep the state's
+// disk busy, and use a short stall timeout. The workload's flags come last and take precedence.
 func (t *trial) nodeArgs() (args []string) {
 	if t.breakable && t.Mode != Strained {
 		args = []string{"--snapshot-threshold", "200", "--snapshot-interval", "500ms", "--stall-timeout", nemesis.StallTimeout.String()}

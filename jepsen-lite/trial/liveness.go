@@ -15,9 +15,13 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
-// Modes of a run. Safety strikes and heals at random, for ever; what heals by luck is not noticed. Liveness
-// strikes once, at a minority, does not heal, and demands progress. Quiet breaks nothing, and demands that the leader stays.
-// Strained demands that too, while all disks are slow, and however busy the machine is.
+// These are the modes of a run:
+//
+//   - Safety injects and heals faults at random. It can miss a stall that the next fault or healing
+//     happens to end.
+//   - Liveness injects one lasting fault that spares a majority, and requires progress.
+//   - Quiet injects no faults, and requires that the leader stays.
+//   - Strained is like Quiet with slow disks, and does not excuse an overloaded machine.
 const (
 	Safety   = "safety"
 	Liveness = "liveness"
@@ -26,26 +30,26 @@ const (
 )
 
 const (
-	// election is how long a follower waits before it stands for election (cluster.Config's default).
+	// election is the default election timeout of cluster.Config.
 	election = 500 * time.Millisecond
-	// patience is for machines that are loaded: what is bounded may take so many times as long.
-	patience = 3
-	// progressWithin bounds how long the cluster may stand still after a fault, or after its healing: three
-	// elections, and 2 s for clients to find out.
-	progressWithin = patience * (3*election + 2*time.Second)
-	// steadyFor is how long progress is demanded then, and steadyGap how long nothing may succeed within it.
+	// loadFactor multiplies all time limits, to allow for loaded machines.
+	loadFactor = 3
+	// progressWithin is how long the cluster may stall after a fault or its healing: three
+	// elections, plus 2 s for clients to find the leader.
+	progressWithin = loadFactor * (3*election + 2*time.Second)
+	// After that, progress must continue for steadyFor, with no gap longer than steadyGap.
 	steadyFor = 20 * time.Second
-	steadyGap = patience * timeline.GapLeast
+	steadyGap = loadFactor * timeline.GapLeast
 	warmUp    = 3 * time.Second
 )
 
-// lasting are the nemeses that leave a connected majority, so that they may stay.
+// lasting lists the nemeses that leave a connected majority, and so suit the Liveness mode.
 var lasting = []string{
 	"kill-leader", "kill-one", "kill-worker", "pause-leader", "pause-one", "pause-worker", "partition-one", "partition-leader", "partition-half",
 	"one-way-in", "one-way-out", "disk-hang", "disk-error",
 }
 
-// chooseMode checks the mode, and makes time for it.
+// chooseMode validates the mode, and extends the run if the mode needs more time.
 func (t *trial) chooseMode() error {
 	switch t.Mode {
 	case Safety:
@@ -66,22 +70,22 @@ func (t *trial) chooseMode() error {
 	return nil
 }
 
-// bound is within what the cluster has to go on after a fault that stays.
+// bound returns the time within which the cluster must make progress after a lasting fault.
 func (t *trial) bound() time.Duration {
 	if t.nemeses[0].Inside {
-		return progressWithin + nemesis.StallTimeout // until it is taken for one
+		return progressWithin + nemesis.StallTimeout // the node must first detect the disk failure
 	}
 	return progressWithin
 }
 
-// strikeForGood makes one fault happen, and undoes it only when the load has ended.
-func (t *trial) strikeForGood(working, ctx context.Context) error {
+// strikeUntilEnd injects one fault, and heals it only after the load has ended.
+func (t *trial) strikeUntilEnd(working, ctx context.Context) error {
 	r := rand.New(rand.NewPCG(t.Seed, 1<<32))
 	if !wait.Sleep(working, warmUp) {
 		return nil
 	}
 	nem := t.nemeses[0]
-	finding, cancel := context.WithTimeout(ctx, startPatience)
+	finding, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	target, heal, err := nem.Strike(finding, t.site, r)
 	if err != nil {
@@ -96,14 +100,14 @@ func (t *trial) strikeForGood(working, ctx context.Context) error {
 		return fmt.Errorf("nemesis %s: heal: %w", nem.Name, err)
 	}
 	t.Note("%6.1fs  healed: %s", t.history.Now().Seconds(), cmp.Or(effect, "it had NO effect"))
-	t.found.Faults = append(t.found.Faults, evidence.Fault{Nemesis: nem.Name, Target: target, Begin: begin, End: t.history.Now(), Effect: effect})
-	t.found.Settled = append(t.found.Settled, progress(t.history.Ops(), begin, loaded, t.bound())...)
+	t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{Nemesis: nem.Name, Target: target, Begin: begin, End: t.history.Now(), Effect: effect})
+	t.evidence.Settled = append(t.evidence.Settled, progress(t.history.Ops(), begin, loaded, t.bound())...)
 	return nil
 }
 
-// progress judges what clients achieved while a fault stayed.
+// progress checks that operations succeeded while a lasting fault was active.
 func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verdict {
-	soon := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("a minority is lost for good: an operation begun after it succeeds within %v (%d x (3 elections of %v + 2 s))", bound, patience, election), Count: 1}
+	soon := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("a minority is lost for good: an operation begun after it succeeds within %v (%d x (3 elections of %v + 2 s))", bound, loadFactor, election), Count: 1}
 	steady := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("and from then on some operation succeeds in any %v, for %v", steadyGap, steadyFor)}
 	first := end
 	for _, op := range ops {
@@ -135,13 +139,13 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 	return []evidence.Verdict{soon, steady}
 }
 
-// recovered judges how soon after each healing something succeeded.
+// recovered checks that an operation succeeded soon after each healing.
 func recovered(all []timeline.Recovery) evidence.Verdict {
-	v := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("after each healing an operation succeeds within %v (%d x (3 elections of %v + 2 s))", progressWithin, patience, election)}
+	v := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("after each healing an operation succeeds within %v (%d x (3 elections of %v + 2 s))", progressWithin, loadFactor, election)}
 	var longest time.Duration
 	for _, r := range all {
 		if !r.Done && r.Took < progressWithin {
-			continue // the next fault came before it was due
+			continue // the next fault came before the deadline
 		}
 		v.Count++
 		longest = max(longest, r.Took)

@@ -13,7 +13,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
-// chooseOlder finds the program that the nodes begin with, where a nemesis upgrades them, and refuses what that one lacks.
+// chooseOlder builds the older release that an upgrade nemesis starts from. It rejects options that
+// the release does not support.
 func (t *trial) chooseOlder(ctx context.Context) error {
 	var from []string
 	for _, n := range t.nemeses {
@@ -42,10 +43,10 @@ func (t *trial) chooseOlder(ctx context.Context) error {
 	return nil
 }
 
-// upgradeGap is how long nothing may succeed while nodes are replaced.
-const upgradeGap = patience * timeline.GapLeast
+// upgradeGap is the longest availability gap allowed during an upgrade.
+const upgradeGap = loadFactor * timeline.GapLeast
 
-// steady judges whether clients noticed an upgrade.
+// steady checks that the cluster stayed available during an upgrade.
 func (t *trial) steady(gaps []timeline.Gap) []evidence.Verdict {
 	at := slices.IndexFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.From != "" })
 	if at < 0 {
@@ -53,7 +54,7 @@ func (t *trial) steady(gaps []timeline.Gap) []evidence.Verdict {
 	}
 	v := evidence.Verdict{ID: "U2", Rule: fmt.Sprintf("while a cluster is upgraded, some operation succeeds in any %v", upgradeGap), Count: 1}
 	for _, g := range gaps {
-		if slices.Equal(g.Faults, []string{t.nemeses[at].Name}) && g.Length() > upgradeGap+t.found.Lag {
+		if slices.Equal(g.Faults, []string{t.nemeses[at].Name}) && g.Length() > upgradeGap+t.evidence.Lag {
 			v.Violate(fmt.Sprintf("nothing succeeded from %v to %v", g.Begin.Round(time.Millisecond), g.End.Round(time.Millisecond)))
 		}
 	}

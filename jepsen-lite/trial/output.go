@@ -12,17 +12,17 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
-// alarms are what no line of a process may say, whatever is done to it. A panic in a task's function is caught
-// by the worker, and reported as "panic:" within a field: these are at the begin of a line.
+// alarms are the prefixes that no output line may have, under any fault. Only line starts are
+// matched, because a worker logs a recovered handler panic as "panic:" inside a field.
 var alarms = []string{"panic:", "panic ", "fatal error:", "WARNING: DATA RACE", "unexpected fault address", "SIGSEGV", "runtime error:"}
 
 // isolated is what a node logs about a panic that it has survived.
 const isolated = "internal error in the state machine"
 
-// installed is what a node says when it has put the leader's state in the place of its own.
+// installed is what a node logs after it installs a snapshot.
 const installed = "the leader's state is installed"
 
-// readOutput reads what the processes wrote.
+// readOutput scans the log files of all nodes and workers.
 func (t *trial) readOutput() (evidence.Output, error) {
 	out := evidence.Output{Installs: map[string]int{}}
 	var errs []error
@@ -50,7 +50,7 @@ func note(out *evidence.Output, log string, number int, line string) {
 	}
 }
 
-// scan calls visit for every line of a file, which may be long.
+// scan calls visit for every line of a file. Lines may have any length.
 func scan(path string, visit func(number int, line string)) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

@@ -28,7 +28,7 @@ func (t *trial) strain(working, ctx context.Context) error {
 }
 
 func (t *trial) orderAll(ctx context.Context, o inside.Order) (slowed int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, stopPatience)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	for _, n := range t.site.Nodes {
 		effects, err := inside.Give(ctx, n.Faults, o)

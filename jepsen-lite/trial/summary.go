@@ -41,7 +41,7 @@ func (c *Config) again() string {
 	return strings.Join(words, " ") + fmt.Sprintf(" --nodes %d --workers %d --clients %d --time %v --seed %d", c.Nodes, c.Workers, c.Clients, c.Time, c.Seed)
 }
 
-// Summary is what a run came to.
+// Summary is the result of a run.
 type Summary struct {
 	Workload string   `json:"workload"`
 	Nemeses  []string `json:"nemeses"`
@@ -55,20 +55,19 @@ type Summary struct {
 	Entries    int                                `json:"entries"`
 	Faults     []evidence.Fault                   `json:"faults"`
 	Verdicts   []evidence.Verdict                 `json:"verdicts"`
-	// Submissions are what became of the keys that clients submitted.
+	// Submissions counts the submitted keys by outcome.
 	Submissions evidence.Submissions `json:"submissions"`
-	// Invalid says why the run proves nothing: a fault without effect, too little load.
+	// Invalid lists the reasons why the run is inconclusive, such as a fault without effect.
 	Invalid []string `json:"invalid,omitempty"`
-	// Gaps are the times of the load in which no client had a success.
+	// Gaps are the periods under load in which no operation succeeded.
 	Gaps       []timeline.Gap    `json:"gaps,omitempty"`
 	LongestGap time.Duration     `json:"longest_gap"`
 	Leaders    []timeline.Leader `json:"leaders"`
-	// Again is the command that repeats the run.
-	// Recoveries are how soon after each healing something succeeded.
+	// Recoveries holds the time from each healing to the next successful operation.
 	Recoveries []timeline.Recovery   `json:"recoveries,omitempty"`
 	Vitals     []evidence.NodeVitals `json:"vitals"`
 	Mode       string                `json:"mode"`
-	// Lag is how long the machine kept the runner itself from running, at most.
+	// Lag is the longest scheduling delay of the runner.
 	Lag   time.Duration `json:"lag"`
 	Again string        `json:"again"`
 	Dir   string        `json:"dir"`
@@ -84,7 +83,7 @@ func (s *Summary) Violated() bool {
 	return false
 }
 
-// Save writes the summary beside the evidence, as summary.json.
+// Save writes the summary to summary.json in the run's directory.
 func (s *Summary) Save() error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {

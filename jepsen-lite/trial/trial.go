@@ -1,4 +1,5 @@
-// Package trial runs a workload on a cluster that is being broken, and judges what came of it.
+// Package trial is the test runner. [Run] starts a cluster, runs one workload while nemeses inject
+// faults, heals the cluster, and checks the evidence. One such run is called a trial.
 package trial
 
 import (
@@ -31,32 +32,33 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Config says what to run. Zero means default.
+// Config configures a trial. Zero values select the defaults.
 type Config struct {
-	Nodes, Workers int           // 3 and 4
-	Clients        int           // 8
-	Rate           int           // tasks per second of the workload steady; 5,000
-	Workload       string        // "submit"
-	Nemeses        []string      // none: nothing goes wrong
-	Time           time.Duration // of the load; 30 s
-	Settle         time.Duration // for all jobs to end when everything is healed; 5 min
-	Seed           uint64        // 0: drawn
-	Mode           string        // Safety, Liveness, Quiet or Strained; Safety
-	Race           bool          // the nodes are built with the race detector
-	LogStore       string        // where the nodes keep their logs: "wal" or "bolt"; "wal"
+	Nodes, Workers int           // default 3 and 4
+	Clients        int           // default 8
+	Rate           int           // tasks per second in the steady workload; default 5,000
+	Workload       string        // default "submit"
+	Nemeses        []string      // default: no faults
+	Time           time.Duration // duration of the load; default 30 s
+	Settle         time.Duration // time for all jobs to finish after healing; default 5 min
+	Seed           uint64        // default: random
+	Mode           string        // Safety (default), Liveness, Quiet or Strained
+	Race           bool          // build the nodes with the race detector
+	LogStore       string        // "wal" (default) or "bolt"
 	Proxy          bool          // clients and workers reach the nodes only through an HTTP load balancer
-	Secure         bool          // the cluster asks for certificates and tokens
-	Dir            string        // empty directory for everything that the run leaves
+	Secure         bool          // enable mutual TLS and tokens
+	Dir            string        // empty directory for the run's artifacts
 	// Command starts a process of the run: an executable, and the arguments before the sub-command.
 	Command []string
-	// NodeBinary is a jepsen-lite that the nodes run instead: for nemeses inside the nodes one built with the
-	// tag chaos. "": Command's, or one that is built when a nemesis needs it.
+	// NodeBinary is the jepsen-lite binary for the nodes. Faults inside nodes need one built with
+	// the chaos tag. By default the nodes use Command, or a binary built on demand.
 	NodeBinary string
-	// BuildDir is where that one is built, for many trials that share it. "": Dir.
+	// BuildDir is where a binary is built on demand, so that trials can share it. The default is
+	// Dir.
 	BuildDir string
-	// Program is how people start it: the words before "run".
+	// Program is the command line up to "run", for the command that repeats the trial.
 	Program string
-	Note    func(format string, args ...any) // what happens, for people
+	Note    func(format string, args ...any) // prints progress messages
 }
 
 func (c Config) withDefaults() Config {
@@ -65,7 +67,7 @@ func (c Config) withDefaults() Config {
 	c.Rate = cmp.Or(c.Rate, workload.SteadyRate)
 	c.Mode, c.LogStore = cmp.Or(c.Mode, Safety), cmp.Or(c.LogStore, "wal")
 	c.Program = cmp.Or(c.Program, "go run ./jepsen-lite")
-	c.Time, c.Settle = cmp.Or(c.Time, 30*time.Second), cmp.Or(c.Settle, settlePatience)
+	c.Time, c.Settle = cmp.Or(c.Time, 30*time.Second), cmp.Or(c.Settle, settleTimeout)
 	for c.Seed == 0 {
 		c.Seed = rand.Uint64N(1 << 32)
 	}
@@ -76,41 +78,43 @@ func (c Config) withDefaults() Config {
 }
 
 const (
-	startPatience = 60 * time.Second
-	// settlePatience is long, for machines that do much beside: three nodes that get a tenth of a core elect
-	// leaders that step down again. How soon a cluster goes on is told by the gaps, and asked for by liveness runs.
-	settlePatience = 5 * time.Minute
-	stopPatience   = 20 * time.Second
-	// mostRate bounds the calls that are under way at a time, each with a goroutine.
-	mostRate = 50_000
-	// leastOps is how many operations have to succeed for a run to prove anything.
-	leastOps = 50
+	startTimeout = 60 * time.Second
+	// settleTimeout is generous because of loaded machines, where three nodes with a tenth of a
+	// core keep losing their leader. Recovery time is checked separately, by the gaps and the
+	// Liveness mode.
+	settleTimeout = 5 * time.Minute
+	stopTimeout   = 20 * time.Second
+	// maxRate limits Config.Rate, and with it the calls in flight, each of which has a goroutine.
+	maxRate = 50_000
+	// minOps is the number of successful operations below which a run is inconclusive.
+	minOps = 50
 )
 
-// trial is a run under way.
+// trial is the state of a run.
 type trial struct {
 	Config
-	work    workload.Workload
-	nemeses []nemesis.Nemesis
-	site    *site.Site
-	client  *sdk.Client
-	history *history.Recorder
-	found   evidence.Evidence
+	work     workload.Workload
+	nemeses  []nemesis.Nemesis
+	site     *site.Site
+	client   *sdk.Client
+	history  *history.Recorder
+	evidence evidence.Evidence
 
-	nodeCommand []string // nil: Command
-	older       []string // what the nodes begin with; nil: nodeCommand
-	breakable   bool     // a nemesis inside the nodes is among them
+	nodeCommand []string // nil to use Command
+	older       []string // older release that the nodes start with, or nil
+	breakable   bool     // the nodes need in-process fault injection
 }
 
-// Run runs one trial. An error means that it could not be run or judged; what it found is in the summary.
+// Run runs one trial. Violations are reported in the summary. An error means that the trial could
+// not be completed or checked.
 func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 	t := &trial{Config: c.withDefaults()}
-	t.found.Dir = t.Dir
+	t.evidence.Dir = t.Dir
 	if _, err := cluster.LogsIn(t.LogStore); err != nil {
 		return nil, err
 	}
-	if t.Rate < 1 || t.Rate > mostRate {
-		return nil, fmt.Errorf("--rate %d: from 1 to %d tasks can come every second", t.Rate, mostRate)
+	if t.Rate < 1 || t.Rate > maxRate {
+		return nil, fmt.Errorf("--rate %d: from 1 to %d tasks can come every second", t.Rate, maxRate)
 	}
 	if t.work, err = workload.Find(t.Workload); err != nil {
 		return nil, err
@@ -118,7 +122,7 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 	if t.nemeses, err = nemesis.Find(t.Nemeses); err != nil {
 		return nil, err
 	}
-	t.found.Moves, t.found.Strained = t.work.Moves, t.Mode == Strained
+	t.evidence.Moves, t.evidence.Strained = t.work.Moves, t.Mode == Strained
 	t.Secure = t.Secure || slices.ContainsFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.Secure })
 	if err := t.chooseMode(); err != nil {
 		return nil, err
@@ -136,7 +140,8 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 	return t.judge(ctx, time.Since(began))
 }
 
-// load runs the processes from start to end, and gathers the evidence that only they can give.
+// load starts the cluster, runs the workload and the nemeses, collects the evidence that needs live
+// nodes, and stops the cluster.
 func (t *trial) load(ctx context.Context) (err error) {
 	t.site, err = site.New(site.Config{
 		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, Command: t.Command, NodeCommand: t.nodeCommand, OlderCommand: t.older, OlderWorkers: t.older != nil && !t.work.OwnOnly, Breakable: t.breakable, Secure: t.Secure, Proxy: t.Proxy,
@@ -146,7 +151,7 @@ func (t *trial) load(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, t.site.Close()) }()
-	ready, cancel := context.WithTimeout(ctx, startPatience)
+	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := t.site.Start(ready); err != nil {
 		return err
@@ -171,11 +176,11 @@ func (t *trial) load(ctx context.Context) (err error) {
 	watching.Go(func() { t.watch(watched) })
 	both.Go(func() {
 		workErr = t.work.Run(working, load)
-		t.found.Load = t.history.Now() // the last strike may be healed later
+		t.evidence.Load = t.history.Now() // the last fault may be healed later
 	})
 	both.Go(func() { faultErr = t.strike(working, ctx) })
 	both.Wait()
-	t.found.Start = t.history.Start()
+	t.evidence.Start = t.history.Start()
 	if err := errors.Join(workErr, faultErr); err != nil {
 		return err
 	}
@@ -189,13 +194,14 @@ func (t *trial) load(ctx context.Context) (err error) {
 	if err := t.work.Settle(settling, load); err != nil {
 		settled.Violate(err.Error())
 	}
-	t.found.Settled = append(t.found.Settled, settled)
+	t.evidence.Settled = append(t.evidence.Settled, settled)
 	unwatch()
 	watching.Wait()
 	return t.finish(ctx)
 }
 
-// strike lets the nemeses act one after another, in random order and with random pauses, all from the seed.
+// strike injects faults until working is done. In Safety mode it runs each nemesis once and then
+// picks at random, one fault at a time. The seed determines the order and the pauses.
 func (t *trial) strike(working, ctx context.Context) error {
 	switch {
 	case t.Mode == Strained:
@@ -203,7 +209,7 @@ func (t *trial) strike(working, ctx context.Context) error {
 	case len(t.nemeses) == 0:
 		return nil
 	case t.Mode == Liveness:
-		return t.strikeForGood(working, ctx)
+		return t.strikeUntilEnd(working, ctx)
 	}
 	r := rand.New(rand.NewPCG(t.Seed, 1<<32))
 	between := func(least, most time.Duration) time.Duration {
@@ -214,7 +220,7 @@ func (t *trial) strike(working, ctx context.Context) error {
 		if n >= len(t.nemeses) {
 			nem = t.nemeses[r.IntN(len(t.nemeses))]
 		}
-		finding, cancel := context.WithTimeout(ctx, startPatience)
+		finding, cancel := context.WithTimeout(ctx, startTimeout)
 		begin := t.history.Now()
 		target, heal, err := nem.Strike(finding, t.site, r)
 		cancel()
@@ -229,59 +235,60 @@ func (t *trial) strike(working, ctx context.Context) error {
 		}
 		end := t.history.Now()
 		t.Note("%6.1fs  healed: %s", end.Seconds(), cmp.Or(effect, "it had NO effect"))
-		t.found.Faults = append(t.found.Faults, evidence.Fault{Nemesis: nem.Name, Target: target, Begin: begin, End: end, Effect: effect})
+		t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{Nemesis: nem.Name, Target: target, Begin: begin, End: end, Effect: effect})
 	}
 	return nil
 }
 
-// prove counts what a strike says of the invariant that its nemesis puts to the test, and returns an error that
-// says nothing of it.
+// prove records the result of a nemesis that checks its own invariant. A *nemesis.Broken error
+// becomes a violation, and any other error is returned.
 func (t *trial) prove(nem nemesis.Nemesis, err error) error {
 	if nem.Proves == nil {
 		return err
 	}
-	i := slices.IndexFunc(t.found.Settled, func(v evidence.Verdict) bool { return v.ID == nem.Proves.ID && v.Rule == nem.Proves.Text })
+	i := slices.IndexFunc(t.evidence.Settled, func(v evidence.Verdict) bool { return v.ID == nem.Proves.ID && v.Rule == nem.Proves.Text })
 	if i < 0 {
-		i = len(t.found.Settled)
-		t.found.Settled = append(t.found.Settled, evidence.Verdict{ID: nem.Proves.ID, Rule: nem.Proves.Text})
+		i = len(t.evidence.Settled)
+		t.evidence.Settled = append(t.evidence.Settled, evidence.Verdict{ID: nem.Proves.ID, Rule: nem.Proves.Text})
 	}
-	t.found.Settled[i].Count++
+	t.evidence.Settled[i].Count++
 	var broken *nemesis.Broken
 	if errors.As(err, &broken) {
 		t.Note("BROKEN: %v", err)
-		t.found.Settled[i].Violate(broken.What)
+		t.evidence.Settled[i].Violate(broken.What)
 		return nil
 	}
 	return err
 }
 
-// finish asks the healed nodes for their last word, and stops everything. A cluster that has not settled may be unable
-// to take the command that asks for hashes: it is judged by what its nodes have applied.
+// finish collects the nodes' final hashes and counters, and stops all processes. A cluster that has
+// not settled may be unable to commit the hash command. It is then checked up to the highest index
+// that a node applied.
 func (t *trial) finish(ctx context.Context) error {
-	patience, settled := settlePatience, true
-	for i := range t.found.Settled {
-		v := &t.found.Settled[i]
+	timeout, settled := settleTimeout, true
+	for i := range t.evidence.Settled {
+		v := &t.evidence.Settled[i]
 		settled = settled && (v.ID != "L1" || v.Held())
 	}
 	if !settled {
-		patience = t.Settle
+		timeout = t.Settle
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if err := t.revive(); err != nil {
 		return err
 	}
 	if err := t.site.StopWorkers(ctx); err != nil {
-		t.found.Exits = append(t.found.Exits, err.Error())
+		t.evidence.Exits = append(t.evidence.Exits, err.Error())
 	}
-	asked, cancel := context.WithTimeout(ctx, patience/2)
+	asked, cancel := context.WithTimeout(ctx, timeout/2)
 	defer cancel()
 	hashed := t.hashes(asked)
 	if hashed != nil && settled {
 		return hashed
 	}
 	for _, n := range t.site.Nodes {
-		looking, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopPatience)
+		looking, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 		st, err := t.site.Status(looking, n)
 		cancel()
 		if err != nil && (t.gone(n) || !settled) {
@@ -290,21 +297,21 @@ func (t *trial) finish(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("node %s after healing: %w", n.ID, err)
 		}
-		t.found.Counters = st.GetCounters()
+		t.evidence.Counters = st.GetCounters()
 		if hashed != nil {
-			t.found.FinalIndex = max(t.found.FinalIndex, st.GetAppliedIndex())
+			t.evidence.FinalIndex = max(t.evidence.FinalIndex, st.GetAppliedIndex())
 		}
 	}
-	stopping, cancel := context.WithTimeout(ctx, stopPatience)
+	stopping, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	if err := t.site.StopNodes(stopping); err != nil {
-		t.found.Exits = append(t.found.Exits, err.Error())
+		t.evidence.Exits = append(t.evidence.Exits, err.Error())
 	}
 	return nil
 }
 
-// hashes makes every node compute its state's hash at one index. A node that a snapshot takes past that index never
-// applies the command and knows no hash: then all are asked anew, at a later index.
+// hashes collects every node's state hash at one index. A node that skips that index by installing
+// a snapshot has no hash, and then hashes tries again at a later index.
 func (t *trial) hashes(ctx context.Context) error {
 	const tries = 3
 	for n := 1; ; n++ {
@@ -329,7 +336,7 @@ func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 		return false, fmt.Errorf("ask for the state's hash: %w", err)
 	}
 	all = true
-	t.found.Final, t.found.FinalIndex = map[string]string{}, index
+	t.evidence.Final, t.evidence.FinalIndex = map[string]string{}, index
 	for _, n := range t.site.Nodes {
 		hash, err := t.hash(ctx, n, index)
 		if err != nil && t.gone(n) {
@@ -338,14 +345,14 @@ func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 		if err != nil {
 			return false, fmt.Errorf("the hash of node %s: %w", n.ID, err)
 		}
-		t.found.Final[n.ID] = hash
+		t.evidence.Final[n.ID] = hash
 		all = all && hash != ""
 	}
 	return all, nil
 }
 
-// hash asks one node, and again while it cannot be reached: it may have come back just now, and the client hold
-// a connection to its former life.
+// hash fetches one node's hash, and retries while the node is unavailable. It may have just
+// restarted, and the client may still hold a connection to the old process.
 func (t *trial) hash(ctx context.Context, n *site.Node, index uint64) (string, error) {
 	api, err := t.site.API(n)
 	if err != nil {
@@ -373,68 +380,68 @@ func (t *trial) hash(ctx context.Context, n *site.Node, index uint64) (string, e
 func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error) {
 	var nodes []ledger.Node
 	for _, n := range t.site.Nodes {
-		nodes = append(nodes, ledger.Node{ID: n.ID, Data: n.Data, Archive: n.Archive, Applied: t.found.FinalIndex})
+		nodes = append(nodes, ledger.Node{ID: n.ID, Data: n.Data, Archive: n.Archive, Applied: t.evidence.FinalIndex})
 	}
 	for _, f := range t.site.Formers {
 		nodes = append(nodes, ledger.Node{ID: f.ID, Data: f.Data, Archive: f.Archive, Applied: f.Applied, Left: true})
 	}
-	book, err := ledger.Read(ctx, nodes, false)
-	if book != nil {
-		defer book.Close()
+	replay, err := ledger.Read(ctx, nodes, false)
+	if replay != nil {
+		defer replay.Close()
 	}
 	if err != nil {
 		return nil, err
 	}
-	book.ReadDamaged(ctx, t.site.Damaged)
-	t.found.Ledger, t.found.Ops, t.found.Duration = book, t.history.Ops(), took
-	if t.found.Output, err = t.readOutput(); err != nil {
+	replay.ReadDamaged(ctx, t.site.Damaged)
+	t.evidence.Ledger, t.evidence.Ops, t.evidence.Duration = replay, t.history.Ops(), took
+	if t.evidence.Output, err = t.readOutput(); err != nil {
 		return nil, err
 	}
-	if t.found.Vitals, err = t.readVitals(); err != nil {
+	if t.evidence.Vitals, err = t.readVitals(); err != nil {
 		return nil, err
 	}
 	s := &Summary{
 		Workload: t.Workload, Nemeses: t.Nemeses, Nodes: t.Nodes, Workers: t.Workers, LogStore: t.LogStore, Seed: t.Seed, Seconds: took.Seconds(),
-		Operations: count(t.found.Ops), Entries: len(book.Entries), Faults: t.found.Faults, Dir: t.Dir,
+		Operations: count(t.evidence.Ops), Entries: len(replay.Entries), Faults: t.evidence.Faults, Dir: t.Dir,
 		Again: t.again(),
 	}
-	s.Recoveries = timeline.Recoveries(t.found.Ops, t.found.Faults, t.found.Load)
+	s.Recoveries = timeline.Recoveries(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
 	if t.Mode == Safety && len(t.nemeses) > 0 {
-		t.found.Settled = append(t.found.Settled, recovered(s.Recoveries))
+		t.evidence.Settled = append(t.evidence.Settled, recovered(s.Recoveries))
 	}
-	s.Mode, s.Vitals, s.Lag = t.Mode, t.found.Vitals, t.found.Lag
-	s.Verdicts = append(append(t.found.Settled, checker.Check(&t.found)...), t.work.Check(&t.found)...)
-	s.Gaps = timeline.Gaps(t.found.Ops, t.found.Faults, t.found.Load)
+	s.Mode, s.Vitals, s.Lag = t.Mode, t.evidence.Vitals, t.evidence.Lag
+	s.Verdicts = append(append(t.evidence.Settled, checker.Check(&t.evidence)...), t.work.Check(&t.evidence)...)
+	s.Gaps = timeline.Gaps(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
 	s.Verdicts = append(s.Verdicts, t.steady(s.Gaps)...)
-	s.Submissions = t.found.Submissions
+	s.Submissions = t.evidence.Submissions
 	s.Invalid = t.validity()
 	s.LongestGap = timeline.Longest(s.Gaps)
-	s.Leaders = timeline.Leaders(book.Entries, t.found.Start)
+	s.Leaders = timeline.Leaders(replay.Entries, t.evidence.Start)
 	return s, report.Write(filepath.Join(t.Dir, "report.html"), report.Run{
 		Workload: s.Workload, Nemeses: s.Nemeses, Nodes: s.Nodes, Workers: s.Workers, LogStore: s.LogStore, Seed: s.Seed, Seconds: s.Seconds, Again: s.Again,
 		Verdicts: s.Verdicts, Invalid: s.Invalid, Submissions: s.Submissions, Gaps: s.Gaps, Leaders: s.Leaders,
-	}, &t.found)
+	}, &t.evidence)
 }
 
-// validity says why a run proves nothing.
+// validity returns the reasons why the run is inconclusive, if any.
 func (t *trial) validity() (why []string) {
 	ok := 0
-	for _, op := range t.found.Ops {
+	for _, op := range t.evidence.Ops {
 		if op.Outcome == history.OK {
 			ok++
 		}
 	}
-	if ok < leastOps {
+	if ok < minOps {
 		why = append(why, "only "+strconv.Itoa(ok)+" operations succeeded: too little load to prove anything")
 	}
-	if starved := checker.Starved(&t.found); t.Mode == Quiet && starved != "" {
+	if starved := checker.Starved(&t.evidence); t.Mode == Quiet && starved != "" {
 		why = append(why, "whether the leader stays cannot be judged: "+starved)
 	}
 	if t.work.Weak != nil {
-		why = append(why, t.work.Weak(&t.found)...)
+		why = append(why, t.work.Weak(&t.evidence)...)
 	}
 	struck := map[string]bool{}
-	for _, f := range t.found.Faults {
+	for _, f := range t.evidence.Faults {
 		struck[f.Nemesis] = struck[f.Nemesis] || f.Effect != ""
 	}
 	for _, n := range t.nemeses {

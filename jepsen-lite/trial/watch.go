@@ -17,15 +17,16 @@ import (
 const (
 	sampleEvery = 100 * time.Millisecond
 	probeEvery  = time.Second
-	// statusPatience bounds a question to a node, which may stand still.
-	statusPatience = time.Second
-	// probeShare is how many times longer than a hash took it is until the next.
+	// statusTimeout limits a request to a node, which may be paused.
+	statusTimeout = time.Second
+	// probeShare limits the cost of hashing: the next probe waits this many times as long as the
+	// last hash took.
 	probeShare = 20
-	// probePatience is how long a node may take to reach an index: one that is cut off is not waited for.
-	probePatience = 3 * time.Second
+	// probeTimeout is how long a node may take to reach the hashed index. It may be partitioned.
+	probeTimeout = 3 * time.Second
 )
 
-// watcher asks the nodes what they know, past the network of the run, from a goroutine for each.
+// watcher samples the nodes during a run, bypassing network faults.
 type watcher struct {
 	t *trial
 
@@ -36,7 +37,7 @@ type watcher struct {
 	slow    time.Duration
 }
 
-// watch observes the run until ctx ends, and leaves what it saw in the evidence.
+// watch samples the nodes until ctx is done, and stores the results in the evidence.
 func (t *trial) watch(ctx context.Context) {
 	w := &watcher{t: t}
 	var all sync.WaitGroup
@@ -44,15 +45,15 @@ func (t *trial) watch(ctx context.Context) {
 		all.Go(func() { w.sample(ctx, n) })
 	}
 	all.Go(func() { w.measureLag(ctx) })
-	if t.work.Hashes || t.older != nil { // two programs must come to the same state
+	if t.work.Hashes || t.older != nil { // old and new releases must reach the same state
 		all.Go(func() { w.probe(ctx) })
 	}
 	all.Wait()
 	slices.SortStableFunc(w.samples, func(a, b evidence.Sample) int { return int(a.At - b.At) })
-	t.found.Samples, t.found.Probes, t.found.Lag, t.found.Slow = w.samples, w.probes, w.lag, w.slow
+	t.evidence.Samples, t.evidence.Probes, t.evidence.Lag, t.evidence.Slow = w.samples, w.probes, w.lag, w.slow
 }
 
-// every calls do until ctx ends, with pauses between.
+// every calls do at once and then periodically, until ctx is done.
 func every(ctx context.Context, pause time.Duration, do func()) {
 	ticker := time.NewTicker(pause)
 	defer ticker.Stop()
@@ -69,11 +70,11 @@ func every(ctx context.Context, pause time.Duration, do func()) {
 func (w *watcher) sample(ctx context.Context, n *site.Node) {
 	every(ctx, sampleEvery, func() {
 		disk, began := n.Disk(), time.Now()
-		ctx, cancel := context.WithTimeout(ctx, statusPatience)
+		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
 		st, err := w.t.site.Status(ctx, n)
 		if err != nil || n.Disk() != disk {
-			return // it does not run, or is another node by now
+			return // it is down, or its disk was replaced meanwhile
 		}
 		s := evidence.Sample{
 			At: w.t.history.Now(), Node: n.ID, Disk: disk, Leader: st.GetLeaderId(), Term: st.GetTerm(),
@@ -85,7 +86,8 @@ func (w *watcher) sample(ctx context.Context, n *site.Node) {
 	})
 }
 
-// measureLag notices when this process, which has little to do, is kept from running: then so are the nodes.
+// measureLag records the scheduling delay of this mostly idle process, as an estimate of the nodes'
+// delay.
 func (w *watcher) measureLag(ctx context.Context) {
 	const step = 10 * time.Millisecond
 	last := time.Now()
@@ -98,9 +100,9 @@ func (w *watcher) measureLag(ctx context.Context) {
 	})
 }
 
-// probe has the state hashed at an index, and asks every node what it had there. A node that got over the
-// index by a snapshot never had it. Each reads its whole state for it: of a large one it is asked less often, so that the probes take no
-// processors from what is judged.
+// probe periodically commits a hash command and collects each node's hash. A node that skipped the
+// index by installing a snapshot has none. Hashing reads the whole state, so probes become rarer as
+// it grows, to leave the CPU to the test.
 func (w *watcher) probe(ctx context.Context) {
 	var asked sync.WaitGroup
 	defer asked.Wait()
@@ -111,7 +113,7 @@ func (w *watcher) probe(ctx context.Context) {
 			return
 		}
 		defer func() { next = began.Add(probeShare * time.Since(began)) }()
-		call, cancel := context.WithTimeout(ctx, statusPatience)
+		call, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
 		var index uint64
 		err := w.t.client.Call(call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
@@ -131,15 +133,15 @@ func (w *watcher) probe(ctx context.Context) {
 }
 
 func (w *watcher) hashOf(ctx context.Context, n *site.Node, index uint64) {
-	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	api, err := w.t.site.API(n)
 	if err != nil {
 		return
 	}
-	answer, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: int64(probePatience / time.Millisecond)}))
+	answer, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: int64(probeTimeout / time.Millisecond)}))
 	if err != nil || answer.Msg.GetHash() == "" {
-		return // it did not get there in time, or got over it
+		return // it has not reached the index, or skipped it
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -15,9 +15,9 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Each job of this workload is another graph, made of the number at the end of its key; what its tasks return,
-// and how often they fail first, is made of that number too (dag_fate.go). So the check can compute what
-// every job must come to, without the cluster.
+// The dag workload runs a different random graph in each job. The seed at the end of the job's key
+// determines the graph, its tasks' results and their failures (dag_tasks.go). So the checker can
+// compute each job's outcome without the cluster.
 func init() {
 	register(Workload{
 		Name:   "dag",
@@ -44,10 +44,10 @@ func runDAG(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// runGraph submits the graph of a key, waits for its end, and at times cancels it before, or runs it again
-// after a failure.
+// runGraph submits the graph for a key and waits for it. It sometimes cancels the job first, or
+// retries it after a failure.
 func runGraph(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
-	call, cancel := context.WithTimeout(ctx, 2*opTimeout) // a graph has some ten steps, one after another
+	call, cancel := context.WithTimeout(ctx, 2*opTimeout) // a graph has about ten sequential steps
 	defer cancel()
 	var job *sdk.Job[uint64]
 	_, err := l.Do(client, "submit", key, "", func() (string, error) {
@@ -73,7 +73,8 @@ func runGraph(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 	}
 }
 
-// awaitGraph waits for a job's end, and records it: its number, or how it ended and where.
+// awaitGraph waits for a job and records its result, or its terminal state and the step that
+// failed.
 func awaitGraph(ctx context.Context, l *Load, client string, job *sdk.Job[uint64]) (string, error) {
 	return l.Do(client, "await", job.ID(), "", func() (string, error) {
 		out, err := job.Await(ctx)
@@ -90,11 +91,11 @@ func submitGraph(ctx context.Context, c *sdk.Client, key string) (*sdk.Job[uint6
 	return sketchOf(seed).workflow().Submit(ctx, c, firstValue(seed), sdk.JobKey(key), sdk.Header(seedHeader, strconv.FormatUint(seed, 10)))
 }
 
-// seedOf reads the number off a key.
+// seedOf returns the seed at the end of a key.
 func seedOf(key string) uint64 {
 	seed, err := strconv.ParseUint(key[strings.LastIndexByte(key, '-')+1:], 10, 64)
 	if err != nil {
-		panic(err) // a key that this file did not make
+		panic(err) // runDAG generates all keys
 	}
 	return seed
 }

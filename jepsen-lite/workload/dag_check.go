@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// graphJob is what the log and the clients say of one job.
+// graphJob combines what the log and the history say about one job.
 type graphJob struct {
 	key      string
 	want     expected
@@ -25,7 +25,7 @@ type graphJob struct {
 	state    fsm.JobState
 }
 
-// checkDAG compares what each graph came to with what the oracle says.
+// checkDAG compares each job's outcome with the oracle's.
 func checkDAG(e *evidence.Evidence) []evidence.Verdict {
 	equal := evidence.Verdict{ID: "D4", Rule: "what a graph comes to is what an oracle computes from its input"}
 	policy := evidence.Verdict{ID: "D5", Rule: "a graph fails exactly when a step of it dies, and by that step; items that may die do not end it"}
@@ -84,7 +84,7 @@ func checkDAG(e *evidence.Evidence) []evidence.Verdict {
 	return []evidence.Verdict{equal, policy, stopped, tries}
 }
 
-// graphJobs gathers the jobs that the log has, by id.
+// graphJobs returns the jobs in the log, by ID.
 func graphJobs(e *evidence.Evidence) map[string]*graphJob {
 	jobs := map[string]*graphJob{}
 	canceled := map[string]bool{}

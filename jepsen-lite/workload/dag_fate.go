@@ -11,29 +11,30 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// fate is what becomes of a task: it is made of the job's seed, the step's name and the item.
-type fate struct {
+// failurePlan says how a task fails. It is derived from the job's seed, the step's name and the
+// item.
+type failurePlan struct {
 	fails  int  // attempts that fail before one succeeds
-	dies   bool // none succeeds
+	dies   bool // no attempt succeeds
 	panics bool // the failures are panics
-	final  bool // it dies of its first failure
+	final  bool // if it dies by an error, that error is permanent
 }
 
 // dagAttempts is how many attempts the tasks of a graph have.
 const dagAttempts = 4
 
-// fateOf decides a task's fate. Of one in how many tasks dies; 0: none.
-func fateOf(seed uint64, step string, shard uint64, mortal uint64) fate {
+// failurePlanOf returns a task's failure plan. One in mortal tasks dies, or none if mortal is 0.
+func failurePlanOf(seed uint64, step string, shard uint64, mortal uint64) failurePlan {
 	h := mix(seed, nameHash(step), shard, 1)
-	f := fate{panics: h>>16%4 == 0, final: h>>20%2 == 0, dies: mortal > 0 && mix(h, 2)%mortal == 0}
+	f := failurePlan{panics: h>>16%4 == 0, final: h>>20%2 == 0, dies: mortal > 0 && mix(h, 2)%mortal == 0}
 	if h%10 < 3 {
 		f.fails = 1 + int(h>>8%(dagAttempts-1))
 	}
 	return f
 }
 
-// failures is how many failed attempts of the task the log has when it has ended.
-func (f fate) failures() int {
+// failures returns the number of failed attempts that the log must show once the task has finished.
+func (f failurePlan) failures() int {
 	switch {
 	case f.dies && f.final && !f.panics:
 		return 1
@@ -43,8 +44,8 @@ func (f fate) failures() int {
 	return f.fails
 }
 
-// meet lets a task that runs meet its fate: nil when this attempt succeeds.
-func (f fate) meet(attempt int) error {
+// enact fails or panics as planned for an attempt, or returns nil if the attempt succeeds.
+func (f failurePlan) enact(attempt int) error {
 	if !f.dies && attempt > f.fails {
 		return nil
 	}
@@ -58,17 +59,17 @@ func (f fate) meet(attempt int) error {
 	return err
 }
 
-// One in so many steps and items dies; nodes of folds never do, because how many there are is the cluster's
-// affair.
+// One in this many steps and items dies, that is, fails permanently. Fold nodes never do, because
+// the cluster decides how many there are.
 const (
 	mortalSteps = 60
 	mortalItems = 40
 )
 
-// seedHeader is the header by which tasks know their job's seed.
+// seedHeader is the job header that passes the seed to tasks.
 const seedHeader = "chaos-seed"
 
-// task is a function of a graph: pure, but for its fate.
+// task returns a task that follows its failure plan, and otherwise computes a pure function.
 func task[In, Out any](name string, mortal uint64, pure func(step uint64, shard uint64, in In) Out) *sdk.Task[In, Out] {
 	return sdk.NewTask(name, func(ctx context.Context, in In) (out Out, err error) {
 		info := sdk.Info(ctx)
@@ -76,14 +77,14 @@ func task[In, Out any](name string, mortal uint64, pure func(step uint64, shard 
 		if err != nil {
 			return out, sdk.Permanent(errors.New("the job has no seed: " + err.Error()))
 		}
-		if err := fateOf(seed, info.Step, info.Shard, mortal).meet(info.Attempt); err != nil {
+		if err := failurePlanOf(seed, info.Step, info.Shard, mortal).enact(info.Attempt); err != nil {
 			return out, err
 		}
 		return pure(nameHash(info.Step), info.Shard, in), nil
 	}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: dagAttempts, First: 10 * time.Millisecond, Cap: 50 * time.Millisecond, CrashLimit: 1000}))
 }
 
-// mix makes one number of many.
+// mix hashes several numbers into one.
 func mix(all ...uint64) uint64 {
 	h := uint64(0x9e3779b97f4a7c15)
 	for _, x := range all {

@@ -6,24 +6,24 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// expected is what a graph must come to.
+// expected is the required outcome of a graph.
 type expected struct {
 	value uint64
-	// killers are the steps that die with all before them alive: the job fails by one of them. None: it
-	// succeeds, with value.
+	// killers are the steps that die although all their dependencies succeed. The job must fail at
+	// one of them. If there are none, it must succeed with value.
 	killers []string
-	// failures are how many failed attempts each task has when the job succeeds, by step and item; of folds
-	// nothing is said.
+	// failures is the number of failed attempts of each task in a successful job, by step and item.
+	// It omits folds.
 	failures map[string]map[uint64]int
 }
 
-// oracle computes a graph without a cluster.
+// oracle evaluates a graph without a cluster.
 type oracle struct {
 	seed uint64
 	expected
 }
 
-// number is the value of a line, or that it will never be there.
+// number is the result of a line. dead is set if the line or one of its dependencies failed.
 type number struct {
 	value uint64
 	dead  bool
@@ -39,9 +39,10 @@ func (s sketch) expect() expected {
 	return o.expected
 }
 
-// live meets the fate of a task all of whose parents are there, and reports whether it succeeds.
+// live records the failures of a task whose dependencies succeeded, and reports whether it
+// succeeds.
 func (o *oracle) live(step string, shard, mortal uint64) bool {
-	f := fateOf(o.seed, step, shard, mortal)
+	f := failurePlanOf(o.seed, step, shard, mortal)
 	if o.failures[step] == nil {
 		o.failures[step] = map[uint64]int{}
 	}
@@ -49,7 +50,7 @@ func (o *oracle) live(step string, shard, mortal uint64) bool {
 	return !f.dies
 }
 
-// step is the only task of a step: f is its value, which nobody asks for when a parent is dead.
+// step evaluates a single-task step with the function f. dead says that a dependency failed.
 func (o *oracle) step(step string, dead bool, f func(step, shard uint64) uint64) number {
 	if dead {
 		return number{dead: true}
@@ -61,7 +62,7 @@ func (o *oracle) step(step string, dead bool, f func(step, shard uint64) uint64)
 	return number{value: f(nameHash(step), 0)}
 }
 
-// each is a map over a list: what becomes of its items, and whether one of them died.
+// each evaluates a map step. It returns each item's outcome, and whether any item died.
 func each[In, Out any](o *oracle, step string, in []In, pure func(step, shard uint64, in In) Out) (out []sdk.Settled[Out], died bool) {
 	for i, x := range in {
 		s := sdk.Settled[Out]{Error: &sdk.SettledError{}}
@@ -74,7 +75,7 @@ func each[In, Out any](o *oracle, step string, in []In, pure func(step, shard ui
 	return out, died
 }
 
-// living are the values of the items that did not die.
+// living returns the values of the items that succeeded.
 func living[T any](in []sdk.Settled[T]) (out []T) {
 	for _, s := range in {
 		if s.Error == nil {
@@ -117,7 +118,7 @@ func (o *oracle) line(i int, l line, values []number) number {
 	return o.spread(l, name, fan.dead, list)
 }
 
-// spread is what follows on a list.
+// spread evaluates the map over a line's list, and the steps after it.
 func (o *oracle) spread(l line, name string, dead bool, list []uint64) number {
 	if dead {
 		return number{dead: true}

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// verb is what one line of a sketch does.
+// verb is the SDK construct that a line uses.
 type verb int
 
 const (
@@ -16,27 +16,27 @@ const (
 	zipVerb                  // two numbers -> number
 	joinVerb                 // three numbers -> number
 	eachVerb                 // number -> list -> number: fan, each, fold
-	tolerantVerb             // the same, where items that die go missing
-	settledVerb              // the same, where items that die are values
-	chunkVerb                // the same, over lists of lists
-	constVerb                // a list that is in the graph, each, fold to another type
+	tolerantVerb             // like eachVerb, but failed items are dropped
+	settledVerb              // like eachVerb, but failed items become values
+	chunkVerb                // like eachVerb, over chunks of the list
+	constVerb                // a constant list, each, and a fold to another type
 	verbs        = int(constVerb) + 1
 )
 
-// line is a part of a graph that gives one number. Its steps have names that begin with its own.
+// line is a group of steps that produces one number. The steps' names start with the line's name.
 type line struct {
 	verb  verb
-	args  []int // lines before it; 0 is the job's input
-	after []int // lines before it that it waits for
-	n     int   // how wide: parallelism, chunk, fan-in
+	args  []int // earlier lines that are its inputs; 0 is the job's input
+	after []int // earlier lines that it waits for
+	n     int   // parallelism, chunk size or fan-in
 }
 
 func (l line) name(i int) string { return "s" + strconv.Itoa(i) }
 
-// sketch is a random graph, from which both the workflow and what it must come to are made.
+// sketch describes a random graph. Both the workflow and its expected outcome derive from it.
 type sketch struct {
 	seed  uint64
-	lines []line // of which the first is the input, and the last joins the ends of all
+	lines []line // the first is the input, and the last waits for all others
 }
 
 func sketchOf(seed uint64) sketch {
@@ -55,7 +55,7 @@ func sketchOf(seed uint64) sketch {
 	last := len(s.lines) - 1
 	end := line{verb: joinVerb, args: []int{last, r.IntN(last + 1), r.IntN(last + 1)}}
 	for i := range s.lines[1:] {
-		end.after = append(end.after, i+1) // a step that nothing waits for is a mistake, to the SDK
+		end.after = append(end.after, i+1) // the SDK rejects a step that nothing waits for
 	}
 	s.lines = append(s.lines, end)
 	return s
@@ -76,7 +76,7 @@ func (l line) build(i int, refs []sdk.Ref[uint64], seed uint64) sdk.Ref[uint64] 
 	name, a := l.name(i), refs[l.args[0]]
 	first := []sdk.StepOption{sdk.StepName(name)}
 	for _, n := range l.after {
-		if n > 0 { // all wait for the input
+		if n > 0 { // the input is always available
 			first = append(first, sdk.After(refs[n]))
 		}
 	}

@@ -13,8 +13,8 @@ type trio struct {
 	C uint64 `json:"c"`
 }
 
-// affine is the function x -> M x + C. To compose such functions is associative, and not commutative: a fold
-// over them notices a value that is lost, doubled, or out of order.
+// affine is the function x -> M x + C. Composing such functions is associative but not commutative,
+// so a fold over them detects a lost, duplicated or reordered value.
 type affine struct {
 	M uint64 `json:"m"`
 	C uint64 `json:"c"`
@@ -22,7 +22,8 @@ type affine struct {
 
 func (a affine) then(b affine) affine { return affine{b.M * a.M, b.M*a.C + b.C} }
 
-// What the tasks compute, for the cluster and for the oracle.
+// stepOf and the following functions compute the tasks' results, for both the workers and the
+// oracle.
 func stepOf(step, _ uint64, in uint64) uint64 { return mix(step, in) }
 
 func pairOf(step, _ uint64, in sdk.Pair[uint64, uint64]) uint64 {
@@ -31,7 +32,7 @@ func pairOf(step, _ uint64, in sdk.Pair[uint64, uint64]) uint64 {
 
 func trioOf(step, _ uint64, in trio) uint64 { return mix(step, in.A, in.B, in.C) }
 
-// fanOf makes a list of 0 to 12.
+// fanOf returns a list of 0 to 12 numbers.
 func fanOf(step, _ uint64, in uint64) []uint64 {
 	all := make([]uint64, mix(step, in, 4)%13)
 	for i := range all {
@@ -75,7 +76,7 @@ func sumOf(_, _ uint64, in []uint64) (sum uint64) {
 
 func closeOf(step, _ uint64, in affine) uint64 { return mix(step, in.M, in.C) }
 
-// settledOf counts what died at its place.
+// settledOf hashes a map's results, including the positions of failed items.
 func settledOf(step, _ uint64, in []sdk.Settled[uint64]) uint64 {
 	h := step
 	for i, s := range in {
@@ -104,7 +105,7 @@ var (
 	dagSettled = task("chaos.dag.settled", mortalSteps, settledOf)
 	dagList    = task("chaos.dag.list", mortalSteps, listOf)
 
-	// dagNested is a workflow within the graphs.
+	// dagNested is a workflow that the graphs embed.
 	dagNested = sdk.NewWorkflow("chaos.dag.nested", func(in sdk.Ref[uint64]) sdk.Ref[uint64] {
 		left := sdk.Then(in, dagStep, sdk.StepName("left"))
 		right := sdk.Then(in, dagStep, sdk.StepName("right"))

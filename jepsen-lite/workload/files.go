@@ -21,10 +21,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// fileKeys is over how many keys the tokens of a job are spread.
+// fileKeys is the number of reduce keys in a job.
 const fileKeys = 7
 
-// fileTokens is a map-reduce whose tasks hand files to each other: every token of a job comes back under its key, once.
+// fileTokens is a map-reduce that shuffles through files. Its result must contain every token once,
+// under the token's key.
 var fileTokens = data.MapReduce("chaos.files", func(ctx context.Context, token string, emit func(string, string)) error {
 	if !wait.UpTo(ctx, 4*time.Millisecond) {
 		return context.Cause(ctx)
@@ -53,15 +54,15 @@ func init() {
 	})
 }
 
-// filesIn has the jobs of a run keep their files in its directory.
+// filesIn points the data store at the run's directory, and returns fileTokens.
 func filesIn(dir string) *data.Reduction[string, string, string, []string] {
 	if err := os.Setenv(data.AddressVariable, filepath.Join(dir, "store")); err != nil {
-		panic(err) // a directory with a NUL in its name
+		panic(err) // only a NUL in dir can cause this
 	}
 	return fileTokens
 }
 
-// fileHarms counts the files that were damaged, by directory of the run.
+// fileHarms counts the damaged files, by run directory.
 var fileHarms sync.Map
 
 func runFiles(ctx context.Context, l *Load) error {
@@ -102,7 +103,7 @@ func runFileJob(ctx context.Context, l *Load, client, key string) {
 	}
 }
 
-// awaitFiles reads a result whole.
+// awaitFiles waits for a job, and reads and records its whole result.
 func awaitFiles(ctx context.Context, l *Load, client, id string) error {
 	_, err := l.Do(client, "await", id, "", func() (string, error) {
 		table, err := fileTokens.Attach(l.Client, id).Await(ctx)
@@ -130,7 +131,7 @@ func settleFiles(ctx context.Context, l *Load) error {
 	return awaitAll(l, func(id string) error { return awaitFiles(ctx, l, "settle", id) })
 }
 
-// harmFiles damages files on their way from map to reduce, each in another way, until ctx ends.
+// harmFiles deletes, truncates or corrupts random shuffle files until ctx is done.
 func harmFiles(ctx context.Context, l *Load, harms *atomic.Int64) {
 	r := rand.New(rand.NewPCG(l.Seed, 1<<32))
 	ticker := time.NewTicker(5 * time.Millisecond)
@@ -166,7 +167,7 @@ func harmFile(path string, r *rand.Rand) error {
 	return os.WriteFile(path, content, 0o644)
 }
 
-// weakFiles wants damage that a job has met.
+// weakFiles requires a minimum of damaged files and finished jobs.
 func weakFiles(e *evidence.Evidence) (why []string) {
 	harms, ok := fileHarms.LoadAndDelete(e.Dir)
 	if !ok || harms.(*atomic.Int64).Load() < 10 {

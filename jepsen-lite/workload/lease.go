@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// leaseTTL is short, so that leases end often.
+// leaseTTL is short, so that leases expire often.
 const leaseTTL = time.Second
 
 // stall is the input of a task that stalls.
@@ -24,7 +24,7 @@ type stall struct {
 	Key  string `json:"key"`
 	// StallMS is how long it stalls before it writes to the sink.
 	StallMS int64 `json:"stall_ms"`
-	// Zombie makes it go on although its context is canceled: a task that does not listen.
+	// Zombie makes the task ignore the cancellation of its context.
 	Zombie bool `json:"zombie"`
 }
 
@@ -46,7 +46,7 @@ var stallTask = sdk.NewTask("chaos.stall", func(ctx context.Context, in stall) (
 	return fence, err
 }, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1000, First: 20 * time.Millisecond, Cap: 200 * time.Millisecond, CrashLimit: 1000}))
 
-// leaseSinks are the sinks of runs under way, by directory: the check needs what they saw.
+// leaseSinks passes each run's sink to its checker, by run directory.
 var leaseSinks sync.Map
 
 func init() {
@@ -84,7 +84,8 @@ func runLease(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// runJob submits a job and waits for its result for a while, as two operations.
+// runJob submits a job and waits up to opTimeout for its result. It records two operations, and
+// returns the job's ID, or "" if the submission failed.
 func runJob[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In) (id string) {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
@@ -113,7 +114,7 @@ func settleLease(ctx context.Context, l *Load) error {
 	})
 }
 
-// checkLease compares the sink's fences with the results that the log accepted.
+// checkLease compares the sink's fencing tokens with those of the accepted results.
 func checkLease(e *evidence.Evidence) []evidence.Verdict {
 	last := evidence.Verdict{ID: "A7", Rule: "a store that checks fences has last been written under the fence of the accepted result"}
 	loaded, ok := leaseSinks.LoadAndDelete(e.Dir)
@@ -137,7 +138,7 @@ func checkLease(e *evidence.Evidence) []evidence.Verdict {
 			key, known := keys[fsm.JobID(k.CompleteTask.GetTask().GetJob())]
 			r := regs[key]
 			if !known || r == nil {
-				continue // a client that never learned the id, or a settling job
+				continue // the client never learned the ID, or the sink never saw the key
 			}
 			last.Count++
 			f := k.CompleteTask.GetFence()

@@ -16,8 +16,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// tokens is the input of a map-reduce job: the job makes N tokens of its own, and the reduce has to have each
-// of them once.
+// tokens is the input of a map-reduce job. The job generates N unique tokens, and the reduce must
+// see each once.
 type tokens struct {
 	Job string `json:"job"`
 	N   int    `json:"n"`
@@ -76,11 +76,11 @@ func runMapReduce(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// tokensOf reads the number of tokens off the key, so that the check knows it too.
+// tokensOf parses the number of tokens from a key, so that the checker knows it too.
 func tokensOf(key string) tokens {
 	n, err := strconv.Atoi(key[strings.LastIndexByte(key, '-')+1:])
 	if err != nil {
-		panic(err) // a key that this file did not make
+		panic(err) // this package generates all keys
 	}
 	return tokens{Job: key, N: n}
 }

@@ -20,8 +20,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// The founders stay, and are what nemeses hit. Beside them nodes come and go: each joins with an identity and a
-// disk of its own, follows without a vote, votes, and is removed, alive or dead, as a leader at times.
+// The membership workload adds and removes nodes, while the initial nodes stay and take the faults.
+// Each added node joins with a new ID and disk, becomes a voter, and is removed. It may be alive,
+// dead or the leader at that point.
 func init() {
 	register(Workload{
 		Name:   "membership",
@@ -36,8 +37,8 @@ func init() {
 	})
 }
 
-// changePatience bounds one change of members: under faults it may not come about.
-const changePatience = 15 * time.Second
+// changeTimeout limits one membership change, which may never complete under faults.
+const changeTimeout = 15 * time.Second
 
 func runMembership(ctx context.Context, l *Load) error {
 	done := make(chan error, 1)
@@ -63,7 +64,7 @@ func join(ctx context.Context, l *Load, p *site.Spare) error {
 		return err
 	}
 	_, _ = l.Do("members", "join", p.ID, "", func() (string, error) {
-		ctx, cancel := context.WithTimeout(ctx, changePatience)
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()
 		for {
 			st := leaderStatus(ctx, l)
@@ -78,7 +79,7 @@ func join(ctx context.Context, l *Load, p *site.Spare) error {
 	return nil
 }
 
-// leaderStatus is what the leader knows, founder or not; nil: it is not found.
+// leaderStatus returns the status of the leader, which may be a spare, or nil if there is none.
 func leaderStatus(ctx context.Context, l *Load) *apiv1.ClusterStatusResponse {
 	for _, address := range places(l) {
 		st := statusAt(ctx, l, address)
@@ -99,7 +100,7 @@ func places(l *Load) []string {
 	return all
 }
 
-// statusAt asks a node past the network of the run; nil: it does not answer.
+// statusAt returns a node's status, bypassing network faults, or nil if it does not answer.
 func statusAt(ctx context.Context, l *Load, address string) *apiv1.ClusterStatusResponse {
 	ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
@@ -114,8 +115,8 @@ func statusAt(ctx context.Context, l *Load, address string) *apiv1.ClusterStatus
 	return answer.Msg
 }
 
-// stay lets a node be a member for a while. One that comes to lead hands leadership on, if it is told to: nemeses
-// know the founders alone, and wait for one of them to lead.
+// stay leaves a node in the cluster for d. If handOn is set and the node becomes the leader, it
+// transfers leadership, because nemeses wait for one of the initial nodes to lead.
 func stay(ctx context.Context, l *Load, p *site.Spare, d time.Duration, handOn bool) {
 	for end := time.Now().Add(d); time.Now().Before(end) && ctx.Err() == nil; wait.Sleep(ctx, 50*time.Millisecond) {
 		if st := statusAt(ctx, l, p.API); handOn && st != nil && st.GetLeaderId() == p.ID {
@@ -128,7 +129,7 @@ func stay(ctx context.Context, l *Load, p *site.Spare, d time.Duration, handOn b
 	}
 }
 
-// leave removes a node, after its death or alive, and ends it.
+// leave removes a node from the cluster and stops it. If dead is set, it kills the node first.
 func leave(ctx context.Context, l *Load, p *site.Spare, dead bool) error {
 	applied := uint64(0)
 	if st := statusAt(ctx, l, p.API); st != nil {
@@ -139,7 +140,7 @@ func leave(ctx context.Context, l *Load, p *site.Spare, dead bool) error {
 	}
 	for {
 		_, err := l.Do("members", "leave", p.ID, "", func() (string, error) {
-			call, cancel := context.WithTimeout(ctx, changePatience)
+			call, cancel := context.WithTimeout(ctx, changeTimeout)
 			defer cancel()
 			return "", l.Client.Call(call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 				_, err := api.RemoveNode(ctx, connect.NewRequest(&apiv1.RemoveNodeRequest{Id: p.ID}))
@@ -150,11 +151,11 @@ func leave(ctx context.Context, l *Load, p *site.Spare, dead bool) error {
 			break
 		}
 		if ctx.Err() != nil {
-			return nil // it is removed when all is healed
+			return nil // settleMembership removes it after healing
 		}
 		wait.Sleep(ctx, 100*time.Millisecond)
 	}
-	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), changePatience)
+	stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeTimeout)
 	defer cancel()
 	return l.Site.Leave(stopping, p, applied)
 }
@@ -178,13 +179,13 @@ func checkMembership(e *evidence.Evidence) []evidence.Verdict {
 	return append(checkSubmit(e), changes(e)...)
 }
 
-// changes judges the changes of the configuration, as the log has them.
+// changes checks the configuration changes in the log.
 func changes(e *evidence.Evidence) []evidence.Verdict {
 	overlap := evidence.Verdict{ID: "X6", Rule: "one change of members touches one voter, so that the majorities before and after it overlap"}
 	inside := evidence.Verdict{ID: "X6", Rule: "who leads a term is a voter of the configuration in which it begins: who was removed commits nothing"}
 	told := evidence.Verdict{ID: "X6", Rule: "a node whose removal was acknowledged is no member afterwards"}
 	voters := []string(nil)                                 // of the latest configuration
-	began, seen := map[uint64][]string{}, map[uint64]bool{} // voters when a term began
+	began, seen := map[uint64][]string{}, map[uint64]bool{} // voters at the start of each term
 	for _, entry := range e.Ledger.Entries {
 		if !seen[entry.Term] {
 			began[entry.Term], seen[entry.Term] = voters, true
@@ -217,7 +218,7 @@ func changes(e *evidence.Evidence) []evidence.Verdict {
 	return []evidence.Verdict{overlap, inside, told}
 }
 
-// difference is what is in one of two lists only.
+// difference returns the symmetric difference of two lists.
 func difference(a, b []string) (all []string) {
 	for _, x := range a {
 		if !slices.Contains(b, x) {
@@ -232,7 +233,7 @@ func difference(a, b []string) (all []string) {
 	return all
 }
 
-// weakMembership: a run in which too little has changed proves nothing.
+// weakMembership requires at least two joins and two removals.
 func weakMembership(e *evidence.Evidence) []string {
 	n := map[string]int{}
 	for _, op := range e.Ops {

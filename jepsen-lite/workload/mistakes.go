@@ -15,18 +15,19 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Clients make mistakes on purpose: law 13 says that each is refused with a clear code, and that nothing of it is
-// stored. Everything in a mistake that could be stored has its mark in it, so that it is found wherever it is
-// (mistakes_check.go).
+// Clients of the submit workload send invalid requests on purpose. Guarantee 13 says that each is
+// rejected with a clear code, and that nothing of it is stored. Every storable field of such a
+// request contains a unique mark, which checkMistakes searches for in the state.
 
-// mistake is one way to be wrong.
+// mistake is one kind of invalid request.
 type mistake struct {
 	name string
-	code string // that the API documents for it
-	send func(ctx context.Context, c *sdk.Client, m mark, last good) error
+	code string // the documented error code
+	send func(ctx context.Context, c *sdk.Client, m mark, last acknowledgedJob) error
 }
 
-// mark is the job id of a mistake. In texts it has a word before it, in keys and ids it is 16 bytes.
+// mark is the job ID of a mistake. In text it follows markWord, and in binary fields it is 16
+// bytes.
 type mark string
 
 const markWord = "mistake-"
@@ -34,26 +35,26 @@ const markWord = "mistake-"
 func (m mark) text() string { return markWord + string(m) }
 
 func (m mark) bytes() []byte {
-	id, _ := fsm.ParseJobID(string(m)) // drawn by the SDK
+	id, _ := fsm.ParseJobID(string(m)) // the SDK generated it
 	return id[:]
 }
 
-// good is a job of the same client that was acknowledged.
-type good struct{ id, key string }
+// acknowledgedJob identifies an earlier job of the same client.
+type acknowledgedJob struct{ id, key string }
 
-// badGraph is a wrong job by its graph: %s is the mark.
+// badGraph is a submission with an invalid graph. %s in format stands for the mark.
 func badGraph(name, format string) mistake {
 	return badJob(name, "INVALID", func(j *apiv1.Job, m mark) { j.Graph = []byte(strings.ReplaceAll(format, "%s", m.text())) })
 }
 
-// badJob is a job that is right but for what spoil does.
+// badJob is a valid submission that spoil makes invalid.
 func badJob(name, code string, spoil func(*apiv1.Job, mark)) mistake {
-	return mistake{name: name, code: code, send: func(ctx context.Context, c *sdk.Client, m mark, _ good) error {
+	return mistake{name: name, code: code, send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		return submitWrong(ctx, c, m, func(j *apiv1.Job) { spoil(j, m) })
 	}}
 }
 
-// badOptions is a job with everything in its options that could be stored, and one thing wrong in them.
+// badOptions is a submission with the mark in its storable options, which spoil makes invalid.
 func badOptions(name, code string, spoil func(*apiv1.JobOptions, mark)) mistake {
 	return badJob(name, code, func(j *apiv1.Job, m mark) {
 		j.Options = &apiv1.JobOptions{
@@ -63,15 +64,15 @@ func badOptions(name, code string, spoil func(*apiv1.JobOptions, mark)) mistake 
 	})
 }
 
-// conflicting is a right job under a name that another has.
-func conflicting(name string, take func(*apiv1.Job, good)) mistake {
-	return mistake{name: name, code: "CONFLICT", send: func(ctx context.Context, c *sdk.Client, m mark, last good) error {
+// conflicting is a valid submission that reuses the ID or key of another job.
+func conflicting(name string, take func(*apiv1.Job, acknowledgedJob)) mistake {
+	return mistake{name: name, code: "CONFLICT", send: func(ctx context.Context, c *sdk.Client, m mark, last acknowledgedJob) error {
 		return submitWrong(ctx, c, m, func(j *apiv1.Job) { take(j, last) })
 	}}
 }
 
 func badChunk(name, code string, spoil func(*apiv1.PutChunkRequest, mark)) mistake {
-	return mistake{name: name, code: code, send: func(ctx context.Context, c *sdk.Client, m mark, _ good) error {
+	return mistake{name: name, code: code, send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		return c.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 			q := &apiv1.PutChunkRequest{Blob: m.bytes(), Data: []byte(m.text())}
 			spoil(q, m)
@@ -81,19 +82,20 @@ func badChunk(name, code string, spoil func(*apiv1.PutChunkRequest, mark)) mista
 	}}
 }
 
-// A right graph of one step and of two. Their words in capitals are what a mistake takes another for.
+// These are templates of valid graphs. twist replaces the upper-case placeholders.
 const (
 	oneStep  = `{"v":1,"name":"%s","steps":[{"name":"a","kind":"task","task":"chaos.echo","input":{"op":"input"}}],"output":{"op":"step","step":"a"}}`
 	twoSteps = `{"v":1,"name":"%s","steps":[{"name":"a","kind":"task","task":"chaos.echo","input":INPUT},{"name":"b","kind":"task","task":"TASK","input":{"op":"step","step":"a"}OPTIONS}],"output":{"op":"step","step":"b"}}`
 )
 
-// twist is twoSteps with other words.
+// twist fills the placeholders of twoSteps from old, new pairs, and uses valid defaults for the
+// rest.
 func twist(words ...string) string {
 	words = append(words, "INPUT", `{"op":"input"}`, "TASK", "%s", "OPTIONS", `,"options":{"queue":"%s"}`)
 	return strings.NewReplacer(words...).Replace(twoSteps)
 }
 
-// longer fills a text up to a length, so that the mark is at its end.
+// longer pads text on the left to length n, so that the mark stays at its end.
 func longer(text string, n int) string { return strings.Repeat("x", n-len(text)) + text }
 
 var mistakes = []mistake{
@@ -134,23 +136,23 @@ var mistakes = []mistake{
 	badOptions("a throttle without a period", "INVALID", func(o *apiv1.JobOptions, _ mark) { o.Unique.Mode = "throttle" }),
 	badOptions("a batch that is none", "INVALID", func(o *apiv1.JobOptions, m mark) { o.Batch = m.text() }),
 	badOptions("a batch that there is not", "NOT_FOUND", func(o *apiv1.JobOptions, m mark) { o.Batch = string(m) }),
-	conflicting("the id of another job", func(j *apiv1.Job, last good) { j.Id = last.id }),
-	conflicting("the idempotency key of another job", func(j *apiv1.Job, last good) { j.Key = last.key }),
+	conflicting("the id of another job", func(j *apiv1.Job, last acknowledgedJob) { j.Id = last.id }),
+	conflicting("the idempotency key of another job", func(j *apiv1.Job, last acknowledgedJob) { j.Key = last.key }),
 	badChunk("a chunk out of order", "INVALID", func(q *apiv1.PutChunkRequest, _ mark) { q.Index = 3 }),
 	badChunk("a chunk of nothing", "INVALID", func(q *apiv1.PutChunkRequest, _ mark) { q.Data = nil }),
 	badChunk("a chunk that is too large", "TOO_LARGE", func(q *apiv1.PutChunkRequest, m mark) { q.Data = []byte(longer(m.text(), 256<<10+1)) }),
 	badChunk("a blob id that is none", "INVALID", func(q *apiv1.PutChunkRequest, m mark) { q.Blob = []byte(m.text()) }),
-	{name: "a schedule whose cron is none", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ good) error {
+	{name: "a schedule whose cron is none", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		return echoTask.Schedule(ctx, c, m.text(), sdk.Schedule{Name: m.text(), Cron: "61 * * * *"})
 	}},
-	{name: "a limit of nothing", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ good) error {
+	{name: "a limit of nothing", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		return c.SetLimit(ctx, sdk.Limit{Scope: sdk.LimitQueue, Name: m.text(), Kind: sdk.LimitRate, N: 5})
 	}},
-	{name: "by the SDK, a queue whose name is none", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ good) error {
+	{name: "by the SDK, a queue whose name is none", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		_, err := echoTask.Submit(ctx, c, m.text(), sdk.JobID(string(m)), sdk.JobKey(m.text()), sdk.Queue(m.text()+" with spaces"))
 		return err
 	}},
-	{name: "by the SDK, a text that is not UTF-8", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ good) error {
+	{name: "by the SDK, a text that is not UTF-8", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		_, err := echoTask.Submit(ctx, c, m.text(), sdk.JobID(string(m)), sdk.JobKey(m.text()+"\xff"))
 		return err
 	}},
@@ -160,7 +162,7 @@ func lostBlob(m mark) *apiv1.Blob {
 	return &apiv1.Blob{Id: m.bytes(), Size: 300 << 10, Sha256: append(m.bytes(), m.bytes()...)}
 }
 
-// submitWrong submits a job that would be right without what spoil does.
+// submitWrong submits a valid job after spoil has modified it.
 func submitWrong(ctx context.Context, c *sdk.Client, m mark, spoil func(*apiv1.Job)) error {
 	job := &apiv1.Job{
 		Id: string(m), Graph: []byte(strings.ReplaceAll(oneStep, "%s", m.text())), Key: m.text(),
@@ -182,11 +184,12 @@ func submitWrong(ctx context.Context, c *sdk.Client, m mark, spoil func(*apiv1.J
 	})
 }
 
-// opMistake is the kind of operation that a mistake is: Key says which, Value is the mark, Answer the code.
+// opMistake is the operation kind of a mistake. Key is its name, Value its mark, and Answer the
+// error code.
 const opMistake = "mistake"
 
-// runMistake makes one.
-func runMistake(ctx context.Context, l *Load, client string, r *rand.Rand, last good) {
+// runMistake sends a random invalid request.
+func runMistake(ctx context.Context, l *Load, client string, r *rand.Rand, last acknowledgedJob) {
 	m := mistakes[r.IntN(len(mistakes))]
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()

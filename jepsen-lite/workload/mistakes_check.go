@@ -10,11 +10,11 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// passing are codes that say nothing of what was sent.
-var passing = []string{"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN", ""}
+// transientCodes are the error codes that say nothing about a request's validity.
+var transientCodes = []string{"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN", ""}
 
-// checkMistakes demands that every mistake was refused with its code, and that no key or value of the state that the log
-// leads to has its mark: whether it is a job, a queue's name, a key, a graph, a timer or a payload.
+// checkMistakes checks that every mistake was rejected with its code, and that its mark appears in
+// no key or value of the final state.
 func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
 	told := evidence.Verdict{ID: "S10", Rule: "bad input is refused, with the code that the API documents for it"}
 	right := evidence.Verdict{ID: "S10", Rule: "no submission that is right is refused as a wrong one, whatever others send"}
@@ -22,7 +22,7 @@ func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
 	made := map[fsm.JobID]history.Op{}
 	for _, op := range e.Ops {
 		if op.Kind == "submit" {
-			if right.Count++; op.Outcome == history.Fail && !slices.Contains(passing, op.Answer) {
+			if right.Count++; op.Outcome == history.Fail && !slices.Contains(transientCodes, op.Answer) {
 				right.Violate(fmt.Sprintf("the submission of key %s was refused at %v with %s: %s", op.Key, op.End, op.Answer, op.Error))
 			}
 		}
@@ -39,7 +39,7 @@ func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
 			told.Violate(fmt.Sprintf("%s: no mistake of this name is known", op.Key))
 		case op.Outcome == history.OK:
 			told.Violate(fmt.Sprintf("%s (%s) was accepted at %v", op.Key, op.Value, op.End))
-		case op.Outcome == history.Unknown || slices.Contains(passing, op.Answer):
+		case op.Outcome == history.Unknown || slices.Contains(transientCodes, op.Answer):
 		case op.Answer != mistakes[i].code:
 			told.Violate(fmt.Sprintf("%s (%s) was refused at %v with %s, and not with %s: %s", op.Key, op.Value, op.End, op.Answer, mistakes[i].code, op.Error))
 		default:
@@ -60,11 +60,10 @@ func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
 	return []evidence.Verdict{told, right, kept}
 }
 
-// markAround is how many bytes around a mark are shown.
+// markAround is the number of context bytes shown on each side of a mark.
 const markAround = 48
 
-// marksIn finds marks in keys and values of a snapshot, which has them as they are: as text behind the word, and as 16
-// bytes.
+// marksIn searches an uncompressed snapshot for marks, in both their text and binary forms.
 func marksIn(state []byte, made map[fsm.JobID]history.Op) map[fsm.JobID][]byte {
 	found := map[fsm.JobID][]byte{}
 	note := func(id fsm.JobID, at, size int) {
@@ -86,7 +85,7 @@ func marksIn(state []byte, made map[fsm.JobID]history.Op) map[fsm.JobID][]byte {
 			}
 		}
 	}
-	// Ids begin with a time: most places are none, by their first bytes already.
+	// IDs start with a timestamp, so their first four bytes rule out most positions.
 	begins := map[[4]byte]bool{}
 	for id := range made {
 		begins[[4]byte(id[:4])] = true

@@ -34,7 +34,7 @@ func TestMistakes_EachIsRefusedWithItsCode(t *testing.T) {
 				t.Errorf("two mistakes are called %q", m.name)
 			}
 			names[m.name] = true
-			if err := m.send(ctx, c, mark(sdk.NewJobID()), good{job.ID(), "right"}); codeOf(err) != m.code || outcomeOf(err) != history.Fail {
+			if err := m.send(ctx, c, mark(sdk.NewJobID()), acknowledgedJob{job.ID(), "right"}); codeOf(err) != m.code || outcomeOf(err) != history.Fail {
 				t.Errorf("%s: want %s, and not: %v", m.name, m.code, err)
 			}
 		}

@@ -12,9 +12,10 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// outcomeOf says what a client knows after an error: refusals are certain, everything else is not. Of a call
-// that was tried several times the client of the SDK says itself whether a try may have had its effect: then the
-// error is ErrOutcomeUnknown, whatever else it is. Invariant S6 holds every certain failure against the log.
+// outcomeOf classifies the result of a call. A rejection is a definite failure, and any other error
+// leaves the outcome unknown. If the SDK retried and an earlier try may have taken effect, its
+// error always matches ErrOutcomeUnknown. Invariant S6 checks every definite failure against the
+// log.
 func outcomeOf(err error) history.Outcome {
 	switch {
 	case err == nil:
@@ -24,7 +25,7 @@ func outcomeOf(err error) history.Outcome {
 	case certain[codeOf(err)], unreachable(err):
 		return history.Fail
 	}
-	// A deadline is certain, too, when nobody was reached until then.
+	// The SDK also wraps these in a timeout if no node accepted the call.
 	for _, refused := range []error{sdk.ErrNoLeader, sdk.ErrOverloaded, sdk.ErrNotFound, sdk.ErrInvalid, sdk.ErrConflict, sdk.ErrTooLarge, sdk.ErrNotEnded} {
 		if errors.Is(err, refused) {
 			return history.Fail
@@ -33,13 +34,13 @@ func outcomeOf(err error) history.Outcome {
 	return history.Unknown
 }
 
-// certain are the codes after which nothing was done.
+// certain holds the error codes that guarantee that the call had no effect.
 var certain = map[string]bool{
 	"NOT_LEADER": true, "NO_LEADER": true, "OVERLOADED": true, "NOT_FOUND": true, "INVALID": true, "CONFLICT": true, "TOO_LARGE": true,
 	"TYPE_MISMATCH": true, "NOT_ENDED": true, "QUEUE_DRAINING": true, "OVER_BUDGET": true, "EXISTS": true,
 }
 
-// codeOf is the stable code of an error that a node has answered, or the SDK in its place; "": none has.
+// codeOf returns the stable code of an error from a node or from the SDK's validation, or "".
 func codeOf(err error) string {
 	var api *sdk.APIError
 	if errors.As(err, &api) {
@@ -62,8 +63,8 @@ func codeOf(err error) string {
 	return ""
 }
 
-// unreachable reports whether there was no connection to send the call on. A dial that the caller's deadline
-// ends is none: the call may have been sent on another connection before.
+// unreachable reports whether the call failed to connect. A dial that the caller's context ended
+// does not count, because the call may have been sent on another connection before.
 func unreachable(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial" && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, context.Canceled)

@@ -14,25 +14,27 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// The register workload takes the API as registers, each with a key, and calls every node by itself, without the
-// client's retries: what is under test is what one call promises. There are two kinds:
+// The register workload checks linearizability. It treats API objects as registers, and calls each
+// node directly, without the client's retries, to test the guarantees of a single call. There are
+// two kinds of register:
 //
-//   - a job that nobody runs is a register with conditional changes: cancel changes RUNNING into CANCELED with the
-//     reason that the canceler gives, retry changes CANCELED into RUNNING and is refused on a running job;
-//   - the ageing of a queue is a plain register: written, and read.
+//   - A job that no worker runs has conditional updates. Cancel changes RUNNING to CANCELED and
+//     stores the reason. Retry changes CANCELED to RUNNING, and is rejected for a running job.
+//   - A queue's aging setting is a plain read-write register.
 //
-// Clients ask any node and lose patience early. Beside them are some that stay with one node, with long rests and
-// much patience: while it is paused, or cut off, more and more of them wait for its answer, which another leader's
-// writes may have overtaken by then.
+// Roaming clients call any node, with a short timeout. Pinned clients read from one node, rarely
+// and with a long timeout. While that node is paused or partitioned their reads pile up, and a new
+// leader's writes may make the replies stale.
 const (
 	jobSlots, queueSlots = 12, 4
-	// keyOpsMax bounds the operations on one key: the search for an order is exponential in what overlaps.
-	keyOpsMax   = 180
-	roamTimeout = 1500 * time.Millisecond
-	roamRest    = 60 * time.Millisecond // at most, between two operations of a client
-	stayers     = 6                     // at each node
-	stayTimeout = 8 * time.Second
-	stayRest    = 3 * time.Second
+	// maxKeyOps limits the operations on one key, because the linearizability search is exponential
+	// in the number of concurrent operations.
+	maxKeyOps     = 180
+	roamTimeout   = 1500 * time.Millisecond
+	roamPause     = 60 * time.Millisecond // maximum pause between two operations
+	pinnedClients = 6                     // per node
+	pinnedTimeout = 8 * time.Second
+	pinnedPause   = 3 * time.Second
 )
 
 func init() {
@@ -59,11 +61,11 @@ type slot struct {
 
 func (s *slot) isJob() bool { return s.number < jobSlots }
 
-// take counts an operation on the slot's key. A key that has had its operations gives way to another.
+// take returns the slot's key and counts an operation on it. After maxKeyOps it starts a new key.
 func (s *slot) take() (key string, made bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ops == keyOpsMax || s.key == "" {
+	if s.ops == maxKeyOps || s.key == "" {
 		s.ops, s.made = 0, false
 		if s.key = sdk.NewJobID(); !s.isJob() {
 			s.key = fmt.Sprintf("%s%d-%08x", queuePrefix, s.number, s.r.Uint32())
@@ -87,19 +89,19 @@ func runRegister(ctx context.Context, l *Load) error {
 	var clients sync.WaitGroup
 	for c := range l.Clients {
 		clients.Go(func() {
-			a := &asker{l: l, name: "c" + strconv.Itoa(c), number: c, slots: slots, r: rand.New(rand.NewPCG(l.Seed, uint64(c)))}
-			for wait.UpTo(ctx, roamRest) {
+			a := &registerClient{l: l, name: "c" + strconv.Itoa(c), number: c, slots: slots, r: rand.New(rand.NewPCG(l.Seed, uint64(c)))}
+			for wait.UpTo(ctx, roamPause) {
 				a.roam(ctx)
 			}
 		})
 	}
-	for i := range stayers * len(l.Site.Nodes) {
+	for i := range pinnedClients * len(l.Site.Nodes) {
 		clients.Go(func() {
 			node := i % len(l.Site.Nodes)
 			name := fmt.Sprintf("%s-%d", l.Site.Nodes[node].ID, i/len(l.Site.Nodes))
-			a := &asker{l: l, name: name, slots: slots, r: rand.New(rand.NewPCG(l.Seed, uint64(100+i)))}
-			for wait.UpTo(ctx, stayRest) {
-				a.stay(ctx, node)
+			a := &registerClient{l: l, name: name, slots: slots, r: rand.New(rand.NewPCG(l.Seed, uint64(100+i)))}
+			for wait.UpTo(ctx, pinnedPause) {
+				a.readPinned(ctx, node)
 			}
 		})
 	}
@@ -107,8 +109,8 @@ func runRegister(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// asker is one client.
-type asker struct {
+// registerClient is one client of the register workload.
+type registerClient struct {
 	l      *Load
 	name   string
 	number int
@@ -117,16 +119,17 @@ type asker struct {
 	tokens int
 }
 
-// pick chooses a slot: often the one that all clients choose at the moment, so that their calls overlap.
-func (a *asker) pick() *slot {
+// pick chooses a slot. Half of the time it is the current hot slot of all clients, so that their
+// calls overlap.
+func (a *registerClient) pick() *slot {
 	if a.r.IntN(2) == 0 {
 		return a.slots[int(a.l.History.Now()/(200*time.Millisecond))%len(a.slots)]
 	}
 	return a.slots[a.r.IntN(len(a.slots))]
 }
 
-// roam asks any node for anything.
-func (a *asker) roam(ctx context.Context) {
+// roam sends a random operation to a random node.
+func (a *registerClient) roam(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, roamTimeout)
 	defer cancel()
 	s := a.pick()
@@ -149,9 +152,9 @@ func (a *asker) roam(ctx context.Context) {
 	}
 }
 
-// stay reads from one node.
-func (a *asker) stay(ctx context.Context, node int) {
-	ctx, cancel := context.WithTimeout(ctx, stayTimeout)
+// readPinned reads from the given node.
+func (a *registerClient) readPinned(ctx context.Context, node int) {
+	ctx, cancel := context.WithTimeout(ctx, pinnedTimeout)
 	defer cancel()
 	kind := opRead
 	if a.r.IntN(3) == 0 {
@@ -161,8 +164,9 @@ func (a *asker) stay(ctx context.Context, node int) {
 	_ = a.ask(ctx, kind, node, key)
 }
 
-// ask asks a node, once. A change is given a token, which it leaves behind and no other does.
-func (a *asker) ask(ctx context.Context, kind string, node int, key string) error {
+// ask sends one operation to a node. A cancel or write carries a unique token that identifies its
+// effect.
+func (a *registerClient) ask(ctx context.Context, kind string, node int, key string) error {
 	n := a.l.Site.Nodes[node]
 	op := history.Op{Client: a.name, Kind: kind, Key: key, Node: n.ID}
 	if kind == opCancel || kind == opWrite {
@@ -173,13 +177,13 @@ func (a *asker) ask(ctx context.Context, kind string, node int, key string) erro
 	return err
 }
 
-// settleRegister has every kind of operation succeed once more, on every node.
+// settleRegister makes every kind of operation succeed once more on every node.
 func settleRegister(ctx context.Context, l *Load) error {
 	for i, n := range l.Site.Nodes {
-		a := &asker{l: l, name: "settle", number: 1000 + i}
+		a := &registerClient{l: l, name: "settle", number: 1000 + i}
 		job, queue := sdk.NewJobID(), queuePrefix+"settle-"+n.ID
 		for _, op := range [][2]string{{opCreate, job}, {opCancel, job}, {opRetry, job}, {opRead, job}, {opWrite, queue}, {opRead, queue}, {opStale, queue}} {
-			if err := a.insist(ctx, op[0], i, op[1]); err != nil {
+			if err := a.retryCall(ctx, op[0], i, op[1]); err != nil {
 				return fmt.Errorf("%s on node %s after healing: %w", op[0], n.ID, err)
 			}
 		}
@@ -187,9 +191,9 @@ func settleRegister(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// insist repeats an operation, each time as another one, until it succeeds. A retry that is refused has happened
-// before, without an answer.
-func (a *asker) insist(ctx context.Context, kind string, node int, key string) error {
+// retryCall repeats an operation until it succeeds, and records each try separately. NOT_ENDED
+// counts as success: an earlier job retry took effect, but its reply was lost.
+func (a *registerClient) retryCall(ctx context.Context, kind string, node int, key string) error {
 	for {
 		err := a.ask(ctx, kind, node, key)
 		if err == nil || codeOf(err) == notEnded {

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// What clients of the register workload do.
+// These are the operations of the register workload.
 const (
 	opCreate = "create"
 	opCancel = "cancel"
@@ -25,15 +25,15 @@ const (
 	opStale  = "stale-read" // from the node's own state
 )
 
-// Values of a register. "" stands for the answer that is not known. A canceled job's is CANCELED, a colon and the canceler's token; a queue's is the token
-// that was written.
+// These are register values. A canceled job's value is "CANCELED:" plus the canceler's token, and a
+// queue's is the token that was written. "" stands for an unknown reply.
 const (
 	absent   = "absent"
 	running  = "RUNNING"
 	canceled = "CANCELED"
 )
 
-// Answers that say what the register holds, or held.
+// These replies reveal something about a register's value.
 const (
 	created  = "created"
 	existing = "existing"
@@ -41,7 +41,7 @@ const (
 	notEnded = "NOT_ENDED"
 )
 
-// queuePrefix begins the keys of queues; those of jobs are ids.
+// queuePrefix starts the key of a queue register. A job register's key is the job's ID.
 const queuePrefix = "queue/"
 
 func isQueue(key string) bool { return strings.HasPrefix(key, queuePrefix) }
@@ -50,18 +50,18 @@ func queueOf(key string) *apiv1.QueueName {
 	return &apiv1.QueueName{Namespace: "default", Queue: strings.TrimPrefix(key, queuePrefix)}
 }
 
-// parkedGraph is a job of one task in a queue that no worker serves: it never ends by itself.
+// parkedGraph has one task in a queue that no worker serves, so its job never finishes.
 var parkedGraph = func() []byte {
 	b := dag.NewBuilder("chaos.parked")
 	b.Output(b.Task("parked", dag.Step{Task: "chaos.parked", Input: dag.Input(), Options: dag.Options{Queue: "parked"}}))
 	g, err := b.Build()
 	if err != nil {
-		panic(err) // it is the same always
+		panic(err) // the graph is a constant
 	}
 	return dag.Encode(g)
 }()
 
-// callAt has one node do an operation, once.
+// callAt sends an operation to one node, without retries, and stores the reply in op.
 func callAt(ctx context.Context, c *sdk.Client, address string, op *history.Op) error {
 	api, err := c.At(address)
 	if err != nil {
@@ -71,7 +71,7 @@ func callAt(ctx context.Context, c *sdk.Client, address string, op *history.Op) 
 	case op.Kind == opRead || op.Kind == opStale:
 		err = readAt(ctx, api, op)
 		if op.Answer = cmp.Or(op.Answer, codeOf(err)); op.Answer == notFound {
-			op.Answer, err = absent, nil // that there is none is a value, too
+			op.Answer, err = absent, nil // absence is a valid value
 		}
 		return err
 	case op.Kind == opCreate:
@@ -120,7 +120,7 @@ func createAt(ctx context.Context, api apiv1connect.FanfoldClient, op *history.O
 	return nil
 }
 
-// retainMS keeps ended jobs to the end of the run, whatever the clocks say.
+// retainMS keeps finished jobs until the end of the run, even if clocks jump.
 const retainMS = 30 * 24 * 3_600_000
 
 func readAt(ctx context.Context, api apiv1connect.FanfoldClient, op *history.Op) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// registerTimeout bounds the search for an order, for each key.
+// registerTimeout limits the linearizability search for each key.
 const registerTimeout = time.Minute
 
 func checkRegister(e *evidence.Evidence) []evidence.Verdict {
@@ -20,7 +20,7 @@ func checkRegister(e *evidence.Evidence) []evidence.Verdict {
 	return judgeRegister(ops, versions(e.Ledger.Entries), e.Dir)
 }
 
-// judgeRegister judges operations by the versions that the log has.
+// judgeRegister checks the history against the register versions in the log.
 func judgeRegister(ops []history.Op, log map[string][]version, dir string) []evidence.Verdict {
 	order := evidence.Verdict{ID: "C1", Rule: "the operations on a register are linearizable"}
 	untrue := evidence.Verdict{ID: "S6", Rule: "a change of a register that was refused was not made"}
@@ -30,7 +30,7 @@ func judgeRegister(ops []history.Op, log map[string][]version, dir string) []evi
 		keys[op.Key] = append(keys[op.Key], op)
 		last = max(last, op.End)
 	}
-	s := seenOf(ops)
+	s := commitTimesOf(ops)
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		known, phantoms := resolved(keys[key], log[key], s, last)
 		order.Count++
@@ -49,12 +49,12 @@ func judgeRegister(ops []history.Op, log map[string][]version, dir string) []evi
 	return append([]evidence.Verdict{order, untrue}, indexes(ops, log)...)
 }
 
-// indexes holds what answers say of their place in the log against the log, and against what was said before.
+// indexes checks the log index of each reply against the log and against earlier replies.
 func indexes(ops []history.Op, log map[string][]version) []evidence.Verdict {
 	fresh := evidence.Verdict{ID: "C1", Rule: "a linearizable answer holds at an index that nobody had heard of a later one of when it was asked for"}
 	forward := evidence.Verdict{ID: "C2", Rule: "no client sees the cluster go back"}
 	exact := evidence.Verdict{ID: "C3", Rule: "every answer, a stale one too, says its index, and is what the log says at it"}
-	heard := heardOf(ops)
+	heard := highWaterOf(ops)
 	newest := map[string]history.Op{} // of each client
 	for _, op := range ops {
 		if op.Outcome != history.OK || op.Index == 0 && op.Answer == absent {
@@ -83,7 +83,7 @@ func indexes(ops []history.Op, log map[string][]version) []evidence.Verdict {
 	return []evidence.Verdict{fresh, forward, exact}
 }
 
-// disagrees says where an answer differs from the log; "": nowhere.
+// disagrees describes how a reply differs from the log, or returns "" if it matches.
 func disagrees(op history.Op, log []version) string {
 	has := func(kind, token string) bool {
 		return slices.ContainsFunc(log, func(v version) bool { return v.index == op.Index && v.kind == kind && v.token == token })
@@ -101,16 +101,16 @@ func disagrees(op history.Op, log []version) string {
 	return ""
 }
 
-// heard is, at each time at which somebody had an answer, the answer of the highest index so far.
-type heard []struct {
+// highWater lists the replies by arrival time, each with the highest-index reply so far.
+type highWater []struct {
 	at  time.Duration
 	top history.Op
 }
 
-func heardOf(ops []history.Op) (h heard) {
+func highWaterOf(ops []history.Op) (h highWater) {
 	byEnd := slices.DeleteFunc(slices.Clone(ops), func(op history.Op) bool { return op.Index == 0 })
 	slices.SortFunc(byEnd, func(a, b history.Op) int { return cmp.Compare(a.End, b.End) })
-	h = make(heard, len(byEnd))
+	h = make(highWater, len(byEnd))
 	for i, op := range byEnd {
 		h[i].at, h[i].top = op.End, op
 		if i > 0 && h[i-1].top.Index > op.Index {
@@ -120,8 +120,8 @@ func heardOf(ops []history.Op) (h heard) {
 	return h
 }
 
-// before is the answer of the highest index that had come before a time.
-func (h heard) before(t time.Duration) (top history.Op, ok bool) {
+// before returns the reply with the highest index that arrived before t.
+func (h highWater) before(t time.Duration) (top history.Op, ok bool) {
 	n := sort.Search(len(h), func(i int) bool { return h[i].at >= t })
 	if n == 0 {
 		return top, false

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// version is a value of a register, and what made it.
+// version is a value of a register, and the operation that wrote it.
 type version struct {
 	index uint64
 	kind  string
@@ -20,7 +20,7 @@ type version struct {
 	value string
 }
 
-// versions are the values that the log gives each register, in order.
+// versions returns the successive values of each register according to the log.
 func versions(entries []ledger.Entry) map[string][]version {
 	all := map[string][]version{}
 	for _, e := range entries {
@@ -36,7 +36,7 @@ func versions(entries []ledger.Entry) map[string][]version {
 			held := all[key]
 			switch {
 			case v.kind == "", v.kind == opCancel && (len(held) == 0 || held[len(held)-1].value != running):
-				continue // canceled before: nothing changes
+				continue // no effect on a register
 			}
 			v.index = e.Index
 			all[key] = append(held, v)
@@ -45,7 +45,7 @@ func versions(entries []ledger.Entry) map[string][]version {
 	return all
 }
 
-// change is what an accepted command makes of a register; kind "": nothing.
+// change returns the version that an accepted command writes. Its kind is "" if there is none.
 func change(c *fsmpb.Command, a fsm.Answer) (key string, v version) {
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_SubmitJob:
@@ -65,7 +65,7 @@ func change(c *fsmpb.Command, a fsm.Answer) (key string, v version) {
 	return "", version{}
 }
 
-// valueAt is what a register holds at an index.
+// valueAt returns a register's value at a log index.
 func valueAt(all []version, index uint64) string {
 	n, _ := slices.BinarySearchFunc(all, index+1, func(v version, index uint64) int { return cmp.Compare(v.index, index) })
 	if n == 0 {
@@ -74,13 +74,14 @@ func valueAt(all []version, index uint64) string {
 	return all[n-1].value
 }
 
-// seen says by when the log had come to an index: when the first client had an answer that holds at it.
-type seen struct {
+// commitTimes gives an upper bound on the commit time of each log index: the arrival of the first
+// reply with that index or a later one.
+type commitTimes struct {
 	index []uint64        // ascending
-	end   []time.Duration // the first end of an operation that names this index or a later one
+	end   []time.Duration // upper bound for the index at the same position
 }
 
-func seenOf(ops []history.Op) (s seen) {
+func commitTimesOf(ops []history.Op) (s commitTimes) {
 	var named []history.Op
 	for _, op := range ops {
 		if op.Index > 0 {
@@ -98,8 +99,8 @@ func seenOf(ops []history.Op) (s seen) {
 	return s
 }
 
-// by is when somebody had seen an index; last when nobody had.
-func (s seen) by(index uint64, last time.Duration) time.Duration {
+// by returns the upper bound for an index, or last if no reply covers it.
+func (s commitTimes) by(index uint64, last time.Duration) time.Duration {
 	i, _ := slices.BinarySearch(s.index, index)
 	if i == len(s.index) {
 		return last
@@ -107,14 +108,16 @@ func (s seen) by(index uint64, last time.Duration) time.Duration {
 	return s.end[i]
 }
 
-// resolved are the operations on one register without those whose outcome is unknown: what of them is in the log
-// has happened, by the time that somebody saw so, and has an answer that nobody heard; what is not never happens.
-// Creations and retries carry nothing that tells one from another. What the log has of them beyond those that were
-// acknowledged is one of the unknown ones, and may have begun with the first of these: a wider interval is a weaker
-// check, and never a wrong one.
+// resolved uses the log to resolve the operations on one register whose outcome is unknown. One
+// that is in the log becomes a success with an unknown reply, which ends when a client first
+// observed its index. The others are dropped.
 //
-// untrue are the effects that nobody can have had: their operations were refused, or there was none.
-func resolved(ops []history.Op, log []version, s seen, last time.Duration) (all []history.Op, untrue []version) {
+// Creations and retries carry no token, so an unacknowledged one in the log could be any of the
+// unknown ones. It gets the earliest start among them. A wider interval weakens the check but
+// cannot cause a false alarm.
+//
+// untrue holds the versions that no operation can explain, because it was rejected or never sent.
+func resolved(ops []history.Op, log []version, s commitTimes, last time.Duration) (all []history.Op, untrue []version) {
 	left := map[string][]version{}
 	for _, v := range log {
 		left[v.kind+v.token] = append(left[v.kind+v.token], v)

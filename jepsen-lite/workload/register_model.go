@@ -13,7 +13,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// registerModel is one register, as clients may take it. An operation's answer may be "": nobody heard it.
+// registerModel is the sequential specification of a register. An unknown reply ("") matches
+// anything.
 var registerModel = porcupine.Model{
 	Init: func() any { return absent },
 	Step: func(state, input, output any) (bool, any) {
@@ -35,7 +36,7 @@ var registerModel = porcupine.Model{
 			return is(notFound), held
 		case op.Kind == opCancel && held == running:
 			return is(canceled), canceled + ":" + op.Value
-		case op.Kind == opCancel: // canceled before: that holds
+		case op.Kind == opCancel: // already canceled; the first reason stays
 			return is(canceled), held
 		case held == running:
 			return is(notEnded), held
@@ -50,8 +51,8 @@ var registerModel = porcupine.Model{
 	DescribeState: func(state any) string { return state.(string) },
 }
 
-// linearizable looks for an order of the operations on one register in which each has the answer that it had. When
-// there is none, or none was found in time, it draws the operations as an HTML page into dir.
+// linearizable checks the history of one register with Porcupine. If it is not linearizable, or the
+// search times out, it writes an HTML visualization into dir and returns a description.
 func linearizable(key string, ops []history.Op, timeout time.Duration, dir string) (violation string) {
 	clients := map[string]int{}
 	var list []porcupine.Operation
@@ -63,7 +64,7 @@ func linearizable(key string, ops []history.Op, timeout time.Duration, dir strin
 		}
 		list = append(list, porcupine.Operation{ClientId: id, Input: op, Call: int64(op.Begin), Output: op.Answer, Return: int64(op.End)})
 	}
-	// The checker finds an order sooner when it is given one that is near it.
+	// The search is faster if the input is close to a valid order.
 	slices.SortStableFunc(list, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	verdict, info := porcupine.CheckOperationsVerbose(registerModel, list, timeout)
 	if verdict == porcupine.Ok {

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// fenceTask answers with its fence: what a store outside would compare.
+// fenceTask returns its fencing token.
 var fenceTask = sdk.NewTask("chaos.fence", func(ctx context.Context, _ string) (uint64, error) { return sdk.Fence(ctx), nil },
 	sdk.Retry(sdk.RetryPolicy{MaxAttempts: 100, First: 50 * time.Millisecond, Cap: 500 * time.Millisecond, CrashLimit: 100}))
 
@@ -35,7 +35,7 @@ func init() {
 
 const (
 	backupEvery = 2 * time.Second
-	// restoredJobs run in the restored cluster beside what it has.
+	// restoredJobs is the number of new jobs that run in the restored cluster.
 	restoredJobs = 20
 )
 
@@ -54,7 +54,7 @@ func runRestore(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// runFence submits a job, and waits for its fence.
+// runFence submits a fenceTask job and waits for its result.
 func runFence(ctx context.Context, l *Load, client, key string) {
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
@@ -75,7 +75,8 @@ func fenceIn(ctx context.Context, c *sdk.Client, id string) (string, error) {
 	return strconv.FormatUint(fence, 10), err
 }
 
-// settleRestore asks both clusters for every job: the old one first, so that it has given all its fences.
+// settleRestore fetches every job's result from both clusters. The original goes first, so that it
+// has issued all its fencing tokens.
 func settleRestore(ctx context.Context, l *Load) error {
 	if err := awaitAll(l, func(id string) error {
 		_, err := l.Do("settle", "await", id, "", func() (string, error) { return fenceIn(ctx, l.Client, id) })
@@ -86,10 +87,11 @@ func settleRestore(ctx context.Context, l *Load) error {
 	return restoreBeside(ctx, l)
 }
 
-// besideAtOnce is how many jobs a restored cluster is asked for at a time.
-const besideAtOnce = 32
+// restoreConcurrency limits the concurrent requests to a restored cluster.
+const restoreConcurrency = 32
 
-// restoreBeside restores the last backup into a cluster beside, asks it for the jobs that it must have, and has it run some.
+// restoreBeside restores the last backup into a separate cluster, looks up the jobs that it must
+// contain, and runs some new ones.
 func restoreBeside(ctx context.Context, l *Load) error {
 	backup, ok := lastBackup(l.History.Ops())
 	if !ok {
@@ -111,14 +113,14 @@ func restoreBeside(ctx context.Context, l *Load) error {
 	ended := make(chan error, 1)
 	go func() { ended <- worker.Run(working) }()
 	var asked errgroup.Group
-	asked.SetLimit(besideAtOnce)
+	asked.SetLimit(restoreConcurrency)
 	for _, id := range ids {
 		asked.Go(func() error {
 			_, _ = l.Do("restored", "restored", id, "", func() (string, error) { return fenceIn(ctx, client, id) })
 			return nil
 		})
 	}
-	_ = asked.Wait() // what went wrong is in the history
+	_ = asked.Wait() // errors are recorded in the history
 	for n := range restoredJobs {
 		_, err = l.Do("restored", "fence", strconv.Itoa(n), "", func() (string, error) {
 			job, err := fenceTask.Submit(ctx, client, "")
@@ -135,7 +137,7 @@ func restoreBeside(ctx context.Context, l *Load) error {
 	return errors.Join(err, <-ended, end())
 }
 
-// lastBackup is the last that was taken to its end.
+// lastBackup returns the last backup that completed.
 func lastBackup(ops []history.Op) (last history.Op, ok bool) {
 	for _, op := range ops {
 		if op.Kind == "backup" && op.Outcome == history.OK && op.Begin >= last.Begin {
@@ -149,7 +151,7 @@ func checkRestore(e *evidence.Evidence) []evidence.Verdict {
 	kept := evidence.Verdict{ID: "R1", Rule: "what was acknowledged before a backup began is in the cluster that is restored from it, with the result that it had"}
 	above := evidence.Verdict{ID: "R2", Rule: "a restored cluster's fences are above all that the old one ever gave"}
 	backup, _ := lastBackup(e.Ops)
-	had, highest := map[string]string{}, uint64(0) // results before the backup; fences
+	had, highest := map[string]string{}, uint64(0) // results before the backup; highest token
 	for _, op := range e.Ops {
 		if op.Kind != "await" || op.Outcome != history.OK {
 			continue

@@ -14,20 +14,22 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// A job of this workload goes some rounds. In each it has a task plan steps, runs jobs of its own, goes on with the first of two values, and starts
-// itself anew with the sum of it all. Some are paused on the way.
+// The rounds workload tests continue-as-new. In each round a job runs dynamically planned steps,
+// child jobs, and a race between two tasks. It then continues as new with the sum of their results.
+// Clients pause and resume some jobs.
 
-const roundsOf = 3
+const roundsPerJob = 3
 
-// round is the state of such a job between two rounds.
+// round is a job's state between two rounds.
 type round struct {
 	Key  string `json:"key"`
 	Done int    `json:"done"`
 	Sum  int    `json:"sum"`
-	More bool   `json:"more"` // rounds are to come
+	More bool   `json:"more"` // more rounds follow
 }
 
-// roundAdds is what a round adds to the sum: the planned steps 2, the jobs 1, 2 and 3 doubled, the first value 1.
+// roundAdds is what a round adds to the sum: 2 from the planned steps, 2+4+6 from the child jobs,
+// and 1 from the race.
 const roundAdds = 2 + 12 + 1
 
 var (
@@ -46,7 +48,7 @@ var (
 		for _, n := range in.Jobs {
 			r.Sum += n
 		}
-		r.More = r.Done < roundsOf
+		r.More = r.Done < roundsPerJob
 		return r, nil
 	}, tokenPolicy)
 	rounds = sdk.NewWorkflow("chaos.rounds", func(r sdk.Ref[round]) sdk.Ref[round] {
@@ -60,7 +62,7 @@ var (
 	})
 )
 
-// added is what a round has come to.
+// added holds the results of a round's branches.
 type added struct {
 	Of      round `json:"of"`
 	Planned int   `json:"planned"`
@@ -91,9 +93,9 @@ func runRounds(ctx context.Context, l *Load) error {
 					continue
 				}
 				for range r.IntN(3) {
-					steerRounds(ctx, l, client, "pause", id)
+					pauseOrResume(ctx, l, client, "pause", id)
 					wait.Sleep(ctx, time.Duration(r.IntN(50))*time.Millisecond) // so that running tasks finish meanwhile
-					steerRounds(ctx, l, client, "resume", id)
+					pauseOrResume(ctx, l, client, "resume", id)
 				}
 				await, cancel := context.WithTimeout(ctx, opTimeout)
 				_, _ = l.Do(client, "await", id, "", func() (string, error) {
@@ -108,7 +110,7 @@ func runRounds(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// submitRounds submits a job. "": the client was not told which.
+// submitRounds submits a job and returns its ID, or "" if the submission was not acknowledged.
 func submitRounds(ctx context.Context, l *Load, client, key string) string {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
@@ -125,7 +127,7 @@ func submitRounds(ctx context.Context, l *Load, client, key string) string {
 	return id
 }
 
-func steerRounds(ctx context.Context, l *Load, client, how, id string) {
+func pauseOrResume(ctx context.Context, l *Load, client, how, id string) {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	_, _ = l.Do(client, how, id, "", func() (string, error) {
@@ -136,7 +138,7 @@ func steerRounds(ctx context.Context, l *Load, client, how, id string) {
 	})
 }
 
-// settleRounds lets all jobs go on, and waits for them.
+// settleRounds resumes all jobs and waits for them.
 func settleRounds(ctx context.Context, l *Load) error {
 	seen := map[string]bool{}
 	for _, op := range l.History.Ops() {
@@ -144,7 +146,7 @@ func settleRounds(ctx context.Context, l *Load) error {
 			continue
 		}
 		seen[op.Value] = true
-		steerRounds(ctx, l, "settle", "resume", op.Value)
+		pauseOrResume(ctx, l, "settle", "resume", op.Value)
 		if _, err := l.Do("settle", "await", op.Value, "", func() (string, error) {
 			_, err := rounds.Attach(l.Client, op.Value).Await(ctx)
 			return "", err

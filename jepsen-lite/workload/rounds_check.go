@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// checkRounds holds the results of the jobs against what their rounds come to, and what began against the pauses in the log.
+// checkRounds checks each job's sum, and that no task was granted while its job was paused.
 func checkRounds(e *evidence.Evidence) []evidence.Verdict {
 	v := e.Ledger.Machine.View()
 	defer v.Close()
@@ -25,7 +25,7 @@ func checkRounds(e *evidence.Evidence) []evidence.Verdict {
 			var doc strings.Builder
 			r := round{Key: j.ID.String()}
 			if err := v.JobResult(&doc, j.ID); err == nil {
-				_ = json.Unmarshal([]byte(doc.String()), &r) // what is no result has gone no round
+				_ = json.Unmarshal([]byte(doc.String()), &r) // an invalid result counts as zero rounds
 			}
 			results = append(results, r)
 		}
@@ -38,8 +38,8 @@ func judgeRounds(results []round) evidence.Verdict {
 	all := evidence.Verdict{ID: "S12", Rule: "of a job that starts itself anew each round counts once, with all that it has come to"}
 	for _, r := range results {
 		all.Count++
-		if r.Done != roundsOf || r.Sum != roundsOf*roundAdds {
-			all.Violate(fmt.Sprintf("the job of %s has gone %d rounds with the sum %d, and not %d with %d", r.Key, r.Done, r.Sum, roundsOf, roundsOf*roundAdds))
+		if r.Done != roundsPerJob || r.Sum != roundsPerJob*roundAdds {
+			all.Violate(fmt.Sprintf("the job of %s has gone %d rounds with the sum %d, and not %d with %d", r.Key, r.Done, r.Sum, roundsPerJob, roundsPerJob*roundAdds))
 		}
 	}
 	return all
@@ -66,7 +66,7 @@ func judgePauses(entries []ledger.Entry) evidence.Verdict {
 		if entry.Result == nil {
 			continue
 		}
-		for _, g := range entry.Result.Grants { // they come after all commands of their entry
+		for _, g := range entry.Result.Grants { // grants follow all commands of their entry
 			if since, is := paused[g.Task.Job]; is {
 				held.Violate(fmt.Sprintf("index %d: %s begins, and its job is paused since index %d", entry.Index, g.Task, since))
 			}

@@ -13,9 +13,9 @@ func TestRounds_FindWhatIsForged(t *testing.T) {
 		r      round
 		broken int
 	}{
-		"nothing":       {round{Done: roundsOf, Sum: roundsOf * roundAdds}, 0},
-		"a round less":  {round{Done: roundsOf - 1, Sum: (roundsOf - 1) * roundAdds}, 1},
-		"a value twice": {round{Done: roundsOf, Sum: roundsOf*roundAdds + 1}, 1},
+		"nothing":       {round{Done: roundsPerJob, Sum: roundsPerJob * roundAdds}, 0},
+		"a round less":  {round{Done: roundsPerJob - 1, Sum: (roundsPerJob - 1) * roundAdds}, 1},
+		"a value twice": {round{Done: roundsPerJob, Sum: roundsPerJob*roundAdds + 1}, 1},
 	} {
 		if v := judgeRounds([]round{c.r}); v.Total != c.broken {
 			t.Errorf("%s: broken %d times, want %d: %v", name, v.Total, c.broken, v.Violations)

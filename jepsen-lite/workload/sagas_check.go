@@ -74,8 +74,9 @@ func settledOrders(e *evidence.Evidence) (all []settledOrder, err error) {
 	return all, nil
 }
 
-// judgeSagas balances the ledger. The outside world is idempotent, as a payment provider is: a key
-// takes effect once, and never after it was compensated, so an attempt that wakes up late is harmless.
+// judgeSagas checks that the ledger of effects balances. The outside world is idempotent, as a
+// payment provider is: a key takes effect once, and never after it was compensated, so an attempt
+// that wakes up late is harmless.
 func judgeSagas(effects []effect, orders []settledOrder) []evidence.Verdict {
 	whole := evidence.Verdict{ID: "S13", Rule: "the effects that stand for a successful saga are exactly those that its result builds on"}
 	none := evidence.Verdict{ID: "S13", Rule: "no effect of a compensated saga stands"}

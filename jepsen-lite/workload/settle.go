@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// awaitAll waits for the end of every job whose submission was acknowledged.
+// awaitAll calls await for every job whose submission was acknowledged.
 func awaitAll(l *Load, await func(id string) error) error {
 	seen := map[string]bool{}
 	for _, op := range l.History.Ops() {

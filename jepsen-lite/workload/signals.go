@@ -13,12 +13,13 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// A job of this workload waits for signalsOf signals, one after another, with a task between them, so that the next one may come early. Its input is
-// its key, and what the signals are about.
+// In the signals workload each job waits for signalsPerJob signals in turn. A task runs between the
+// waits, so that a signal can arrive early. The job's input is its key, which is also the signals'
+// subject.
 
-const signalsOf = 3
+const signalsPerJob = 3
 
-// words is what such a job returns: the keys of what it was sent, in the order in which its steps took them.
+// words is a job's result: the signals that it received, in step order.
 type words struct {
 	A sdk.Received[string] `json:"a"`
 	B sdk.Received[string] `json:"b"`
@@ -58,14 +59,15 @@ func runSignals(ctx context.Context, l *Load) error {
 			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
 			client := "c" + strconv.Itoa(c)
 			for n := 0; ctx.Err() == nil; n++ {
-				// The last number is how many signals go by the subject, the first of them before the job.
-				bySubject := r.IntN(signalsOf + 1)
+				// The key ends with the number of signals sent by subject. The first of them is
+				// sent before the job exists.
+				bySubject := r.IntN(signalsPerJob + 1)
 				key := fmt.Sprintf("%s-%d-%d", client, n, bySubject)
 				if bySubject > 0 {
 					sendWord(ctx, l, client, key, "", 0, r.IntN(3) == 0)
 				}
 				id := runListener(ctx, l, client, key)
-				for i := min(bySubject, 1); i < signalsOf; i++ {
+				for i := min(bySubject, 1); i < signalsPerJob; i++ {
 					sendWord(ctx, l, client, key, id, i, r.IntN(3) == 0)
 				}
 			}
@@ -75,7 +77,7 @@ func runSignals(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// runListener submits a job. "": the client was not told which.
+// runListener submits a job and returns its ID, or "" if the submission was not acknowledged.
 func runListener(ctx context.Context, l *Load, client, key string) string {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
@@ -92,12 +94,13 @@ func runListener(ctx context.Context, l *Load, client, key string) string {
 	return id
 }
 
-// sendWord sends the ith signal to a job. Its address is the same whenever it is sent, so that a second one is known.
+// sendWord sends a job its ith signal. A repeat uses the same address and key, so that it is
+// deduplicated.
 func sendWord(ctx context.Context, l *Load, client, key, id string, i int, twice bool) {
 	to := sdk.ToSubject(key)
 	if bySubject, _ := strconv.Atoi(key[strings.LastIndexByte(key, '-')+1:]); i >= bySubject {
 		if id == "" {
-			return // nobody knows the job
+			return // the job's ID is unknown
 		}
 		to = sdk.ToJob(id)
 	}
@@ -117,7 +120,8 @@ func sendWord(ctx context.Context, l *Load, client, key, id string, i int, twice
 
 func wordKey(key string, i int) string { return key + "/" + strconv.Itoa(i) }
 
-// settleSignals sends again what may not have come. What has is known by its key.
+// settleSignals resends every signal and waits for the jobs. Signals that already arrived are
+// deduplicated by key.
 func settleSignals(ctx context.Context, l *Load) error {
 	seen := map[string]bool{}
 	for _, op := range l.History.Ops() {
@@ -125,7 +129,7 @@ func settleSignals(ctx context.Context, l *Load) error {
 			continue
 		}
 		seen[op.Value] = true
-		for i := range signalsOf {
+		for i := range signalsPerJob {
 			sendWord(ctx, l, "settle", op.Key, op.Value, i, false)
 		}
 		if _, err := l.Do("settle", "await", op.Value, "", func() (string, error) {

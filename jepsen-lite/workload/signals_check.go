@@ -11,19 +11,19 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-// accepted is a signal that the log took as a new one.
+// accepted is a signal that the cluster accepted and did not deduplicate.
 type accepted struct {
-	to, key string // a job or a subject
+	to, key string // to is a job ID or a subject
 	index   uint64
 }
 
-// listened is what a job has heard.
+// listened holds the keys of the signals that a job received.
 type listened struct {
 	job  string
 	keys []string // in the order of its steps
 }
 
-// checkSignals compares what jobs have heard with what the log took.
+// checkSignals compares the signals that jobs received with those in the log.
 func checkSignals(e *evidence.Evidence) []evidence.Verdict {
 	var sent []accepted
 	for _, entry := range e.Ledger.Entries {
@@ -46,7 +46,7 @@ func checkSignals(e *evidence.Evidence) []evidence.Verdict {
 	return judgeSignals(sent, listeners(e), told)
 }
 
-// listeners reads the results of the jobs off the last state.
+// listeners reads the results of the successful jobs from the final state.
 func listeners(e *evidence.Evidence) (all []listened) {
 	v := e.Ledger.Machine.View()
 	defer v.Close()
@@ -59,7 +59,7 @@ func listeners(e *evidence.Evidence) (all []listened) {
 			var doc strings.Builder
 			var h words
 			if err := v.JobResult(&doc, j.ID); err != nil || json.Unmarshal([]byte(doc.String()), &h) != nil {
-				h = words{} // what is no result has heard nothing
+				h = words{} // an invalid result counts as no signals
 			}
 			all = append(all, listened{j.ID.String(), []string{h.A.Key, h.B.Key, h.C.Key}})
 		}
@@ -68,7 +68,7 @@ func listeners(e *evidence.Evidence) (all []listened) {
 	return all
 }
 
-// judgeSignals judges jobs that have ended well. told are the keys of signals that clients were told of as sent.
+// judgeSignals checks the successful jobs. told holds the keys of the acknowledged signals.
 func judgeSignals(sent []accepted, jobs []listened, told map[string]bool) []evidence.Verdict {
 	once := evidence.Verdict{ID: "S11", Rule: "a signal is taken once, however often it was sent"}
 	order := evidence.Verdict{ID: "S11", Rule: "signals to one address are taken in the order in which they came"}

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// sink is a store outside the cluster that keeps a register for each key and refuses writes under a fence
-// that is lower than one it has seen: what sdk.Fence is for. It lives in the runner and survives every fault.
+// sink is an external store that checks fencing tokens (see sdk.Fence). For each key it rejects a
+// write with a lower token than it has seen. It runs in the runner, so no fault affects it.
 type sink struct {
 	listener net.Listener
 	group    sync.WaitGroup
@@ -19,7 +19,7 @@ type sink struct {
 	regs map[string]*fenced
 }
 
-// fenced is one key's.
+// fenced is the state of one key in a sink.
 type fenced struct {
 	fence    uint64 // highest seen
 	writes   int    // accepted
@@ -79,7 +79,7 @@ func (s *sink) write(w sinkWrite) bool {
 	return true
 }
 
-// close ends the sink and returns what it holds.
+// close stops the sink and returns its contents.
 func (s *sink) close() map[string]*fenced {
 	s.listener.Close()
 	s.group.Wait()

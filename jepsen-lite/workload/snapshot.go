@@ -15,11 +15,11 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// blobTask gives its input back: what it takes and gives stays in the state, so that the state grows large.
+// blobTask returns its input. Both stay in the state, which makes it large.
 var blobTask = sdk.NewTask("chaos.blob", func(_ context.Context, in string) (string, error) { return in, nil },
 	sdk.Retry(sdk.RetryPolicy{MaxAttempts: 100, First: 50 * time.Millisecond, Cap: 500 * time.Millisecond, CrashLimit: 100}))
 
-// What is sent to a follower that was away for a moment is the state: its log is short.
+// The snapshot workload keeps the log so short that a briefly absent follower needs a snapshot.
 func init() {
 	register(Workload{
 		Name:     "snapshot",
@@ -35,15 +35,15 @@ func init() {
 }
 
 const (
-	blobLeast = 16
-	blobMost  = 16 << 10
+	minBlob = 16
+	maxBlob = 16 << 10
 )
 
-// blob is the input of a key: its own text, again and again. How long it is comes from the key, too.
+// blob returns a job's input: its key, repeated up to the length that the key ends with.
 func blob(key string) string {
 	n, err := strconv.Atoi(key[strings.LastIndexByte(key, '-')+1:])
 	if err != nil {
-		panic(err) // a key that this file did not make
+		panic(err) // this file generates all keys
 	}
 	return strings.Repeat(key+" ", n/len(key)+1)[:n]
 }
@@ -54,9 +54,9 @@ func runSnapshot(ctx context.Context, l *Load) error {
 		clients.Go(func() {
 			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
 			for n := 0; ctx.Err() == nil; n++ {
-				size := blobLeast + r.IntN(1024)
+				size := minBlob + r.IntN(1024)
 				if r.IntN(8) == 0 {
-					size = blobLeast + r.IntN(blobMost)
+					size = minBlob + r.IntN(maxBlob)
 				}
 				key := fmt.Sprintf("c%d-%d-%d", c, n, size)
 				runJob(ctx, l, "c"+strconv.Itoa(c), key, blobTask, blob(key))
@@ -111,7 +111,7 @@ func checkSnapshot(e *evidence.Evidence) []evidence.Verdict {
 	return []evidence.Verdict{right, sent}
 }
 
-// absences are nemeses that keep a node away while the others go on.
+// absences lists the nemeses that make a node fall behind the others.
 var absences = []string{"kill-leader", "kill-one", "pause-leader", "partition-one", "partition-half", "partition-leader"}
 
 func weakSnapshot(e *evidence.Evidence) []string {

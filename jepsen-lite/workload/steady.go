@@ -27,12 +27,12 @@ func init() {
 	})
 }
 
-// SteadyRate is how many tasks come every second, unless a run says otherwise.
+// SteadyRate is the default rate of the steady workload, in tasks per second.
 const SteadyRate = 5000
 
 const (
-	steadyTick = 10 * time.Millisecond // tasks come in groups
-	// steadyAsked is how many tasks there are to one whose result is asked for.
+	steadyTick = 10 * time.Millisecond // interval between groups of submissions
+	// Clients wait for the result of one in steadyAsked jobs.
 	steadyAsked       = 10
 	steadyBackupEvery = 10 * time.Second
 )
@@ -41,7 +41,7 @@ func runSteady(ctx context.Context, l *Load) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	all.Go(func() { backUp(ctx, l, steadyBackupEvery) })
-	open := make(chan struct{}, l.Rate) // a second's calls may be under way
+	open := make(chan struct{}, l.Rate) // at most one second of calls in flight
 	due := time.NewTicker(steadyTick)
 	defer due.Stop()
 	began := time.Now()
@@ -66,7 +66,7 @@ func runSteady(ctx context.Context, l *Load) error {
 	}
 }
 
-// runOne submits a job, and waits for the result of some.
+// runOne submits job n, and waits for its result if it is sampled.
 func runOne(ctx context.Context, l *Load, n int) {
 	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 	defer cancel()
@@ -83,7 +83,8 @@ func runOne(ctx context.Context, l *Load, n int) {
 	}
 }
 
-// settleSteady waits until nothing is left to do; the log says then what has ended.
+// settleSteady waits until the queue is empty, and then restores the last backup. The checkers read
+// the jobs' outcomes from the log.
 func settleSteady(ctx context.Context, l *Load) error {
 	for {
 		q, err := l.Client.Queue(ctx, "default")
@@ -100,7 +101,7 @@ func settleSteady(ctx context.Context, l *Load) error {
 	return restoreBeside(ctx, l)
 }
 
-// checkSteady also says how long clients had no success: what people see of all that was done to the cluster.
+// checkSteady runs checkRestore, and reports the longest time without a successful submit or await.
 func checkSteady(e *evidence.Evidence) []evidence.Verdict {
 	took := evidence.Verdict{ID: "P1", Rule: "tasks are taken and done while the cluster is worked on"}
 	for _, kind := range []string{"submit", "await"} {
@@ -116,11 +117,11 @@ func checkSteady(e *evidence.Evidence) []evidence.Verdict {
 	return append(checkRestore(e), took)
 }
 
-// backUp takes a backup now and then, from one node after another.
+// backUp takes periodic backups, from each node in turn.
 func backUp(ctx context.Context, l *Load, every time.Duration) {
-	for n, next := 0, backupEvery; ; n++ { // the first one soon, so that a short run has one
+	for n, next := 0, backupEvery; ; n++ { // take the first one early, for short runs
 		if !wait.Sleep(ctx, next) {
-			return // the cluster has to go on after the last: what it gives then is what a restored one must not
+			return // take no final backup: R2 needs tokens issued after the last one
 		}
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 		path := filepath.Join(l.Dir, "backup-"+strconv.Itoa(n))
@@ -128,7 +129,7 @@ func backUp(ctx context.Context, l *Load, every time.Duration) {
 			return "", l.Site.Backup(call, l.Site.Nodes[n%len(l.Site.Nodes)], path)
 		})
 		cancel()
-		if next = every; err != nil { // that node may be the one that is worked on
+		if next = every; err != nil { // the node may be down; try the next one soon
 			next /= 10
 		}
 	}

@@ -18,11 +18,11 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// The product has two streams of what happens to a job: its status (WatchJob), of which changes in quick succession
-// are sent as one, and what its tasks log (ListLogs), which a reader follows by a cursor. Clients read both of each of
-// their jobs, break off, and go on at another node.
+// The stream workload tests the two ways to follow a job: its status stream (WatchJob), which
+// coalesces rapid changes, and its task log (ListLogs), which is read with a cursor. Clients read
+// both for each job, disconnect, and continue at another node.
 
-// sayLines is how many lines each attempt of a step logs. No two lines of a job are the same.
+// sayLines is the number of lines that each attempt logs. All lines of a job are distinct.
 const sayLines = 4
 
 var sayTask = sdk.NewTask("chaos.say", func(ctx context.Context, in string) (string, error) {
@@ -73,12 +73,12 @@ func runStream(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// streamPatience bounds how long readers stay with a job during the faults.
-const streamPatience = 2 * opTimeout
+// streamTimeout limits how long readers follow a job during the faults.
+const streamTimeout = 2 * opTimeout
 
 // readJob submits a job, watches and follows it.
 func readJob(ctx context.Context, l *Load, client, key string, seed uint64) {
-	call, cancel := context.WithTimeout(ctx, streamPatience)
+	call, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
 	var id string
 	_, err := l.Do(client, "submit", key, "", func() (string, error) {
@@ -108,25 +108,25 @@ type reader struct {
 	name, job string
 	r         *rand.Rand
 	node      int
-	hurried   bool   // it never rests, but after an error
+	hurried   bool   // it pauses only after an error
 	next      uint64 // cursor of follow
 	over      bool   // the stream has come to its end
 }
 
-// turn goes to a node, and says which.
-func (d *reader) turn() (address, id string) {
+// target returns the address and ID of the reader's current node.
+func (d *reader) target() (address, id string) {
 	n := d.l.Site.Nodes[d.node%len(d.l.Site.Nodes)]
 	return n.API, n.ID
 }
 
-// slow rests as a slow reader does: a third of them, or all after an error.
+// slow imitates a slow reader. It pauses after a third of the reads, and after every error.
 func (d *reader) slow(ctx context.Context, err error) {
 	if err != nil || !d.hurried && d.r.IntN(3) == 0 {
 		wait.UpTo(ctx, 300*time.Millisecond)
 	}
 }
 
-// page is what one call of ListLogs answers.
+// page is one reply of ListLogs.
 type page struct {
 	After uint64   `json:"after"`
 	Next  uint64   `json:"next"`
@@ -135,11 +135,11 @@ type page struct {
 	Lines []string `json:"lines"`
 }
 
-// follow reads a job's log by its cursor, any page from any node, until the job has ended.
+// follow reads a job's log until the job has finished, with each page from a random node.
 func (d *reader) follow(ctx context.Context) {
 	for !d.over && ctx.Err() == nil {
 		d.node = d.r.IntN(len(d.l.Site.Nodes))
-		address, id := d.turn()
+		address, id := d.target()
 		size := uint32(1 + d.r.IntN(3))
 		_, err := d.l.Ask(history.Op{Client: d.name, Kind: opFollow, Key: d.job, Node: id}, func(op *history.Op) error {
 			call, cancel := context.WithTimeout(ctx, roamTimeout)
@@ -165,7 +165,8 @@ func (d *reader) follow(ctx context.Context) {
 	}
 }
 
-// watch reads a job's status from one node until the stream breaks, or the reader does, and then from another.
+// watch follows a job's status until the job has finished. It moves to the next node whenever a
+// stream fails or times out.
 func (d *reader) watch(ctx context.Context) {
 	for !d.over && ctx.Err() == nil {
 		err := d.stream(ctx)
@@ -177,7 +178,7 @@ func (d *reader) watch(ctx context.Context) {
 func (d *reader) stream(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(d.r.Int64N(int64(4*time.Second))))
 	defer cancel()
-	address, id := d.turn()
+	address, id := d.target()
 	api, err := d.l.Client.At(address)
 	if err != nil {
 		return err
@@ -190,10 +191,10 @@ func (d *reader) stream(ctx context.Context) error {
 	for number := 0; ; number++ {
 		begin := d.l.History.Now()
 		if !stream.Receive() {
-			return stream.Err() // mostly: it is not the leader
+			return stream.Err() // usually because the node is not the leader
 		}
 		status := stream.Msg().GetJob()
-		// Value is the status's number in its stream.
+		// Value is the position of the status in its stream.
 		d.l.History.Add(history.Op{
 			Client: d.name, Kind: opWatch, Key: d.job, Value: strconv.Itoa(number), Node: id, Begin: begin, End: d.l.History.Now(), Outcome: history.OK,
 			Index: stream.Msg().GetIndex(), Answer: statusText(status),

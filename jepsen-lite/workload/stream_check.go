@@ -15,14 +15,14 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// said is a line of a job's log in the last state, and the entry that brought it.
-type said struct {
+// logLine is a line of a job's log in the final state, with the index of the entry that added it.
+type logLine struct {
 	text  string
-	index uint64 // 0: no entry did
+	index uint64 // 0 if no entry added it
 }
 
 func checkStream(e *evidence.Evidence) []evidence.Verdict {
-	logs := map[string][]said{}
+	logs := map[string][]logLine{}
 	brought := lineIndexes(e.Ledger.Entries)
 	v := e.Ledger.Machine.View()
 	defer v.Close()
@@ -34,14 +34,14 @@ func checkStream(e *evidence.Evidence) []evidence.Verdict {
 		if err != nil {
 			continue
 		}
-		logs[op.Key] = []said{}
+		logs[op.Key] = []logLine{}
 		for after, more := uint64(0), true; more; {
 			p, err := v.Logs(id, fsm.LogFilter{MinLevel: -100}, after, 1000)
 			if err != nil {
-				break // what was followed is not there: that is said of it
+				break // judgeFollowers reports the missing lines
 			}
 			for _, line := range p.Lines {
-				logs[op.Key] = append(logs[op.Key], said{line.Text, brought[op.Key+" "+line.Text]})
+				logs[op.Key] = append(logs[op.Key], logLine{line.Text, brought[op.Key+" "+line.Text]})
 			}
 			after, more = p.Next, p.More
 		}
@@ -49,7 +49,7 @@ func checkStream(e *evidence.Evidence) []evidence.Verdict {
 	return append(judgeFollowers(e.Ops, logs), judgeWatchers(e.Ops, statuses(e.Ledger.Entries)))
 }
 
-// lineIndexes are the entries that brought the lines of jobs, by job and text.
+// lineIndexes returns the index of the entry that added each log line, by job and text.
 func lineIndexes(entries []ledger.Entry) map[string]uint64 {
 	all := map[string]uint64{}
 	for _, e := range entries {
@@ -71,9 +71,9 @@ func lineIndexes(entries []ledger.Entry) map[string]uint64 {
 	return all
 }
 
-// judgeFollowers holds every page that a follower was given against the log of the job as the last state has it: of
-// what was not dropped for the log's bounds nothing ever changes in it, but that lines are added.
-func judgeFollowers(ops []history.Op, logs map[string][]said) []evidence.Verdict {
+// judgeFollowers checks every page that a reader received against the job's log in the final state.
+// That works because a log within its size limit is append-only.
+func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verdict {
 	pages := evidence.Verdict{ID: "C4", Rule: "a job's log is followed in order, each line once, without a gap, from any node, and is what the cluster's log says at each page's index"}
 	source := evidence.Verdict{ID: "C4", Rule: "the lines of an attempt are in its job's log in order, each once, and each was brought by an entry of the log"}
 	type cursor struct {
@@ -126,7 +126,7 @@ func judgeFollowers(ops []history.Op, logs map[string][]said) []evidence.Verdict
 		}
 	}
 	for _, job := range slices.Sorted(maps.Keys(logs)) {
-		newest := map[string]string{} // number by attempt
+		newest := map[string]string{} // latest line number, by attempt
 		for _, line := range logs[job] {
 			source.Count++
 			attempt, number, ok := strings.Cut(line.text, " ")
@@ -142,8 +142,8 @@ func judgeFollowers(ops []history.Op, logs map[string][]said) []evidence.Verdict
 	return []evidence.Verdict{pages, source}
 }
 
-// statusText is a status as far as the log says it: the job's state, and its steps': SUCCESS, STARTED with its fence,
-// or something else (-).
+// statusText formats the parts of a status that can be derived from the log: the job's state, and
+// for each step SUCCESS, STARTED with its fencing token, or "-".
 func statusText(j *apiv1.JobStatus) string {
 	text := j.GetState()
 	for _, s := range j.GetSteps() {
@@ -159,7 +159,7 @@ func statusText(j *apiv1.JobStatus) string {
 	return text
 }
 
-// judgeWatchers holds every status that a watcher was given against what the log says at its index.
+// judgeWatchers checks every status that a watcher received against the log at its index.
 func judgeWatchers(ops []history.Op, log map[string][]version) evidence.Verdict {
 	v := evidence.Verdict{ID: "C4", Rule: "a watched status is what the log says at its index, never goes back, and comes once in a stream"}
 	newest := map[string]history.Op{}

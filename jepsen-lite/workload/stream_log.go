@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// shape is a job of plain steps, as the log has it so far.
-type shape struct {
+// jobModel is the status of a job with only single-task steps, as derived from the log.
+type jobModel struct {
 	state string
 	steps []string
 	held  map[fsm.Fence]lease
@@ -23,11 +23,11 @@ type lease struct {
 	session uint64
 }
 
-func (s *shape) text() string { return s.state + " " + strings.Join(s.steps, " ") }
+func (s *jobModel) text() string { return s.state + " " + strings.Join(s.steps, " ") }
 
-// statuses are the statuses that the log gives each job of plain steps, in order, each at the index of its entry.
+// statuses returns the successive statuses of each job, with the log index of each.
 func statuses(entries []ledger.Entry) map[string][]version {
-	jobs := map[fsm.JobID]*shape{}
+	jobs := map[fsm.JobID]*jobModel{}
 	all := map[string][]version{}
 	for _, e := range entries {
 		if e.Result == nil {
@@ -43,7 +43,7 @@ func statuses(entries []ledger.Entry) map[string][]version {
 				}
 			}
 		}
-		// What timers withdraw, they do before the commands.
+		// Revocations by timers take effect before the commands.
 		for _, r := range e.Result.Revokes {
 			over(r.Task.Job, r.Fence, "-")
 		}
@@ -55,7 +55,7 @@ func statuses(entries []ledger.Entry) map[string][]version {
 			switch k := c.Kind.(type) {
 			case *fsmpb.Command_SubmitJob:
 				if g, err := dag.Decode(k.SubmitJob.Graph); err == nil && !a.Existing {
-					jobs[a.Job] = &shape{state: running, steps: slices.Repeat([]string{"-"}, len(g.Steps)), held: map[fsm.Fence]lease{}}
+					jobs[a.Job] = &jobModel{state: running, steps: slices.Repeat([]string{"-"}, len(g.Steps)), held: map[fsm.Fence]lease{}}
 					touched[a.Job] = true
 				}
 			case *fsmpb.Command_CompleteTask:

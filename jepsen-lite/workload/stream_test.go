@@ -21,11 +21,11 @@ func (h *told) page(client string, p page, index uint64) {
 }
 
 func TestStream_FindsWhatIsForgedOfALog(t *testing.T) {
-	four := []said{{"7 0", 10}, {"7 1", 10}, {"9 0", 20}, {"9 1", 30}}
+	four := []logLine{{"7 0", 10}, {"7 1", 10}, {"9 0", 20}, {"9 1", 30}}
 	first := page{Next: 1, More: true, Lines: []string{"7 0", "7 1"}}
 	for _, c := range []struct {
 		name string
-		log  []said
+		log  []logLine
 		ops  func(h *told)
 		want bool
 	}{
@@ -52,14 +52,14 @@ func TestStream_FindsWhatIsForgedOfALog(t *testing.T) {
 		{"it ends too soon", four, func(h *told) { h.page("a", page{Next: 1, Ended: true, Lines: []string{"7 0", "7 1"}}, 40) }, false},
 		{"the index goes back", four, func(h *told) { h.page("a", first, 25); h.page("a", page{After: 1, Next: 1, More: true}, 24) }, false},
 		{"the cursor goes back", four, func(h *told) { h.page("a", first, 15); h.page("a", page{After: 1, Next: 0, More: true}, 15) }, false},
-		{"the log has a line twice", []said{{"7 0", 10}, {"7 0", 10}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 0", "7 0"}}, 15) }, false},
-		{"the log has lines of an attempt in another order", []said{{"7 1", 10}, {"7 0", 10}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 1", "7 0"}}, 15) }, false},
-		{"the log has a line that nobody has brought", []said{{"7 0", 0}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 0"}}, 15) }, false},
+		{"the log has a line twice", []logLine{{"7 0", 10}, {"7 0", 10}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 0", "7 0"}}, 15) }, false},
+		{"the log has lines of an attempt in another order", []logLine{{"7 1", 10}, {"7 0", 10}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 1", "7 0"}}, 15) }, false},
+		{"the log has a line that nobody has brought", []logLine{{"7 0", 0}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 0"}}, 15) }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var h told
 			c.ops(&h)
-			verdicts := judgeFollowers(h, map[string][]said{"job": c.log})
+			verdicts := judgeFollowers(h, map[string][]logLine{"job": c.log})
 			if broken(verdicts, "C4") == c.want || verdicts[0].Count == 0 {
 				t.Errorf("want held: %t; %+v", c.want, verdicts)
 			}

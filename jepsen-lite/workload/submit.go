@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// echoTask gives its input back.
+// echoTask returns its input.
 var echoTask = sdk.NewTask("chaos.echo", func(_ context.Context, in string) (string, error) { return in, nil },
 	sdk.Retry(sdk.RetryPolicy{MaxAttempts: 100, First: 50 * time.Millisecond, Cap: 500 * time.Millisecond, CrashLimit: 100}))
 
@@ -45,10 +45,10 @@ func runSubmit(ctx context.Context, l *Load) error {
 				key := fmt.Sprintf("%s-%d", name, n)
 				id := runJob(ctx, l, name, key, echoTask, key)
 				if r.IntN(5) == 0 {
-					runJob(ctx, l, name, key, echoTask, key) // the same again
+					runJob(ctx, l, name, key, echoTask, key) // a duplicate submission
 				}
 				if r.IntN(5) == 0 && id != "" {
-					runMistake(ctx, l, name, r, good{id, key})
+					runMistake(ctx, l, name, r, acknowledgedJob{id, key})
 				}
 				if r.IntN(5) == 0 {
 					runUnique(ctx, l, name, key, r)
@@ -60,10 +60,10 @@ func runSubmit(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// submitUnits are what the jobs of runSubmit need.
+// submitUnits returns the tasks that runSubmit needs.
 func submitUnits(string) []sdk.Registrable { return []sdk.Registrable{echoTask, slowTask} }
 
-// slowTask gives its input back after a while, so that others meet its unique key.
+// slowTask returns its input after a delay, so that other submissions conflict with its unique key.
 var slowTask = sdk.NewTask("chaos.slow", func(ctx context.Context, in string) (string, error) {
 	if !wait.Sleep(ctx, time.Duration(rand.Int64N(int64(60*time.Millisecond)))) {
 		return "", context.Cause(ctx)
@@ -83,8 +83,8 @@ var uniqueModes = []sdk.SubmitOption{
 	sdk.KeepLatest("latest"),
 }
 
-// runUnique submits a job with a unique key, which another client's job may have. What has to be true of it is in the
-// log (S9).
+// runUnique submits a job with a unique key that all clients share. Invariant S9 checks the outcome
+// from the log.
 func runUnique(ctx context.Context, l *Load, client, input string, r *rand.Rand) {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
@@ -98,7 +98,7 @@ func runUnique(ctx context.Context, l *Load, client, input string, r *rand.Rand)
 	})
 }
 
-// settleSubmit waits for the end of every job that was acknowledged, and for one new.
+// settleSubmit waits for every acknowledged job, and runs one new job.
 func settleSubmit(ctx context.Context, l *Load) error {
 	if err := awaitAll(l, func(id string) error {
 		_, err := echoTask.Attach(l.Client, id).Await(ctx)
@@ -117,7 +117,7 @@ func settleSubmit(ctx context.Context, l *Load) error {
 	return err
 }
 
-// checkSubmit compares what clients were told with the state that the log leads to.
+// checkSubmit compares the clients' results with the final state.
 func checkSubmit(e *evidence.Evidence) []evidence.Verdict {
 	lost := evidence.Verdict{ID: "S1", Rule: "an acknowledged submission is in the state, and has its result"}
 	once := evidence.Verdict{ID: "S3", Rule: "one key is one job, however often it was submitted"}
@@ -155,11 +155,12 @@ func checkSubmit(e *evidence.Evidence) []evidence.Verdict {
 	return append(checkMistakes(e), lost, once, right, checkMerged(e))
 }
 
-// checkMerged demands that a debounced job has run with the input of the last submission that it stands for.
+// checkMerged checks that a debounced job ran with the input of the last submission that it
+// absorbed.
 func checkMerged(e *evidence.Evidence) evidence.Verdict {
 	merged := evidence.Verdict{ID: "S9", Rule: "a debounced job runs with the input of its last submission"}
 	input := map[fsm.JobID]string{}
-	seen := map[string]bool{} // ids of submissions: a repeated one does not bring its input back
+	seen := map[string]bool{} // submission IDs; a repeat does not restore its input
 	for _, entry := range e.Ledger.Entries {
 		for i, c := range entry.Commands {
 			k, ok := c.Kind.(*fsmpb.Command_SubmitJob)

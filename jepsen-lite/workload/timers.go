@@ -16,12 +16,12 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Everything in this workload has to do with time: jobs that wait for theirs, schedules that tick each second,
-// queues with rates, windows and slots, attempts and jobs that are out of time. What has to be true of it is in the
-// log, and so the checks are among those of every run: T1 to T5 in package checker.
+// The timers workload exercises everything that depends on time: delayed jobs, schedules, rate,
+// window and concurrency limits, and timeouts. Package checker verifies these from the log, as
+// invariants T1 to T5.
 
 var (
-	// napTask sleeps for a random part of its input, in ms.
+	// napTask sleeps for a random time up to its input, in ms.
 	napTask = sdk.NewTask("chaos.nap", func(ctx context.Context, mostMS int64) (int64, error) {
 		ms := rand.Int64N(mostMS + 1)
 		if !wait.Sleep(ctx, time.Duration(ms)*time.Millisecond) {
@@ -30,10 +30,11 @@ var (
 		return ms, nil
 	}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1000, First: 20 * time.Millisecond, Cap: 200 * time.Millisecond, CrashLimit: 1000}))
 
-	// jotTask is done at once. Its results are of the type of napTask's, as settling expects. Its limit is on the task, and not on a queue.
+	// jotTask returns at once. It has napTask's result type, which settleTimers relies on. It tests
+	// a limit on a task instead of a queue.
 	jotTask = sdk.NewTask("chaos.jot", func(context.Context, string) (int64, error) { return 0, nil })
 
-	// hangTask goes on until it is stopped: its two attempts are out of time after half a second each.
+	// hangTask blocks until it is canceled. Both of its attempts time out after half a second.
 	hangTask = sdk.NewTask("chaos.hang", func(ctx context.Context, _ string) (string, error) {
 		<-ctx.Done()
 		return "", context.Cause(ctx)
@@ -42,7 +43,7 @@ var (
 
 const (
 	queueRate, queueWindow, queueFew = "rate", "window", "few"
-	queueNobody                      = "nobody" // that no worker serves
+	queueNobody                      = "nobody" // no worker serves it
 )
 
 func init() {
@@ -59,9 +60,9 @@ func init() {
 	})
 }
 
-// bounds are the limits at the beginning of a run. Some of their numbers change during it. The longer ones remember more
-// than an election takes: what a new leader forgets of them shows.
-var bounds = []sdk.Limit{
+// initialLimits are the limits at the start of a run; tuneTimers changes them. The longest period
+// outlasts an election, which exposes a new leader that forgets past usage.
+var initialLimits = []sdk.Limit{
 	{Scope: sdk.LimitQueue, Name: queueRate, Kind: sdk.LimitRate, N: 20, Period: time.Second, Burst: 5},
 	{Scope: sdk.LimitQueue, Name: queueRate, Kind: sdk.LimitRate, PerPartition: true, N: 7, Period: 700 * time.Millisecond, Burst: 2},
 	{Scope: sdk.LimitTask, Name: "chaos.jot", Kind: sdk.LimitWindow, N: 8, Period: 6 * time.Second},
@@ -72,15 +73,15 @@ var bounds = []sdk.Limit{
 	{Scope: sdk.LimitTask, Name: "chaos.nap", Kind: sdk.LimitRate, N: 60, Period: time.Second, Burst: 10},
 }
 
-// pausedSchedule is the one that is paused and resumed during a run, and movedSchedule the one that gets other times.
+// During a run, pausedSchedule is paused and resumed, and movedSchedule changes its timing.
 const pausedSchedule, movedSchedule = "paused", "moved"
 
-// tickers are the schedules, each with the most that its jobs sleep.
-var tickers = []struct {
+// schedules lists the workload's schedules, each with the maximum sleep of its jobs.
+var schedules = []struct {
 	sdk.Schedule
 	mostMS int64
-	from   time.Duration // of its start after the load's; 0: it has none
-	to     time.Duration // of its end likewise
+	from   time.Duration // start, relative to the load's start; 0 for none
+	to     time.Duration // end, relative to the load's start
 }{
 	{Schedule: sdk.Schedule{Name: "every", Every: time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 50}, mostMS: 200},
 	{Schedule: sdk.Schedule{Name: "once", Every: time.Second, Overlap: sdk.OverlapAllow}, mostMS: 200},
@@ -117,12 +118,12 @@ func runTimers(ctx context.Context, l *Load) error {
 }
 
 func setTimers(ctx context.Context, l *Load) error {
-	for _, b := range bounds {
+	for _, b := range initialLimits {
 		if _, err := l.Do("tuner", "set-limit", b.Name, string(b.Kind), func() (string, error) { return "", l.Client.SetLimit(ctx, b) }); err != nil {
 			return err
 		}
 	}
-	for _, t := range tickers {
+	for _, t := range schedules {
 		if t.from != 0 {
 			t.Start, t.End = time.Now().Add(t.from), time.Now().Add(t.to)
 		}
@@ -133,12 +134,12 @@ func setTimers(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// tuneTimers changes limits, stops one schedule and lets it go on, and gives another one other times.
+// tuneTimers keeps changing limits, pausing and resuming one schedule, and retiming another.
 func tuneTimers(ctx context.Context, l *Load) {
 	r := rand.New(rand.NewPCG(l.Seed, 1<<20))
 	for n := 0; wait.UpTo(ctx, 2*time.Second); n++ {
 		call, cancel := context.WithTimeout(ctx, opTimeout)
-		b := bounds[r.IntN(len(bounds))]
+		b := initialLimits[r.IntN(len(initialLimits))]
 		b.N = max(1, b.N/2+r.IntN(b.N+1))
 		_, _ = l.Do("tuner", "set-limit", b.Name, fmt.Sprintf("%s %d", b.Kind, b.N), func() (string, error) { return "", l.Client.SetLimit(call, b) })
 		if n%2 == 0 {
@@ -156,12 +157,12 @@ func tuneTimers(ctx context.Context, l *Load) {
 	}
 }
 
-// runTimed submits one job of some kind, and waits for its end, whatever it is.
+// runTimed submits a job of a random kind, and usually waits for it.
 func runTimed(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 	part := sdk.Partition("p" + strconv.Itoa(r.IntN(3)))
 	queue := sdk.Queue([]string{queueRate, queueWindow, queueFew}[r.IntN(3)])
 	switch r.IntN(13) {
-	case 12: // nobody waits for it, so that there are always more than may begin
+	case 12: // do not wait, so that a backlog builds up behind the limit
 		call, cancel := context.WithTimeout(ctx, opTimeout)
 		defer cancel()
 		_, _ = submitTimed(call, l, client, key, jotTask, key)
@@ -182,7 +183,7 @@ func runTimed(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 	}
 }
 
-// timed is runJob for jobs that may end in any way.
+// timed is like runJob for jobs that may end in any state.
 func timed[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) {
 	call, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
@@ -207,7 +208,8 @@ func submitTimed[In, Out any](ctx context.Context, l *Load, client, key string, 
 	return job, err
 }
 
-// endOf is how a job has ended, when it has.
+// endOf converts the error from Await into the job's terminal state. It returns other errors
+// unchanged.
 func endOf(err error) (string, error) {
 	var ended *sdk.JobError
 	switch {
@@ -219,9 +221,9 @@ func endOf(err error) (string, error) {
 	return "", err
 }
 
-// settleTimers waits for the end of every job, those of the schedules too.
+// settleTimers waits for every job to finish, including scheduled ones.
 func settleTimers(ctx context.Context, l *Load) error {
-	for _, t := range tickers {
+	for _, t := range schedules {
 		if err := l.Client.PauseSchedule(ctx, t.Name, "the run is over"); err != nil {
 			return err
 		}
@@ -232,7 +234,7 @@ func settleTimers(ctx context.Context, l *Load) error {
 	}); err != nil {
 		return err
 	}
-	for _, t := range tickers {
+	for _, t := range schedules {
 		for {
 			s, err := l.Client.GetSchedule(ctx, t.Name)
 			if err != nil {
@@ -249,7 +251,7 @@ func settleTimers(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// checkTimers compares the ends that clients were told with those that the log leads to.
+// checkTimers compares the terminal states that clients saw with the final state.
 func checkTimers(e *evidence.Evidence) []evidence.Verdict {
 	right := evidence.Verdict{ID: "S2", Rule: "a client that was told how a job ended was told the right end"}
 	v := e.Ledger.Machine.View()

@@ -1,4 +1,6 @@
-// Package workload is what a cluster is kept busy with during a run, and what has to be true of it afterwards.
+// Package workload defines the workloads of jepsen-lite. A [Workload] supplies the tasks that
+// workers run, the clients that generate load and record a history, and the checks that are
+// specific to it.
 package workload
 
 import (
@@ -14,42 +16,42 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Workload is one kind of work.
+// Workload is one kind of load and its checks.
 type Workload struct {
 	Name  string
 	About string
-	// Units are the tasks that the worker processes offer. dir is the run's directory, for what tasks write
-	// beside the cluster.
+	// Units returns the tasks that workers register. dir is the run's directory, for tasks that
+	// write files.
 	Units func(dir string) []sdk.Registrable
 	// Worker adjusts the configuration of the workers.
 	Worker func(*sdk.WorkerConfig)
-	// Spares is how many places for nodes there are that the workload makes join and leave.
+	// Spares is the number of slots for nodes that the workload adds and removes.
 	Spares int
-	// Moves says that it moves the leader by itself.
+	// Moves is set if the workload itself changes the leader.
 	Moves bool
-	// Recent says that nodes of an older program lack what it needs.
+	// Recent is set if it needs features that older releases lack.
 	Recent bool
-	// OwnOnly says that workers of an older program do not know its tasks.
+	// OwnOnly is set if the workers of older releases lack its tasks.
 	OwnOnly bool
-	// NodeArgs are settings of the nodes.
+	// NodeArgs are additional flags for the nodes.
 	NodeArgs []string
-	// Hashes asks all nodes for their state's hash once a second during the load: a state that a snapshot has
-	// brought is compared before it is replaced.
+	// Hashes enables periodic state hashes during the load, so that an installed snapshot is
+	// checked before another replaces it.
 	Hashes bool
-	// Run keeps the cluster busy until ctx ends; what is under way then is finished within what Load.Settle
-	// allows. It may run many goroutines, and returns when all have ended.
+	// Run generates load until ctx is done, and returns when all its goroutines have ended. Jobs
+	// may still be unfinished then.
 	Run func(ctx context.Context, l *Load) error
-	// Settle is called when everything is healed: every kind of operation has to succeed once more, and
-	// every job has to end.
+	// Settle is called after all faults are healed. Every kind of operation must succeed once more,
+	// and every job must finish.
 	Settle func(ctx context.Context, l *Load) error
-	// Check judges what is special to the workload. The invariants that hold for every workload are in
-	// package checker.
+	// Check verifies the workload's own invariants. Those common to all workloads are in package
+	// checker.
 	Check func(e *evidence.Evidence) []evidence.Verdict
-	// Weak says why a run proves nothing of what the workload is for. nil: the number of operations says enough.
+	// Weak, if set, returns the reasons why a run did not exercise what the workload tests.
 	Weak func(e *evidence.Evidence) []string
 }
 
-// Load is what a workload works with.
+// Load is the environment in which a workload runs.
 type Load struct {
 	Site    *site.Site
 	Client  *sdk.Client
@@ -57,10 +59,10 @@ type Load struct {
 	Dir     string
 	Seed    uint64
 	Clients int
-	Rate    int // tasks per second, of steady
+	Rate    int // tasks per second in the steady workload
 }
 
-// Do records one operation. The error's kind decides what the client knows.
+// Do runs call and records it as one operation. The error determines the outcome.
 func (l *Load) Do(client, kind, key, value string, call func() (string, error)) (string, error) {
 	op := history.Op{Client: client, Kind: kind, Key: key, Value: value, Begin: l.History.Now()}
 	out, err := call()
@@ -76,7 +78,7 @@ func (l *Load) Do(client, kind, key, value string, call func() (string, error)) 
 	return out, err
 }
 
-// Ask records one operation that one node is asked for, and never repeated: call fills in what is answered.
+// Ask is like Do for a single request to one node. call stores the reply in the operation.
 func (l *Load) Ask(op history.Op, call func(*history.Op) error) (history.Op, error) {
 	op.Begin = l.History.Now()
 	err := call(&op)
@@ -113,5 +115,5 @@ func Find(name string) (Workload, error) {
 	return all[i], nil
 }
 
-// opTimeout bounds one call of a client during the faults.
+// opTimeout limits one client call during the faults.
 const opTimeout = 5 * time.Second

@@ -21,21 +21,22 @@ var (
 	healthy   = workflow("healthy")
 )
 
-// workflow has commands, a timer and grants. Its name decides whether one of them panics.
+// workflow returns a workflow that involves commands, a timer and grants. Its name decides whether
+// one of them panics.
 func workflow(name string) *sdk.Workflow[int, int] {
 	return sdk.NewWorkflow(name, func(in sdk.Ref[int]) sdk.Ref[int] {
 		return sdk.Then(sdk.Then(in, increment), increment, sdk.Delay(time.Millisecond))
 	})
 }
 
-// load is what the healthy jobs have seen.
+// load holds the statistics of the healthy jobs.
 type load struct {
 	mu      sync.Mutex
 	jobs    int
 	slowest time.Duration // from submission to result
 }
 
-// underLoad runs healthy jobs without a break while during runs. Each must succeed.
+// underLoad calls during while it continuously runs healthy jobs, each of which must succeed.
 func underLoad(ctx context.Context, client *sdk.Client, during func(context.Context) error) (*load, error) {
 	l := new(load)
 	g, ctx := errgroup.WithContext(ctx)

@@ -23,17 +23,17 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// ErrViolated means that a panic has cost more than its job.
+// ErrViolated means that a panic affected more than its own job.
 var ErrViolated = errors.New("violated")
 
-// maxPause is how long a healthy job may take, a pause of the cluster included.
+// maxPause is how long a healthy job may take, including any stall of the cluster.
 const maxPause = 5 * time.Second
 
 type run struct {
 	site   *site.Site
 	client *sdk.Client
 	out    io.Writer
-	want   []string // the incidents so far, as checkNode spells them
+	want   []string // expected incidents, in the format of checkNode
 }
 
 // Run runs the check in dir. command starts a process that has the sub-command node.
@@ -69,16 +69,16 @@ func Run(ctx context.Context, dir string, command []string, out io.Writer) (err 
 	return r.round(ctx, "after a restart of all nodes", pause)
 }
 
-// round does something under load, and checks the load and every node.
+// round calls during under load, and then checks the load's latency and every node.
 func (r *run) round(ctx context.Context, name string, during func(context.Context) error) error {
 	worker := sdk.NewWorker(r.client, sdk.WorkerConfig{Queues: map[string]int{"default": submitters}, Logger: slog.New(slog.DiscardHandler)})
 	worker.Register(increment)
 	working, stop := context.WithCancel(ctx)
 	var stopped sync.WaitGroup
-	stopped.Go(func() { _ = worker.Run(working) }) // without it the jobs do not finish, which is checked
+	stopped.Go(func() { _ = worker.Run(working) }) // a failed worker shows as unfinished jobs
 	defer stopped.Wait()
 	defer stop()
-	if err := new(load).runJob(ctx, r.client, 0); err != nil { // the worker is connected
+	if err := new(load).runJob(ctx, r.client, 0); err != nil { // wait until the worker is connected
 		return err
 	}
 

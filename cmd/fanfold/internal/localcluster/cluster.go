@@ -1,4 +1,5 @@
-// Package localcluster runs a cluster on this machine: nodes, each the running executable started again as a server.
+// Package localcluster runs a Fanfold cluster on this machine. Each node is a child process that
+// runs the server command of the current executable.
 package localcluster
 
 import (
@@ -16,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Node is one place of a cluster: it stays the same while its process is killed and started again.
+// Node is a member of the cluster. Its ID, directory and addresses stay the same across restarts.
 type Node struct {
 	ID      string         `json:"id"`
 	Data    string         `json:"-"`
@@ -24,8 +25,8 @@ type Node struct {
 	Raft    string         `json:"raft"`
 	Process *child.Process `json:"-"` // nil before the first start
 
-	listenAPI, listenRaft string // if API and Raft are those of a relay
-	certificates          string // its folder; "": it speaks no TLS
+	listenAPI, listenRaft string // bind addresses, if API and Raft point to a relay
+	certificates          string // certificate directory; "" disables TLS
 }
 
 // Cluster is a set of nodes on this machine. It is used by one goroutine at a time.
@@ -85,10 +86,10 @@ func (c *Cluster) Addresses() []string {
 	return all
 }
 
-// Remote is a client of all nodes.
+// Remote returns a client that can reach all nodes.
 func (c *Cluster) Remote() *apiclient.Client { return c.remote }
 
-// Command is the command line of a node, to be run by hand.
+// Command returns the command line with which a user can start the node.
 func (c *Cluster) Command(node *Node) []string { return append([]string{"fanfold"}, c.args(node)...) }
 
 func (c *Cluster) args(node *Node) []string { return c.launcher().Args(c.spec(node), c.flags(node)...) }
@@ -163,7 +164,7 @@ func (c *Cluster) Leader(ctx context.Context) *Node {
 	return nil
 }
 
-// AwaitLeader waits for a leader. It fails at once when a node has ended by itself.
+// AwaitLeader waits for a leader. It fails at once if a node has exited unexpectedly.
 func (c *Cluster) AwaitLeader(ctx context.Context) (leader *Node, err error) {
 	done := child.Poll(ctx, func() bool {
 		leader = c.Leader(ctx)
@@ -179,7 +180,7 @@ func (c *Cluster) AwaitLeader(ctx context.Context) (leader *Node, err error) {
 	return leader, err
 }
 
-// Crashed returns the errors of the nodes that ended although nobody stopped them.
+// Crashed returns the errors of the nodes that exited unexpectedly.
 func (c *Cluster) Crashed() error { return child.Crashes(c.processes()) }
 
 // StopAll asks all running nodes to stop and waits; those that do not are killed.

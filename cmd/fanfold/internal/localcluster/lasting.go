@@ -9,19 +9,20 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// lastingFile keeps where the nodes of a directory are: they look for each other there when they start again.
-const lastingFile = "nodes.json"
+// nodesFile stores the nodes' addresses. A restarted cluster must reuse them, because its members
+// look for each other there.
+const nodesFile = "nodes.json"
 
-// Lasting is NewCluster for a directory that is used again and again. api and raft, unless they are "", are where the
-// first node listens.
+// Lasting is like NewCluster for a persistent directory: it saves the addresses on first use and
+// reuses them later. api and raft, if not empty, are the addresses of the first node.
 func Lasting(dir string, n int, firstAPI, api, raft string) (*Cluster, error) {
 	if Single(dir) {
 		return nil, exit.With(exit.Conflict, "start it with --nodes 1, or choose another --data directory",
 			fmt.Errorf("%s contains the data of a single node", dir))
 	}
-	file := filepath.Join(dir, lastingFile)
+	file := filepath.Join(dir, nodesFile)
 	if !Several(dir) {
-		return lay(dir, n, firstAPI, api, raft, file)
+		return createPersistent(dir, n, firstAPI, api, raft, file)
 	}
 	kept, err := os.ReadFile(file)
 	if err != nil {
@@ -39,8 +40,8 @@ func Lasting(dir string, n int, firstAPI, api, raft string) (*Cluster, error) {
 	return newCluster(dir, nodes), nil
 }
 
-// lay begins a cluster that lasts.
-func lay(dir string, n int, firstAPI, api, raft, file string) (*Cluster, error) {
+// createPersistent lays out a new cluster and saves its addresses in file.
+func createPersistent(dir string, n int, firstAPI, api, raft, file string) (*Cluster, error) {
 	c, err := NewCluster(dir, n, firstAPI)
 	if err != nil {
 		return nil, err
@@ -59,11 +60,11 @@ func lay(dir string, n int, firstAPI, api, raft, file string) (*Cluster, error) 
 	return newCluster(dir, c.Nodes), os.WriteFile(file, kept, 0o644)
 }
 
-// Single says whether a directory has the data of a node itself, and not of several below it.
+// Single reports whether dir is the data directory of a single node.
 func Single(dir string) bool { return exists(dir, "node.json") }
 
-// Several says whether a directory has the data of a cluster: one that never came to run has none.
-func Several(dir string) bool { return exists(dir, lastingFile) && exists(dir, "n1", "node.json") }
+// Several reports whether dir holds the data of a multi-node cluster that has run before.
+func Several(dir string) bool { return exists(dir, nodesFile) && exists(dir, "n1", "node.json") }
 
 func exists(path ...string) bool {
 	_, err := os.Stat(filepath.Join(path...))

@@ -9,9 +9,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-const certificatesLive = 7 * 24 * time.Hour
+const certificateValidity = 7 * 24 * time.Hour
 
-// Secure gives nodes that have not been started certificates of a CA of their own, and returns the folder for their clients.
+// Secure creates a CA, issues a certificate for each node, and returns the certificate directory
+// for clients. Call it before the nodes start.
 func (c *Cluster) Secure() (client string, err error) {
 	ca, err := authority.Create(filepath.Join(c.dir, "certs"))
 	if err != nil {
@@ -19,11 +20,11 @@ func (c *Cluster) Secure() (client string, err error) {
 	}
 	for _, node := range c.Nodes {
 		member := authority.Member{Identity: certs.Identity{Role: certs.Node, Name: node.ID}, Hosts: []string{"127.0.0.1"}}
-		if node.certificates, err = ca.Issue(member, certificatesLive); err != nil {
+		if node.certificates, err = ca.Issue(member, certificateValidity); err != nil {
 			return "", err
 		}
 	}
-	if client, err = ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: "client"}}, certificatesLive); err != nil {
+	if client, err = ca.Issue(authority.Member{Identity: certs.Identity{Role: certs.Client, Name: "client"}}, certificateValidity); err != nil {
 		return "", err
 	}
 	folder, err := certs.Open(client)
