@@ -2,11 +2,17 @@ package nemesis
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/jepsen-lite/inside"
+	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 )
 
@@ -45,4 +51,84 @@ func pause(id string, p *child.Process) (string, func(context.Context) (string, 
 	return id, func(context.Context) (string, error) {
 		return fmt.Sprintf("process %d stood still for %v", p.PID(), time.Since(began).Round(time.Millisecond)), p.Thaw()
 	}, nil
+}
+
+func init() {
+	register(Nemesis{
+		Name: "suspend-leader", About: "the leader's machine sleeps: the process stands still and so does its monotonic clock; what the others had sent it arrives when it wakes", Least: 2 * time.Second, Most: 6 * time.Second, Inside: true,
+		Strike: suspend,
+	})
+}
+
+const (
+	// holdReplies is how long replies to the leader are held back before it is suspended. It is
+	// longer than the heartbeat interval and shorter than the leader lease.
+	holdReplies = 120 * time.Millisecond
+	// resendDelay is how long after the resume the held replies arrive. Those of the new leader
+	// take twice as long. This imitates TCP retransmissions, which each peer times independently.
+	resendDelay = 20 * time.Millisecond
+)
+
+func suspend(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
+	n, err := s.AwaitLeader(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	clock := fmt.Sprintf("%s-%d.slept", n.Data, n.Process.PID())
+	slept := make([]byte, 8)
+	if was, err := os.ReadFile(clock); err == nil && len(was) == len(slept) {
+		slept = was
+	} else if err := os.WriteFile(clock, slept, 0o600); err != nil {
+		return "", nil, err
+	}
+	if _, err := give(ctx, n, inside.Order{SleptFile: clock}); err != nil {
+		return "", nil, err
+	}
+	hold := func(f netem.Fault, but ...string) {
+		for _, other := range s.Nodes {
+			if other != n && !slices.Contains(but, other.ID) {
+				s.Net.Set(other.ID, n.ID, f)
+			}
+		}
+	}
+	hold(netem.Fault{Cut: true})
+	time.Sleep(holdReplies)
+	if err := n.Process.Freeze(); err != nil {
+		hold(netem.Fault{})
+		return "", nil, err
+	}
+	time.Sleep(time.Millisecond) // let all its threads stop, or its clock could go back
+	began := time.Now()
+	return n.ID, func(ctx context.Context) (string, error) {
+		defer hold(netem.Fault{})
+		next := ""
+		for _, other := range s.Nodes {
+			if other == n {
+				continue
+			}
+			if status, err := s.Status(ctx, other); err == nil && status.LeaderId != n.ID {
+				next = status.LeaderId
+			}
+		}
+		total := binary.NativeEndian.Uint64(slept) + uint64(time.Since(began))
+		binary.NativeEndian.PutUint64(slept, total)
+		err := overwrite(clock, slept)
+		if err = errors.Join(err, n.Process.Thaw()); err != nil {
+			return "", err
+		}
+		time.Sleep(resendDelay)
+		hold(netem.Fault{}, next)
+		time.Sleep(resendDelay)
+		return fmt.Sprintf("the machine of process %d slept for %v", n.Process.PID(), time.Since(began).Round(time.Millisecond)), nil
+	}, nil
+}
+
+// overwrite changes a file in place, because the node has it memory-mapped.
+func overwrite(path string, content []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt(content, 0)
+	return errors.Join(err, f.Close())
 }

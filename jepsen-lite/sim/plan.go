@@ -2,8 +2,11 @@ package sim
 
 import (
 	"fmt"
+	"hash/fnv"
+	"io"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -125,3 +128,13 @@ func chance(r *rand.Rand, percent int) bool { return r.IntN(100) < percent }
 func between(r *rand.Rand, least, most time.Duration) time.Duration {
 	return (least + time.Duration(r.Int64N(int64(most-least)+1))).Truncate(time.Millisecond)
 }
+
+// newRand returns an independent random source for one purpose. Its values depend only on the seed
+// and the purpose, so removing parts of a plan does not change the outcomes of the rest.
+func newRand(seed uint64, purpose string) *rand.Rand {
+	h := fnv.New64a()
+	_, _ = io.WriteString(h, purpose)
+	return rand.New(rand.NewPCG(seed, h.Sum64()))
+}
+
+func purpose(what string, n int) string { return what + strconv.Itoa(n) }

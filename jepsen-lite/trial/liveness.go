@@ -3,6 +3,7 @@ package trial
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/inside"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
@@ -157,4 +159,53 @@ func recovered(all []timeline.Recovery) evidence.Verdict {
 		v.Rule += fmt.Sprintf(": the longest took %v", longest.Round(time.Millisecond))
 	}
 	return v
+}
+
+// strainedSync is how much longer each sync takes in the mode Strained.
+const strainedSync = 500 * time.Millisecond
+
+// strain makes the disks of all nodes slow while the load lasts.
+func (t *trial) strain(working, ctx context.Context) error {
+	slow := inside.Order{Disk: inside.Disk{Does: inside.Slow, Log: true, State: true, Delay: strainedSync, SyncsOnly: true}}
+	if _, err := t.orderAll(ctx, slow); err != nil {
+		return err
+	}
+	<-working.Done()
+	slowed, err := t.orderAll(ctx, inside.Order{})
+	if err == nil && slowed == 0 {
+		err = errors.New("no sync was slow: give the run more --time")
+	}
+	t.Note("%6.1fs  %d syncs took %v longer", t.history.Now().Seconds(), slowed, strainedSync)
+	return err
+}
+
+func (t *trial) orderAll(ctx context.Context, o inside.Order) (slowed int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	for _, n := range t.site.Nodes {
+		effects, err := inside.Give(ctx, n.Faults, o)
+		if err != nil {
+			return slowed, fmt.Errorf("the disk of node %s: %w", n.ID, err)
+		}
+		slowed += int64(effects.Slowed)
+	}
+	return slowed, nil
+}
+
+// upgradeGap is the longest availability gap allowed during an upgrade.
+const upgradeGap = loadFactor * timeline.GapLeast
+
+// steady checks that the cluster stayed available during an upgrade.
+func (t *trial) steady(gaps []timeline.Gap) []evidence.Verdict {
+	at := slices.IndexFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.From != "" })
+	if at < 0 {
+		return nil
+	}
+	v := evidence.Verdict{ID: "U2", Rule: fmt.Sprintf("while a cluster is upgraded, some operation succeeds in any %v", upgradeGap), Count: 1}
+	for _, g := range gaps {
+		if slices.Equal(g.Faults, []string{t.nemeses[at].Name}) && g.Length() > upgradeGap+t.evidence.Lag {
+			v.Violate(fmt.Sprintf("nothing succeeded from %v to %v", g.Begin.Round(time.Millisecond), g.End.Round(time.Millisecond)))
+		}
+	}
+	return []evidence.Verdict{v}
 }

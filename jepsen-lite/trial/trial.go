@@ -10,22 +10,17 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/jepsen-lite/checker"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
-	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
-	"github.com/fanfold/fanfold/jepsen-lite/report"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
-	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 	"github.com/fanfold/fanfold/jepsen-lite/workload"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -374,80 +369,4 @@ func (t *trial) hash(ctx context.Context, n *site.Node, index uint64) (string, e
 			return "", err
 		}
 	}
-}
-
-// judge reads the stopped nodes' logs and checks everything.
-func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error) {
-	var nodes []ledger.Node
-	for _, n := range t.site.Nodes {
-		nodes = append(nodes, ledger.Node{ID: n.ID, Data: n.Data, Archive: n.Archive, Applied: t.evidence.FinalIndex})
-	}
-	for _, f := range t.site.Formers {
-		nodes = append(nodes, ledger.Node{ID: f.ID, Data: f.Data, Archive: f.Archive, Applied: f.Applied, Left: true})
-	}
-	replay, err := ledger.Read(ctx, nodes, false)
-	if replay != nil {
-		defer replay.Close()
-	}
-	if err != nil {
-		return nil, err
-	}
-	replay.ReadDamaged(ctx, t.site.Damaged)
-	t.evidence.Ledger, t.evidence.Ops, t.evidence.Duration = replay, t.history.Ops(), took
-	if t.evidence.Output, err = t.readOutput(); err != nil {
-		return nil, err
-	}
-	if t.evidence.Vitals, err = t.readVitals(); err != nil {
-		return nil, err
-	}
-	s := &Summary{
-		Workload: t.Workload, Nemeses: t.Nemeses, Nodes: t.Nodes, Workers: t.Workers, LogStore: t.LogStore, Seed: t.Seed, Seconds: took.Seconds(),
-		Operations: count(t.evidence.Ops), Entries: len(replay.Entries), Faults: t.evidence.Faults, Dir: t.Dir,
-		Again: t.again(),
-	}
-	s.Recoveries = timeline.Recoveries(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
-	if t.Mode == Safety && len(t.nemeses) > 0 {
-		t.evidence.Settled = append(t.evidence.Settled, recovered(s.Recoveries))
-	}
-	s.Mode, s.Vitals, s.Lag = t.Mode, t.evidence.Vitals, t.evidence.Lag
-	s.Verdicts = append(append(t.evidence.Settled, checker.Check(&t.evidence)...), t.work.Check(&t.evidence)...)
-	s.Gaps = timeline.Gaps(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
-	s.Verdicts = append(s.Verdicts, t.steady(s.Gaps)...)
-	s.Submissions = t.evidence.Submissions
-	s.Invalid = t.validity()
-	s.LongestGap = timeline.Longest(s.Gaps)
-	s.Leaders = timeline.Leaders(replay.Entries, t.evidence.Start)
-	return s, report.Write(filepath.Join(t.Dir, "report.html"), report.Run{
-		Workload: s.Workload, Nemeses: s.Nemeses, Nodes: s.Nodes, Workers: s.Workers, LogStore: s.LogStore, Seed: s.Seed, Seconds: s.Seconds, Again: s.Again,
-		Verdicts: s.Verdicts, Invalid: s.Invalid, Submissions: s.Submissions, Gaps: s.Gaps, Leaders: s.Leaders,
-	}, &t.evidence)
-}
-
-// validity returns the reasons why the run is inconclusive, if any.
-func (t *trial) validity() (why []string) {
-	ok := 0
-	for _, op := range t.evidence.Ops {
-		if op.Outcome == history.OK {
-			ok++
-		}
-	}
-	if ok < minOps {
-		why = append(why, "only "+strconv.Itoa(ok)+" operations succeeded: too little load to prove anything")
-	}
-	if starved := checker.Starved(&t.evidence); t.Mode == Quiet && starved != "" {
-		why = append(why, "whether the leader stays cannot be judged: "+starved)
-	}
-	if t.work.Weak != nil {
-		why = append(why, t.work.Weak(&t.evidence)...)
-	}
-	struck := map[string]bool{}
-	for _, f := range t.evidence.Faults {
-		struck[f.Nemesis] = struck[f.Nemesis] || f.Effect != ""
-	}
-	for _, n := range t.nemeses {
-		if !struck[n.Name] {
-			why = append(why, "the nemesis "+n.Name+" had no effect that was observed: give the run more --time")
-		}
-	}
-	return why
 }

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/site"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -146,4 +147,39 @@ func (w *watcher) hashOf(ctx context.Context, n *site.Node, index uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.probes = append(w.probes, evidence.Probe{Node: n.ID, Index: index, Hash: answer.Msg.GetHash()})
+}
+
+// revive records and restarts the processes that exited unexpectedly.
+func (t *trial) revive() error {
+	note := func(p *child.Process) bool {
+		err := p.Crashed()
+		if err != nil {
+			t.evidence.Exits = append(t.evidence.Exits, err.Error())
+		}
+		return err != nil
+	}
+	for _, n := range t.site.Nodes {
+		if note(n.Process) {
+			if err := t.site.StartNode(n); err != nil {
+				return err
+			}
+		}
+	}
+	for _, w := range t.site.Workers {
+		if note(w.Process) {
+			if err := t.site.StartWorker(w); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// gone reports whether a node exited unexpectedly, and records the exit.
+func (t *trial) gone(n *site.Node) bool {
+	err := n.Process.Crashed()
+	if err != nil {
+		t.evidence.Exits = append(t.evidence.Exits, err.Error())
+	}
+	return err != nil
 }

@@ -1,7 +1,13 @@
 package workload
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/fnv"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -116,3 +122,94 @@ var (
 func dagUnits(string) []sdk.Registrable {
 	return []sdk.Registrable{dagStep, dagPair, dagTrio, dagFan, dagItem, dagBunch, dagLeaf, dagMerge, dagSum, dagClose, dagSettled, dagList}
 }
+
+// failurePlan says how a task fails. It is derived from the job's seed, the step's name and the
+// item.
+type failurePlan struct {
+	fails  int  // attempts that fail before one succeeds
+	dies   bool // no attempt succeeds
+	panics bool // the failures are panics
+	final  bool // if it dies by an error, that error is permanent
+}
+
+// dagAttempts is how many attempts the tasks of a graph have.
+const dagAttempts = 4
+
+// failurePlanOf returns a task's failure plan. One in mortal tasks dies, or none if mortal is 0.
+func failurePlanOf(seed uint64, step string, shard uint64, mortal uint64) failurePlan {
+	h := mix(seed, nameHash(step), shard, 1)
+	f := failurePlan{panics: h>>16%4 == 0, final: h>>20%2 == 0, dies: mortal > 0 && mix(h, 2)%mortal == 0}
+	if h%10 < 3 {
+		f.fails = 1 + int(h>>8%(dagAttempts-1))
+	}
+	return f
+}
+
+// failures returns the number of failed attempts that the log must show once the task has finished.
+func (f failurePlan) failures() int {
+	switch {
+	case f.dies && f.final && !f.panics:
+		return 1
+	case f.dies:
+		return dagAttempts
+	}
+	return f.fails
+}
+
+// enact fails or panics as planned for an attempt, or returns nil if the attempt succeeds.
+func (f failurePlan) enact(attempt int) error {
+	if !f.dies && attempt > f.fails {
+		return nil
+	}
+	err := fmt.Errorf("attempt %d: a failure on purpose", attempt)
+	switch {
+	case f.panics:
+		panic(err)
+	case f.dies && f.final:
+		return sdk.Permanent(err)
+	}
+	return err
+}
+
+// One in this many steps and items dies, that is, fails permanently. Fold nodes never do, because
+// the cluster decides how many there are.
+const (
+	mortalSteps = 60
+	mortalItems = 40
+)
+
+// seedHeader is the job header that passes the seed to tasks.
+const seedHeader = "chaos-seed"
+
+// task returns a task that follows its failure plan, and otherwise computes a pure function.
+func task[In, Out any](name string, mortal uint64, pure func(step uint64, shard uint64, in In) Out) *sdk.Task[In, Out] {
+	return sdk.NewTask(name, func(ctx context.Context, in In) (out Out, err error) {
+		info := sdk.Info(ctx)
+		seed, err := strconv.ParseUint(sdk.Headers(ctx)[seedHeader], 10, 64)
+		if err != nil {
+			return out, sdk.Permanent(errors.New("the job has no seed: " + err.Error()))
+		}
+		if err := failurePlanOf(seed, info.Step, info.Shard, mortal).enact(info.Attempt); err != nil {
+			return out, err
+		}
+		return pure(nameHash(info.Step), info.Shard, in), nil
+	}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: dagAttempts, First: 10 * time.Millisecond, Cap: 50 * time.Millisecond, CrashLimit: 1000}))
+}
+
+// mix hashes several numbers into one.
+func mix(all ...uint64) uint64 {
+	h := uint64(0x9e3779b97f4a7c15)
+	for _, x := range all {
+		h = (h ^ x) * 0xff51afd7ed558ccd
+		h ^= h >> 32
+	}
+	return h
+}
+
+func nameHash(name string) uint64 {
+	h := fnv.New64a()
+	_, _ = h.Write([]byte(name))
+	return h.Sum64()
+}
+
+func firstValue(seed uint64) uint64 { return mix(seed, 3) }

@@ -1,14 +1,23 @@
 package workload
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -90,4 +99,132 @@ func settleSagas(ctx context.Context, l *Load) error {
 		_, err := l.Do("settle", "await", id, "", func() (string, error) { return awaitOrder(ctx, l, id) })
 		return err
 	})
+}
+
+// settledOrder is an order that has succeeded, or whose compensation has finished.
+type settledOrder struct {
+	key    string
+	result *receipt // nil: it did not succeed
+}
+
+func checkSagas(e *evidence.Evidence) []evidence.Verdict {
+	effects, err := readEffects(filepath.Join(e.Dir, effectsFile))
+	var orders []settledOrder
+	if err == nil {
+		orders, err = settledOrders(e)
+	}
+	verdicts := judgeSagas(effects, orders)
+	if err != nil {
+		verdicts[0].Violate("cannot read the evidence: " + err.Error())
+	}
+	return verdicts
+}
+
+func readEffects(path string) (all []effect, err error) {
+	lines, err := os.ReadFile(path)
+	for line := range bytes.Lines(lines) {
+		var e effect
+		if err := json.Unmarshal(line, &e); err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		all = append(all, e)
+	}
+	return all, err
+}
+
+// settledOrders reads the acknowledged orders from the final state. settleSagas has waited for each
+// of them; one whose submission has an unknown outcome may still be running.
+func settledOrders(e *evidence.Evidence) (all []settledOrder, err error) {
+	v := e.Ledger.Machine.View()
+	defer v.Close()
+	for _, op := range e.Ops {
+		if op.Kind != "submit" || op.Outcome != history.OK {
+			continue
+		}
+		id, _ := fsm.ParseJobID(op.Value)
+		_, state, err := v.JobHead(id)
+		if err != nil {
+			return nil, fmt.Errorf("order %s: %w", op.Key, err)
+		}
+		order := settledOrder{key: op.Key}
+		if state == fsm.JobSuccess {
+			var doc bytes.Buffer
+			if err = v.JobResult(&doc, id); err == nil {
+				err = json.Unmarshal(doc.Bytes(), &order.result)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("result of order %s: %w", op.Key, err)
+			}
+		}
+		all = append(all, order)
+	}
+	return all, nil
+}
+
+// judgeSagas checks that the ledger of effects balances. The outside world is idempotent, as a
+// payment provider is: a key takes effect once, and never after it was compensated, so an attempt
+// that wakes up late is harmless.
+func judgeSagas(effects []effect, orders []settledOrder) []evidence.Verdict {
+	whole := evidence.Verdict{ID: "S13", Rule: "the effects that stand for a successful saga are exactly those that its result builds on"}
+	none := evidence.Verdict{ID: "S13", Rule: "no effect of a compensated saga stands"}
+	reverse := evidence.Verdict{ID: "S13", Rule: "an effect stands only while all that it builds on stand"}
+	standing := map[string]map[string][]string{} // by order and key: what the effect builds on
+	void := map[string]bool{}
+	for _, e := range effects {
+		if standing[e.Order] == nil {
+			standing[e.Order] = map[string][]string{}
+		}
+		stands := standing[e.Order]
+		switch {
+		case e.Undo:
+			void[e.Key] = true
+			delete(stands, e.Key)
+			for key, after := range stands {
+				if slices.Contains(after, e.Key) {
+					reverse.Violate(fmt.Sprintf("order %s: %s was compensated before %s, which builds on it", e.Order, e.Key, key))
+				}
+			}
+		case !void[e.Key]:
+			stands[e.Key] = e.After
+			if i := slices.IndexFunc(e.After, func(key string) bool { return void[key] }); i >= 0 {
+				reverse.Violate(fmt.Sprintf("order %s: %s builds on %s, which was already compensated", e.Order, e.Key, e.After[i]))
+			}
+		}
+		reverse.Count++
+	}
+	for _, o := range orders {
+		stands := slices.Sorted(maps.Keys(standing[o.key]))
+		if o.result == nil {
+			if none.Count++; len(stands) > 0 {
+				none.Violate(fmt.Sprintf("order %s was compensated, but %v still stand", o.key, stands))
+			}
+			continue
+		}
+		if whole.Count++; !slices.Equal(stands, o.result.Effects) {
+			whole.Violate(fmt.Sprintf("order %s succeeded; missing from the ledger: %v; missing from its result: %v",
+				o.key, without(o.result.Effects, stands), without(stands, o.result.Effects)))
+		}
+		for _, flaw := range o.result.Flaws {
+			whole.Violate(fmt.Sprintf("order %s succeeded, but %s", o.key, flaw))
+		}
+	}
+	return []evidence.Verdict{whole, none, reverse}
+}
+
+func without(all, these []string) []string {
+	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(these, s) })
+}
+
+// weakSagas requires the case that the workload exists for.
+func weakSagas(e *evidence.Evidence) []string {
+	retried := map[string]bool{}
+	for _, op := range e.Ops {
+		if op.Kind == "retry" && op.Outcome == history.OK {
+			retried[op.Key] = true
+		}
+		if op.Kind == "await" && retried[op.Key] && op.Value == fsm.JobSuccess.String() {
+			return nil
+		}
+	}
+	return []string{"no saga succeeded after a retry"}
 }

@@ -117,3 +117,41 @@ func Find(name string) (Workload, error) {
 
 // opTimeout limits one client call during the faults.
 const opTimeout = 5 * time.Second
+
+// awaitAll calls await for every job whose submission was acknowledged.
+func awaitAll(l *Load, await func(id string) error) error {
+	seen := map[string]bool{}
+	for _, op := range l.History.Ops() {
+		if op.Kind != "submit" || op.Outcome != history.OK || seen[op.Value] {
+			continue
+		}
+		seen[op.Value] = true
+		if err := await(op.Value); err != nil {
+			return fmt.Errorf("job %s of key %s, which was acknowledged, has no result after healing: %w", op.Value, op.Key, err)
+		}
+	}
+	return nil
+}
+
+// runJob submits a job and waits up to opTimeout for its result. It records two operations, and
+// returns the job's ID, or "" if the submission failed.
+func runJob[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In) (id string) {
+	call, cancel := context.WithTimeout(ctx, opTimeout)
+	defer cancel()
+	var job *sdk.Job[Out]
+	_, err := l.Do(client, "submit", key, "", func() (string, error) {
+		var err error
+		if job, err = u.Submit(call, l.Client, in, sdk.JobKey(key)); err != nil {
+			return "", err
+		}
+		return job.ID(), nil
+	})
+	if err != nil {
+		return ""
+	}
+	_, _ = l.Do(client, "await", job.ID(), "", func() (string, error) {
+		out, err := job.Await(call)
+		return fmt.Sprint(out), err
+	})
+	return job.ID()
+}

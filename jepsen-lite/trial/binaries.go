@@ -3,6 +3,7 @@ package trial
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -41,4 +42,34 @@ func (t *trial) nodeArgs() (args []string) {
 		args = []string{"--snapshot-threshold", "200", "--snapshot-interval", "500ms", "--stall-timeout", nemesis.StallTimeout.String()}
 	}
 	return append(append(args, "--log-store", t.LogStore), t.work.NodeArgs...)
+}
+
+// chooseOlder builds the older release that an upgrade nemesis starts from. It rejects options that
+// the release does not support.
+func (t *trial) chooseOlder(ctx context.Context) error {
+	var from []string
+	for _, n := range t.nemeses {
+		if n.From != "" {
+			from = append(from, n.From)
+		}
+	}
+	switch {
+	case len(from) == 0:
+		return nil
+	case len(from) > 1:
+		return errors.New("a cluster begins with one older program: name one upgrade")
+	case t.Secure:
+		return fmt.Errorf("the nodes of commit %s know no certificates: leave out what needs them", from[0])
+	case t.breakable:
+		return fmt.Errorf("the nodes of commit %s take no orders for faults inside them: leave these out", from[0])
+	case t.work.Recent:
+		return fmt.Errorf("the nodes of commit %s lack what the workload %s needs: take another", from[0], t.work.Name)
+	}
+	t.Note("building the program of commit %s", from[0])
+	binary, err := inside.Older(ctx, from[0])
+	if err != nil {
+		return fmt.Errorf("the nodes need an older program: %w", err)
+	}
+	t.older = []string{binary}
+	return nil
 }

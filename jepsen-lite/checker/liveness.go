@@ -115,3 +115,20 @@ func fair(all []event) evidence.Verdict {
 	}
 	return v
 }
+
+// noAlarms checks that no process logged a panic, a data race or a fatal error.
+func noAlarms(e *evidence.Evidence) evidence.Verdict {
+	v := evidence.Verdict{ID: "L5", Rule: "no process reports a panic, a data race or a fatal error", Count: e.Output.Lines}
+	for _, a := range e.Output.Alarms {
+		v.Violate(a)
+	}
+	return v
+}
+
+func exits(e *evidence.Evidence) evidence.Verdict {
+	v := evidence.Verdict{ID: "L5", Rule: "no process ended that nobody had killed", Count: 1}
+	for _, x := range e.Exits {
+		v.Violate(x)
+	}
+	return v
+}
