@@ -40,7 +40,8 @@ func TestLogs_WhatIsCutFromTheFrontIsKeptAndWhatIsDiscardedIsNot(t *testing.T) {
 		kept = append(kept, r.Index)
 		return nil
 	})
-	if slices.Sort(kept); err != nil || !slices.Equal(kept, []uint64{1, 2, 3, 4, 5}) {
+	slices.Sort(kept)
+	if err != nil || !slices.Equal(kept, []uint64{1, 2, 3, 4, 5}) {
 		t.Errorf("kept %v: %v", kept, err)
 	}
 }

@@ -90,7 +90,10 @@ var Bugs = []Bug{
 	{Name: "keyfirst", Law: 13, About: "the idempotency key of a submission is kept although the submission is refused",
 		Workload: "submit", Nemeses: []string{"kill-leader"}, Caught: []string{"S10"}},
 	{Name: "ackbeforefsync", Law: 14, About: "an entry counts as stored before the disk has it", Simulated: true, Caught: []string{"S1", "X2", "L1", "L5"}},
-	{Name: "aheadofdisk", Law: 14, About: "a leader applies and announces what its own disk does not have yet", Simulated: true, Caught: []string{"S1", "S2", "X1", "X2", "L5"}},
+	{
+		Name: "aheadofdisk", Law: 14, About: "a leader applies and announces what its own disk does not have yet",
+		Simulated: true, Caught: []string{"S1", "S2", "X1", "X2", "L5"},
+	},
 	{Name: "swallowerror", Law: 14, About: "an error of the log's disk is ignored",
 		Workload: "submit", Nemeses: []string{"disk-error"}, Caught: []string{"S1", "X2", "L1", "L5"}},
 	{Name: "trustcache", Law: 14, About: "what a log finds when it is opened counts as stored, though a sync of it had failed",

@@ -136,7 +136,8 @@ func (c *Config) try(ctx context.Context, binary string, b Bug) (Row, error) {
 		if s == nil {
 			continue
 		}
-		if r.take(s, b.Caught); len(r.Caught) > 0 {
+		r.take(s, b.Caught)
+		if len(r.Caught) > 0 {
 			r.Why = ""
 			return r, nil
 		}
@@ -165,7 +166,9 @@ func (c *Config) once(ctx context.Context, r *Row, binary string, args []string)
 
 // take records the violated invariants of s in r.
 func (r *Row) take(s *trial.Summary, wanted []string) {
-	r.Caught, r.Others, r.First = nil, nil, ""
+	r.Caught = nil
+	r.Others = nil
+	r.First = ""
 	for i := range s.Verdicts {
 		v := &s.Verdicts[i]
 		switch {
@@ -206,7 +209,8 @@ func (c *Config) control(ctx context.Context, binary string, b Bug) (Row, error)
 			r.Why = "without a bug, " + strings.Join(r.Others, ", ") + " was broken"
 			return r, nil
 		}
-		if r.Why = ""; len(s.Invalid) > 0 {
+		r.Why = ""
+		if len(s.Invalid) > 0 {
 			r.Why = "the run proves nothing: " + s.Invalid[0]
 			continue
 		}

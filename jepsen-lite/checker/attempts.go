@@ -103,12 +103,14 @@ func attempts(all []event) []evidence.Verdict {
 			charge.Count++
 			early.Count++
 			if e.grant.Attempt != k.attempts+1 || e.grant.Crashes != k.crashes {
-				charge.Violate(fmt.Sprintf("index %d: task %s begins attempt %d after %d crashes; %d attempts and %d crashes were charged", e.index, e.ref, e.grant.Attempt, e.grant.Crashes, k.attempts, k.crashes))
+				charge.Violate(fmt.Sprintf("index %d: task %s begins attempt %d after %d crashes; %d attempts and %d crashes were charged",
+					e.index, e.ref, e.grant.Attempt, e.grant.Crashes, k.attempts, k.crashes))
 			}
 			if g := graph[e.job]; g != nil {
 				r := g.Step(dag.StepID(e.ref.Step)).Options.Retry.WithDefaults()
 				if k.attempts >= r.MaxAttempts || k.crashes >= r.CrashLimit {
-					charge.Violate(fmt.Sprintf("index %d: task %s is granted after %d attempts and %d crashes; its limits are %d and %d", e.index, e.ref, k.attempts, k.crashes, r.MaxAttempts, r.CrashLimit))
+					charge.Violate(fmt.Sprintf("index %d: task %s is granted after %d attempts and %d crashes; its limits are %d and %d",
+						e.index, e.ref, k.attempts, k.crashes, r.MaxAttempts, r.CrashLimit))
 				}
 			}
 			if e.nowMS < k.dueMS {
@@ -138,7 +140,8 @@ func crash(held []*taskAttempts, slots map[string]uint32) {
 	begun := map[string]uint32{}
 	for _, k := range held {
 		q := k.held.grant.Queue
-		if begun[q]++; slots == nil || begun[q] <= slots[q] {
+		begun[q]++
+		if slots == nil || begun[q] <= slots[q] {
 			k.crashes++
 		}
 	}
@@ -159,7 +162,8 @@ func suspect(held []*taskAttempts, graph map[fsm.JobID]*dag.Graph) {
 			lastRun = true
 			continue
 		}
-		if k.crashes++; limit > 1 {
+		k.crashes++
+		if limit > 1 {
 			counted = append(counted, k)
 		}
 	}

@@ -18,8 +18,13 @@ func Check(e *evidence.Evidence) []evidence.Verdict {
 	all := reruns(continuations(events(e.Ledger.Entries)), last)
 	told, n := submissions(e.Ops, all)
 	e.Submissions = n
-	return slices.Concat([]evidence.Verdict{sameHashes(e), sameLogs(e), recount(e), neverBack(e), expiries(e.Ledger.Entries), probes(e), exits(e), noAlarms(e), leaks(e), fair(all)}, oneLeader(e), damaged(e), unique(all), told, leases(all), attempts(all), order(all, totals(last)),
-		clocks(e, all, last), limits(all), timeouts(all, last), []evidence.Verdict{ticks(e.Ledger.Entries, scheduledJobs(e))})
+	return slices.Concat(
+		[]evidence.Verdict{sameHashes(e), sameLogs(e), recount(e), neverBack(e), expiries(e.Ledger.Entries), probes(e)},
+		[]evidence.Verdict{exits(e), noAlarms(e), leaks(e), fair(all)},
+		oneLeader(e), damaged(e), unique(all), told, leases(all), attempts(all), order(all, totals(last)),
+		clocks(e, all, last), limits(all), timeouts(all, last),
+		[]evidence.Verdict{ticks(e.Ledger.Entries, scheduledJobs(e))},
+	)
 }
 
 // lastOf returns a function that looks up a job in the final state, or returns nil if it is absent.
@@ -30,7 +35,8 @@ func lastOf(e *evidence.Evidence) func(fsm.JobID) *fsm.JobView {
 		if !ok {
 			v := e.Ledger.Machine.View()
 			defer v.Close()
-			if job, _ = v.Job(id); job != nil { // the only error is "not found"
+			job, _ = v.Job(id) // the only error is "not found"
+			if job != nil {
 				ahead := v.WallMS() - v.NowMS() // convert wall times to the log's elapsed time
 				job.CreatedMS -= ahead
 				if job.FinishedMS != 0 {

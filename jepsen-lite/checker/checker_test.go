@@ -100,11 +100,22 @@ func TestCheck_FindsWhatIsForged(t *testing.T) {
 		{"a job that ended goes on", "D5", nil, func(f *forged) { f.end(job, fsm.JobFailure); f.grant(first, 1, 1, 0) }},
 		{"a canceled job goes on", "S7", nil, func(f *forged) { f.cancel(job); f.grant(first, 1, 1, 0) }},
 		{"a job ends twice", "S1", nil, func(f *forged) { f.end(job, fsm.JobSuccess); f.end(job, fsm.JobFailure) }},
-		{"an acknowledged submission is not in the log", "S1", []history.Op{acked, {Kind: "submit", Key: "lost", Value: job.String(), Outcome: history.OK}}, func(f *forged) { f.end(job, fsm.JobSuccess) }},
+		{
+			"an acknowledged submission is not in the log", "S1",
+			[]history.Op{acked, {Kind: "submit", Key: "lost", Value: job.String(), Outcome: history.OK}},
+			func(f *forged) { f.end(job, fsm.JobSuccess) },
+		},
 		{"an acknowledged job never ends", "S1", []history.Op{acked}, func(f *forged) { f.run(first) }},
-		{"two clients of a key are told different jobs", "S3", []history.Op{acked, {Kind: "submit", Key: "k", Value: "other", Outcome: history.OK}}, func(f *forged) {}},
+		{
+			"two clients of a key are told different jobs", "S3",
+			[]history.Op{acked, {Kind: "submit", Key: "k", Value: "other", Outcome: history.OK}}, func(f *forged) {},
+		},
 		{"nobody submitted the job", "S4", []history.Op{{Kind: "submit", Key: "other", Outcome: history.Unknown}}, func(f *forged) {}},
-		{"a submission of unknown outcome makes two jobs", "S5", []history.Op{{Kind: "submit", Key: "k", Outcome: history.Unknown}}, func(f *forged) { f.submit(fsm.JobID{2}, "k", chain(t), 0) }},
+		{
+			"a submission of unknown outcome makes two jobs", "S5",
+			[]history.Op{{Kind: "submit", Key: "k", Outcome: history.Unknown}},
+			func(f *forged) { f.submit(fsm.JobID{2}, "k", chain(t), 0) },
+		},
 		{"a refused submission is made", "S6", []history.Op{{Kind: "submit", Key: "k", Outcome: history.Fail, Error: "no leader"}}, func(f *forged) {}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -230,7 +241,11 @@ func TestNeverBack_ANodeThatComesBackWithLessThanItsDiskHadIsFound(t *testing.T)
 		samples []evidence.Sample
 		held    bool
 	}{
-		{"a start that begins at what was flushed", []evidence.Sample{{Node: "n1", Applied: 9, Flushed: 5}, {Node: "n2"}, {Node: "n1", Applied: 5, Flushed: 5}}, true},
+		{
+			"a start that begins at what was flushed",
+			[]evidence.Sample{{Node: "n1", Applied: 9, Flushed: 5}, {Node: "n2"}, {Node: "n1", Applied: 5, Flushed: 5}},
+			true,
+		},
 		{"one that begins before it", []evidence.Sample{{Node: "n1", Applied: 9, Flushed: 5}, {Node: "n1", Applied: 4, Flushed: 4}}, false},
 		{"a flush that is taken back", []evidence.Sample{{Node: "n1", Applied: 9, Flushed: 5}, {Node: "n1", Applied: 9, Flushed: 4}}, false},
 		{"another disk", []evidence.Sample{{Node: "n1", Applied: 9, Flushed: 5}, {Node: "n1", Disk: 1}}, true},
@@ -243,7 +258,10 @@ func TestNeverBack_ANodeThatComesBackWithLessThanItsDiskHadIsFound(t *testing.T)
 
 func TestProbes_AStateThatDiffersDuringTheRunIsFound(t *testing.T) {
 	e := &evidence.Evidence{Ledger: &ledger.Ledger{Hashes: map[uint64]string{9: "a"}}}
-	e.Probes = []evidence.Probe{{Node: "n1", Index: 9, Hash: "a"}, {Node: "n1", Index: 7, Hash: "of an entry that was not committed"}, {Node: "n2", Index: 9, Hash: "b"}}
+	e.Probes = []evidence.Probe{
+		{Node: "n1", Index: 9, Hash: "a"}, {Node: "n1", Index: 7, Hash: "of an entry that was not committed"},
+		{Node: "n2", Index: 9, Hash: "b"},
+	}
 	if v := probes(e); v.Total != 1 {
 		t.Errorf("X4: %+v", v)
 	}
@@ -274,20 +292,29 @@ func TestTidy_WhatLeaksWithEveryOperationIsFound(t *testing.T) {
 
 func TestOneLeader_AnElectionWithoutAFaultIsFound(t *testing.T) {
 	start := time.UnixMilli(1000)
-	e := &evidence.Evidence{Start: start, Ledger: &ledger.Ledger{Entries: []ledger.Entry{{Index: 1, Term: 2, NowMS: 900}, {Index: 2, Term: 3, NowMS: 950}, {Index: 3, Term: 3, NowMS: 1500}, {Index: 4, Term: 4}, {Index: 5, Term: 4, NowMS: 2000}}}}
+	e := &evidence.Evidence{
+		Start: start,
+		Ledger: &ledger.Ledger{Entries: []ledger.Entry{
+			{Index: 1, Term: 2, NowMS: 900}, {Index: 2, Term: 3, NowMS: 950}, {Index: 3, Term: 3, NowMS: 1500},
+			{Index: 4, Term: 4}, {Index: 5, Term: 4, NowMS: 2000},
+		}},
+	}
 	if v := oneLeader(e); len(v) != 1 || v[0].Total != 1 {
 		t.Errorf("L2: %+v", v)
 	}
 	if e.Faults = []evidence.Fault{{}}; oneLeader(e) != nil {
 		t.Error("a run with a fault is judged")
 	}
-	if e.Faults, e.Lag = nil, time.Second; oneLeader(e) != nil {
+	e.Faults, e.Lag = nil, time.Second
+	if oneLeader(e) != nil {
 		t.Error("a machine that was starved is judged")
 	}
-	if e.Lag, e.Slow = 0, time.Second; oneLeader(e) != nil {
+	e.Lag, e.Slow = 0, time.Second
+	if oneLeader(e) != nil {
 		t.Error("nodes that were starved are judged")
 	}
-	if e.Slow, e.Moves = 0, true; oneLeader(e) != nil {
+	e.Slow, e.Moves = 0, true
+	if oneLeader(e) != nil {
 		t.Error("a workload that moves the leader is judged")
 	}
 	e.Moves, e.Samples = false, []evidence.Sample{{Node: "n1", Term: 4}, {Node: "n2", Term: 5}, {Node: "n3", Term: 5}}

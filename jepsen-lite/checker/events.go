@@ -115,12 +115,19 @@ func events(entries []ledger.Entry) (all []event) {
 		}
 		for _, f := range entry.Result.Finished {
 			e := at
-			e.kind, e.job, e.state = ended, f.Job, f.State
+			e.kind = ended
+			e.job = f.Job
+			e.state = f.State
 			all = append(all, e)
 		}
 		for _, g := range entry.Result.Grants {
 			e := at
-			e.kind, e.job, e.ref, e.fence, e.session, e.grant = granted, g.Task.Job, g.Task, g.Fence, g.Session, g
+			e.kind = granted
+			e.job = g.Task.Job
+			e.ref = g.Task
+			e.fence = g.Fence
+			e.session = g.Session
+			e.grant = g
 			all = append(all, e)
 		}
 	}
@@ -131,19 +138,29 @@ func events(entries []ledger.Entry) (all []event) {
 const causeTimeout = "TIMEOUT"
 
 func revoke(e event, r fsm.Revoke) event {
-	e.kind, e.job, e.ref, e.fence, e.session, e.cause = revoked, r.Task.Job, r.Task, r.Fence, r.Session, r.Cause
+	e.kind = revoked
+	e.job = r.Task.Job
+	e.ref = r.Task
+	e.fence = r.Fence
+	e.session = r.Session
+	e.cause = r.Cause
 	return e
 }
 
 // command returns the event of an accepted command. ok is false if no checker needs one.
 func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 	task := func(w eventKind, session uint64, f *fsmpb.Fence, t *fsmpb.TaskRef) (event, bool) {
-		e.kind, e.session, e.fence, e.ref = w, session, fsm.FenceOf(f), refOf(t)
+		e.kind = w
+		e.session = session
+		e.fence = fsm.FenceOf(f)
+		e.ref = refOf(t)
 		e.job = e.ref.Job
 		return e, true
 	}
 	job := func(w eventKind) (event, bool) {
-		e.kind, e.job, e.state = w, a.Job, a.State
+		e.kind = w
+		e.job = a.Job
+		e.state = a.State
 		return e, true
 	}
 	switch k := c.Kind.(type) {
@@ -162,10 +179,14 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 	case *fsmpb.Command_StartRedrive:
 		return job(redriven)
 	case *fsmpb.Command_OpenSession:
-		e.kind, e.session, e.open = opened, a.Session, k.OpenSession
+		e.kind = opened
+		e.session = a.Session
+		e.open = k.OpenSession
 		return e, true
 	case *fsmpb.Command_CloseSession:
-		e.kind, e.session, e.lost = closed, k.CloseSession.Session, k.CloseSession.Lost
+		e.kind = closed
+		e.session = k.CloseSession.Session
+		e.lost = k.CloseSession.Lost
 		return e, true
 	case *fsmpb.Command_CompleteTask:
 		e.result = k.CompleteTask.Result

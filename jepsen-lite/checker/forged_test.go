@@ -26,7 +26,9 @@ func (f *forged) entry(c *fsmpb.Command, a fsm.Answer, r fsm.Result) uint64 {
 }
 
 func (f *forged) submit(id fsm.JobID, key string, g *dag.Graph, notBeforeMS int64) {
-	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id[:], Key: key, Graph: dag.Encode(g), NotBeforeMs: notBeforeMS}}}, fsm.Answer{Job: id}, fsm.Result{})
+	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{
+		Job: id[:], Key: key, Graph: dag.Encode(g), NotBeforeMs: notBeforeMS,
+	}}}, fsm.Answer{Job: id}, fsm.Result{})
 }
 
 // grant gives a lease under a new fence.
@@ -43,12 +45,16 @@ func (f *forged) complete(ref fsm.TaskRef, session uint64, fence fsm.Fence, resu
 }
 
 func (f *forged) fail(ref fsm.TaskRef, session uint64, fence fsm.Fence, c *fsmpb.FailTask) {
-	c.Session, c.Fence, c.Task = session, fence.Proto(), ref.Proto()
+	c.Session = session
+	c.Fence = fence.Proto()
+	c.Task = ref.Proto()
 	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: c}}, fsm.Answer{}, fsm.Result{})
 }
 
 func (f *forged) release(ref fsm.TaskRef, session uint64, fence fsm.Fence) {
-	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{Session: session, Fence: fence.Proto(), Task: ref.Proto()}}}, fsm.Answer{}, fsm.Result{})
+	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
+		Session: session, Fence: fence.Proto(), Task: ref.Proto(),
+	}}}, fsm.Answer{}, fsm.Result{})
 }
 
 func (f *forged) closeSession(session uint64, lost bool) {

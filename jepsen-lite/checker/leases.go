@@ -25,7 +25,8 @@ func leases(all []event) []evidence.Verdict {
 	under := func(e event, verb string) {
 		stale.Count++
 		if g, ok := held[e.ref]; !ok || g.fence != e.fence || g.session != e.session {
-			stale.Violate(fmt.Sprintf("index %d: %s task %s of session %d under %s was accepted; its lease is %s of session %d", e.index, verb, e.ref, e.session, e.fence, g.fence, g.session))
+			stale.Violate(fmt.Sprintf("index %d: %s task %s of session %d under %s was accepted; its lease is %s of session %d",
+				e.index, verb, e.ref, e.session, e.fence, g.fence, g.session))
 		}
 	}
 	for _, e := range all {
@@ -47,7 +48,8 @@ func leases(all []event) []evidence.Verdict {
 			same.Count++
 			first, ok := done[e.ref]
 			if !ok || first.fence != e.fence || !bytes.Equal(first.result.GetInline(), e.result.GetInline()) {
-				same.Violate(fmt.Sprintf("index %d: task %s under %s was acknowledged as accepted before; what was accepted is of index %d under %s", e.index, e.ref, e.fence, first.index, first.fence))
+				same.Violate(fmt.Sprintf("index %d: task %s under %s was acknowledged as accepted before; what was accepted is of index %d under %s",
+					e.index, e.ref, e.fence, first.index, first.fence))
 			}
 		case failed:
 			under(e, "FailTask of")
@@ -71,10 +73,12 @@ func leases(all []event) []evidence.Verdict {
 			one.Count++
 			final.Count++
 			if first, ok := done[e.ref]; ok {
-				final.Violate(fmt.Sprintf("index %d: task %s was leased to session %d; its result was accepted at index %d", e.index, e.ref, e.session, first.index))
+				final.Violate(fmt.Sprintf("index %d: task %s was leased to session %d; its result was accepted at index %d",
+					e.index, e.ref, e.session, first.index))
 			}
 			if was, ok := held[e.ref]; ok {
-				one.Violate(fmt.Sprintf("index %d: task %s was leased to session %d, session %d has it under %s", e.index, e.ref, e.session, was.session, was.fence))
+				one.Violate(fmt.Sprintf("index %d: task %s was leased to session %d, session %d has it under %s",
+					e.index, e.ref, e.session, was.session, was.fence))
 			}
 			if e.fence.Compare(last[e.ref]) <= 0 {
 				one.Violate(fmt.Sprintf("index %d: task %s has fence %s after %s", e.index, e.ref, e.fence, last[e.ref]))
@@ -93,7 +97,10 @@ func leases(all []event) []evidence.Verdict {
 // A session that disconnected from the current leader gets only a short grace period, which the
 // tests of sdk/sdktest check.
 func expiries(entries []ledger.Entry) evidence.Verdict {
-	v := evidence.Verdict{ID: "A5", Rule: "no session is closed as lost before its time to live is over, counted from its begin and from that of the leader's term"}
+	v := evidence.Verdict{
+		ID:   "A5",
+		Rule: "no session is closed as lost before its time to live is over, counted from its begin and from that of the leader's term",
+	}
 	type session struct {
 		opened time.Time
 		ttl    time.Duration
@@ -118,7 +125,8 @@ func expiries(entries []ledger.Entry) evidence.Verdict {
 				}
 			case *fsmpb.Command_SetConnected:
 				if s, ok := sessions[k.SetConnected.Session]; ok {
-					if s.away = term; k.SetConnected.Connected {
+					s.away = term
+					if k.SetConnected.Connected {
 						s.away = 0
 					}
 					sessions[k.SetConnected.Session] = s
@@ -134,7 +142,8 @@ func expiries(entries []ledger.Entry) evidence.Verdict {
 					since = s.opened
 				}
 				if had := entry.AppendedAt.Sub(since); had < s.ttl {
-					v.Violate(fmt.Sprintf("index %d: session %d is closed as lost after %v of term %d; its time to live is %v", entry.Index, k.CloseSession.Session, had.Round(time.Millisecond), term, s.ttl))
+					v.Violate(fmt.Sprintf("index %d: session %d is closed as lost after %v of term %d; its time to live is %v",
+						entry.Index, k.CloseSession.Session, had.Round(time.Millisecond), term, s.ttl))
 				}
 			}
 		}

@@ -15,7 +15,10 @@ import (
 func limits(all []event) []evidence.Verdict {
 	slots := evidence.Verdict{ID: "T4", Rule: "no more attempts run at a time than a concurrency limit allows, at any index"}
 	rates := evidence.Verdict{ID: "T4", Rule: "no more attempts begin in any window than a rate or a window limit allows"}
-	b := limitModel{limits: map[limitID]*limitState{}, live: map[fsm.Fence]holder{}, partition: map[fsm.JobID]string{}, namespace: map[fsm.JobID]string{}, graph: graphs(all)}
+	b := limitModel{
+		limits: map[limitID]*limitState{}, live: map[fsm.Fence]holder{}, partition: map[fsm.JobID]string{},
+		namespace: map[fsm.JobID]string{}, graph: graphs(all),
+	}
 	for _, e := range all {
 		switch e.kind {
 		case submitted:
@@ -141,7 +144,9 @@ func (b *limitModel) set(l *fsmpb.Limit) {
 func (b *limitModel) holder(e event) holder {
 	h := holder{session: e.session, namespace: "default", queue: e.grant.Queue, kind: e.grant.Kind}
 	if ns, ok := b.namespace[e.job]; ok {
-		h.namespace, h.partition, h.known = ns, b.partition[e.job], true
+		h.namespace = ns
+		h.partition = b.partition[e.job]
+		h.known = true
 	}
 	if g := b.graph[e.job]; g != nil && g.Step(dag.StepID(e.ref.Step)).Options.PartitionBy != "" {
 		h.known = false
@@ -175,7 +180,8 @@ func (l *limitState) take(id limitID, h holder, now int64) string {
 		for len(c.times) > 0 && c.times[0] <= now-l.period {
 			c.times = c.times[1:]
 		}
-		if c.times = append(c.times, now); uint64(len(c.times)) > l.n {
+		c.times = append(c.times, now)
+		if uint64(len(c.times)) > l.n {
 			return fmt.Sprintf("as number %d in %d ms under %s", len(c.times), l.period, id.text(h, l))
 		}
 		return ""

@@ -38,7 +38,8 @@ func Repeats(entries []ledger.Entry) (all []Repeat) {
 			}
 		case granted:
 			before, again := last[e.ref]
-			if last[e.ref] = granted; !again {
+			last[e.ref] = granted
+			if !again {
 				continue
 			}
 			r := byName[e.grant.Kind]

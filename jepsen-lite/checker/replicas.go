@@ -61,7 +61,8 @@ func neverBack(e *evidence.Evidence) evidence.Verdict {
 	for _, s := range e.Samples {
 		d := disk{s.Node, s.Disk}
 		if was := flushed[d]; s.Applied < was || s.Flushed < was {
-			v.Violate(fmt.Sprintf("at %v node %s is at index %d, of which %d is on its disk; it had said that %d is", s.At.Round(time.Millisecond), s.Node, s.Applied, s.Flushed, was))
+			v.Violate(fmt.Sprintf("at %v node %s is at index %d, of which %d is on its disk; it had said that %d is",
+				s.At.Round(time.Millisecond), s.Node, s.Applied, s.Flushed, was))
 		}
 		flushed[d] = max(flushed[d], s.Flushed)
 	}

@@ -132,7 +132,8 @@ func (s *schedule) change(c *fsmpb.SetSchedule, index uint64, now int64) {
 	if w.set.Overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && w.set.Overlap != s.set.GetOverlap() {
 		s.waiting = 0
 	}
-	if s.timetable = w; anew {
+	s.timetable = w
+	if anew {
 		s.from(now)
 	}
 }
@@ -219,7 +220,8 @@ func (s *schedule) entry(index uint64, now int64, more bool) {
 func (s *schedule) decide(due []int64, index uint64, now int64) {
 	keep := 1
 	if s.set.Missed == fsmpb.Missed_MISSED_FIRE_ALL {
-		if keep = int(s.set.MissedMax); keep == 0 {
+		keep = int(s.set.MissedMax)
+		if keep == 0 {
 			keep = 100
 		}
 	}
@@ -236,7 +238,8 @@ func (s *schedule) decide(due []int64, index uint64, now int64) {
 			s.make(at, index, now)
 		case s.set.Overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD:
 			clear(s.running)
-			if s.waiting = at; !s.stopping() {
+			s.waiting = at
+			if !s.stopping() {
 				s.waiting = 0
 				s.make(at, index, now)
 			}
@@ -272,7 +275,8 @@ func (s *schedule) compare(v *evidence.Verdict, jobs []*fsm.JobView) {
 		case j == nil:
 			v.Violate(fmt.Sprintf("index %d: schedule %s: tick %s has no job", m.index, s.set.Name, clockText(at)))
 		case j.CreatedMS != m.at:
-			v.Violate(fmt.Sprintf("index %d: schedule %s: tick %s makes its job at %s; it was made at %s", m.index, s.set.Name, clockText(at), clockText(m.at), clockText(j.CreatedMS)))
+			v.Violate(fmt.Sprintf("index %d: schedule %s: tick %s makes its job at %s; it was made at %s",
+				m.index, s.set.Name, clockText(at), clockText(m.at), clockText(j.CreatedMS)))
 		}
 	}
 }

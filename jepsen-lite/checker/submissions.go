@@ -74,7 +74,8 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 		twice.Count++
 		if len(jobs) > 1 {
 			n.Duplicated++
-			twice.Violate(fmt.Sprintf("index %d: job %s of key %s is the second; the first is %s of index %d", jobs[1].index, jobs[1].job, key, jobs[0].job, jobs[0].index))
+			twice.Violate(fmt.Sprintf("index %d: job %s of key %s is the second; the first is %s of index %d",
+				jobs[1].index, jobs[1].job, key, jobs[0].job, jobs[0].index))
 		}
 		switch {
 		case k.acked:

@@ -29,7 +29,9 @@ func (f *forged) limit(kind fsmpb.LimitKind, n uint64, more ...func(*fsmpb.Limit
 // lease grants a task of a job of its own in the queue q, in a session of its own.
 func (f *forged) lease(n byte) fsm.Fence {
 	fence := fsm.Fence{Index: uint64(len(f.entries) + 1)}
-	f.entry(nil, fsm.Answer{}, fsm.Result{Grants: []fsm.Grant{{Task: fsm.TaskRef{Job: fsm.JobID{n}}, Session: uint64(n), Fence: fence, Attempt: 1, Queue: "q", Kind: "k"}}})
+	f.entry(nil, fsm.Answer{}, fsm.Result{Grants: []fsm.Grant{{
+		Task: fsm.TaskRef{Job: fsm.JobID{n}}, Session: uint64(n), Fence: fence, Attempt: 1, Queue: "q", Kind: "k",
+	}}})
 	return fence
 }
 
@@ -38,7 +40,9 @@ func (f *forged) options(id fsm.JobID, g *dag.Graph, o *fsmpb.JobOptions) {
 	if err != nil {
 		panic(err)
 	}
-	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id[:], Namespace: "default", Graph: dag.Encode(g), Options: data}}}, fsm.Answer{Job: id}, fsm.Result{})
+	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{
+		Job: id[:], Namespace: "default", Graph: dag.Encode(g), Options: data,
+	}}}, fsm.Answer{Job: id}, fsm.Result{})
 }
 
 func perPartition(l *fsmpb.Limit) { l.PerPartition = true }
@@ -148,10 +152,15 @@ func TestTimeouts_FindWhatIsForged(t *testing.T) {
 		{"an attempt is ended before its limit", nil, func(f *forged) { g := f.grant(first, 1, 1, 0); f.at(99).revoke(first, 1, g, "TIMEOUT") }, 1},
 		{"an attempt is ended for its silence", nil, func(f *forged) {
 			g := f.grant(first, 1, 1, 0)
-			f.at(9).entry(&fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{TimeOutTask: &fsmpb.TimeOutTask{Session: 1, Fence: g.Proto(), Task: first.Proto()}}}, fsm.Answer{},
+			f.at(9).entry(&fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{TimeOutTask: &fsmpb.TimeOutTask{
+				Session: 1, Fence: g.Proto(), Task: first.Proto(),
+			}}}, fsm.Answer{},
 				fsm.Result{Revokes: []fsm.Revoke{{Session: 1, Fence: g, Task: first, Cause: "TIMEOUT"}}})
 		}, 0},
-		{"a result is accepted after the attempt's limit", nil, func(f *forged) { g := f.grant(first, 1, 1, 0); f.at(100).complete(first, 1, g, "1", fsm.Answer{}) }, 1},
+		{
+			"a result is accepted after the attempt's limit", nil,
+			func(f *forged) { g := f.grant(first, 1, 1, 0); f.at(100).complete(first, 1, g, "1", fsm.Answer{}) }, 1,
+		},
 		{"a job starts after it had to", nil, func(f *forged) { f.at(100).grant(first, 1, 1, 0) }, 1},
 		{"a job starts before it had to", nil, func(f *forged) { f.at(99).grant(first, 1, 1, 0) }, 0},
 		{"a job succeeds after its limit", nil, func(f *forged) { f.at(1000).end(job, fsm.JobSuccess) }, 1},
@@ -213,7 +222,10 @@ func TestClocks_FindWhatIsForged(t *testing.T) {
 				e.Ledger.Entries = append(e.Ledger.Entries, ledger.Entry{Index: index, Term: s.term, NowMS: start + s.stamp})
 				end := time.Duration(s.knows) * time.Millisecond
 				id := fsm.JobID{byte(i + 1)}
-				e.Ops = append(e.Ops, history.Op{Kind: "submit", Key: id.String(), Value: id.String(), Outcome: history.OK, Begin: end - 10*time.Millisecond, End: end})
+				e.Ops = append(e.Ops, history.Op{
+					Kind: "submit", Key: id.String(), Value: id.String(), Outcome: history.OK,
+					Begin: end - 10*time.Millisecond, End: end,
+				})
 			}
 			var all []event
 			for i, entry := range e.Ledger.Entries {
@@ -252,7 +264,8 @@ func TestClocks_TheStateNeverGoesBack(t *testing.T) {
 func TestTicks_FindWhatIsForged(t *testing.T) {
 	id := func(tick int64) fsm.JobID { return fsm.JobID{1, byte(tick / 1000)} }
 	set := func(f *forged, c *fsmpb.SetSchedule) {
-		if c.Name = "s"; c.EveryMs == 0 && c.Cron == "" {
+		c.Name = "s"
+		if c.EveryMs == 0 && c.Cron == "" {
 			c.EveryMs = 1000
 		}
 		f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SetSchedule{SetSchedule: c}}, fsm.Answer{}, fsm.Result{})
@@ -285,7 +298,9 @@ func TestTicks_FindWhatIsForged(t *testing.T) {
 		return &fsmpb.SetSchedule{Cron: "0 * * * *", Zone: "Land/City", ZoneRelease: release, ZoneData: data, Overlap: fsmpb.Overlap_OVERLAP_ALLOW}
 	}
 	setZone := func(f *forged, release string, data []byte) {
-		f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SetZones{SetZones: &fsmpb.SetZones{Zones: []*fsmpb.ZoneRules{{Name: "Land/City", Release: release, Data: data}}}}}, fsm.Answer{}, fsm.Result{})
+		f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SetZones{SetZones: &fsmpb.SetZones{Zones: []*fsmpb.ZoneRules{{
+			Name: "Land/City", Release: release, Data: data,
+		}}}}}, fsm.Answer{}, fsm.Result{})
 	}
 	type job struct{ tick, made int64 }
 	for _, c := range []struct {
@@ -305,7 +320,11 @@ func TestTicks_FindWhatIsForged(t *testing.T) {
 			tick(f, 1_800_000, 3_600_000)
 		}, []job{{3_600_000, 3_600_000}}, 2},
 		{"a zone's rules change", func(f *forged) { set(f, inZone("2026a", berlin)); setZone(f, "2026b", kolkata); tick(f, 3_600_000) }, nil, 0},
-		{"a zone's rules are older than the log's", func(f *forged) { set(f, inZone("2026b", berlin)); setZone(f, "2026a", kolkata); tick(f, 3_600_000) }, nil, 1},
+		{
+			"a zone's rules are older than the log's",
+			func(f *forged) { set(f, inZone("2026b", berlin)); setZone(f, "2026a", kolkata); tick(f, 3_600_000) }, nil,
+			1,
+		},
 		{"each tick", func(f *forged) { set(f, all); tick(f, 999, 1000, 1999, 2005) }, []job{{1000, 1000}, {2000, 2005}}, 0},
 		{"a tick is lost", func(f *forged) { set(f, all); tick(f, 1000, 2000) }, []job{{1000, 1000}}, 1},
 		{"a tick is lost in a change of leaders", func(f *forged) { set(f, all); tick(f, 1000, 4000) }, []job{{1000, 1000}, {2000, 4000}, {4000, 4000}}, 1},

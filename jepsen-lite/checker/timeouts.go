@@ -50,7 +50,8 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			if j.startBy > 0 && !j.started {
 				over.Count++
 				if e.nowMS >= j.startBy {
-					over.Violate(fmt.Sprintf("index %d: task %s, the first of its job, is granted %d ms after the job had to have started", e.index, e.ref, e.nowMS-j.startBy))
+					over.Violate(fmt.Sprintf("index %d: task %s, the first of its job, is granted %d ms after the job had to have started",
+						e.index, e.ref, e.nowMS-j.startBy))
 				}
 			}
 			j.started = true

@@ -48,9 +48,16 @@ type jobEnd struct {
 func unique(all []event) []evidence.Verdict {
 	f := &uniqueFold{
 		v: map[fsmpb.Unique_Mode]*evidence.Verdict{
-			fsmpb.Unique_UNIQUE:      {ID: "S9", Rule: "a unique key has at most one living holder, who is told of another job is told of the holder, and nobody is refused while there is none"},
-			fsmpb.Unique_THROTTLE:    {ID: "S9", Rule: "a throttled key makes one job in its period, of which the others are told"},
-			fsmpb.Unique_DEBOUNCE:    {ID: "S9", Rule: "a debounced key has one waiting job, of which all are told, and which starts when nothing has come for its time"},
+			fsmpb.Unique_UNIQUE: {
+				ID: "S9",
+				Rule: "a unique key has at most one living holder, who is told of another job is told of the " +
+					"holder, and nobody is refused while there is none",
+			},
+			fsmpb.Unique_THROTTLE: {ID: "S9", Rule: "a throttled key makes one job in its period, of which the others are told"},
+			fsmpb.Unique_DEBOUNCE: {
+				ID:   "S9",
+				Rule: "a debounced key has one waiting job, of which all are told, and which starts when nothing has come for its time",
+			},
 			fsmpb.Unique_KEEP_LATEST: {ID: "S9", Rule: "of a keep-latest key one job runs at a time, and only the latest waits"},
 		},
 		claims: map[uniqueKey]*claim{}, keyOf: map[fsm.JobID]uniqueKey{}, options: map[fsm.JobID]*fsmpb.Unique{}, ends: map[jobEnd]bool{},
@@ -107,7 +114,8 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 	}
 	switch {
 	case e.kind == rejected:
-		if v.Count++; !held || u.OnConflict != fsmpb.Unique_REJECT {
+		v.Count++
+		if !held || u.OnConflict != fsmpb.Unique_REJECT {
 			broken("a submission is refused because it is held, and it is not")
 		}
 	case e.kind == deduplicated:
@@ -161,7 +169,8 @@ func (c *claim) take(job fsm.JobID, now int64, u *fsmpb.Unique) {
 
 // wait restarts a debounced job's delay.
 func (c *claim) wait(now int64, u *fsmpb.Unique) {
-	if c.until = now + u.PeriodMs; u.MaxMs > 0 {
+	c.until = now + u.PeriodMs
+	if u.MaxMs > 0 {
 		c.until = min(c.until, c.since+u.MaxMs)
 	}
 }

@@ -58,7 +58,8 @@ Runs a workload, injects and heals faults, and checks what clients observed agai
 committed log.`,
 		SilenceErrors: true, SilenceUsage: true,
 	}
-	root.AddCommand(runCommand(prefix), matrixCommand(prefix), bugbankCommand(), digestCommand(), listCommand(), simCommand(prefix), simServeCommand(), nodeCommand(), workerCommand())
+	root.AddCommand(runCommand(prefix), matrixCommand(prefix), bugbankCommand(), digestCommand(), listCommand(),
+		simCommand(prefix), simServeCommand(), nodeCommand(), workerCommand())
 	root.AddCommand(faultCommands(prefix)...)
 	return root
 }
@@ -137,7 +138,8 @@ func runDir(dir string) (string, error) {
 // exit code.
 func conclude(w io.Writer, s *trial.Summary, format string) error {
 	data, err := json.MarshalIndent(s, "", "  ")
-	if err = errors.Join(err, s.Save()); err != nil {
+	err = errors.Join(err, s.Save())
+	if err != nil {
 		return &Error{CodeFailed, err}
 	}
 	if format == "json" {
@@ -155,7 +157,8 @@ func conclude(w io.Writer, s *trial.Summary, format string) error {
 }
 
 func printSummary(w io.Writer, s *trial.Summary) {
-	fmt.Fprintf(w, "run:       %s on %d nodes with %s, %d workers, %.0f s, %d entries in the log, seed %d\n", s.Workload, s.Nodes, s.LogStore, s.Workers, s.Seconds, s.Entries, s.Seed)
+	fmt.Fprintf(w, "run:       %s on %d nodes with %s, %d workers, %.0f s, %d entries in the log, seed %d\n",
+		s.Workload, s.Nodes, s.LogStore, s.Workers, s.Seconds, s.Entries, s.Seed)
 	for _, kind := range sortedKeys(s.Operations) {
 		n := s.Operations[kind]
 		fmt.Fprintf(w, "  %-8s %d ok, %d failed, %d unknown\n", kind, n["ok"], n["fail"], n["unknown"])
@@ -181,7 +184,8 @@ func printSummary(w io.Writer, s *trial.Summary) {
 	fmt.Fprintf(w, "leaders:   %d; the runner itself was kept waiting for %v at most\n", len(s.Leaders), s.Lag.Round(time.Millisecond))
 	for _, n := range s.Vitals {
 		fmt.Fprintf(w, "%s:        %d -> %d goroutines, %d -> %d files, %d -> %d sockets, %d KB of log and votes, %d KB of state\n",
-			n.Node, n.Before.Goroutines, n.After.Goroutines, n.Before.Files, n.After.Files, n.Before.Sockets, n.After.Sockets, n.Bytes["raft"]>>10, n.Bytes["state"]>>10)
+			n.Node, n.Before.Goroutines, n.After.Goroutines, n.Before.Files, n.After.Files, n.Before.Sockets,
+			n.After.Sockets, n.Bytes["raft"]>>10, n.Bytes["state"]>>10)
 	}
 	fmt.Fprintf(w, "evidence:  %s\n", s.Dir)
 	fmt.Fprintf(w, "report:    %s\n", filepath.Join(s.Dir, "report.html"))

@@ -48,7 +48,9 @@ does not pass.`,
 			if err != nil {
 				return &Error{CodeFailed, err}
 			}
-			c.Cells, c.Trial.Command, c.Trial.Program = cells, append([]string{executable}, prefix...), use(prefix)
+			c.Cells = cells
+			c.Trial.Command = append([]string{executable}, prefix...)
+			c.Trial.Program = use(prefix)
 			c.Trial.Time = cmp.Or(c.Trial.Time, tierTime[tier])
 			if tier == "random" {
 				c.For = cmp.Or(c.For, randomFor)
@@ -67,7 +69,8 @@ does not pass.`,
 				fmt.Fprintf(note, "not supported by this binary, and skipped: %s\n", strings.Join(left, "; "))
 			}
 			if len(unbuilt) > 0 {
-				fmt.Fprintf(note, "SKIPPED, because this clone lacks the commits of older releases (`git fetch --unshallow` gets them): %s\n", strings.Join(unbuilt, "; "))
+				fmt.Fprintf(note, "SKIPPED, because this clone lacks the commits of older releases (`git fetch --unshallow` gets them): %s\n",
+					strings.Join(unbuilt, "; "))
 				left = append(left, unbuilt...)
 			}
 			ended := 0
@@ -77,7 +80,10 @@ does not pass.`,
 			}
 			began := time.Now()
 			rows, err := matrix.Run(cmd.Context(), c)
-			return concludeMatrix(cmd.OutOrStdout(), &matrix.Outcome{Tier: tier, Seed: c.Seed, Seconds: time.Since(began).Seconds(), Totals: matrix.Sum(rows), LeftOut: left, Rows: rows}, c.Dir, format, err)
+			return concludeMatrix(cmd.OutOrStdout(), &matrix.Outcome{
+				Tier: tier, Seed: c.Seed, Seconds: time.Since(began).Seconds(), Totals: matrix.Sum(rows), LeftOut: left,
+				Rows: rows,
+			}, c.Dir, format, err)
 		},
 	}
 	f := cmd.Flags()
@@ -132,7 +138,8 @@ func printRows(w io.Writer, o *matrix.Outcome, dir string) {
 	fmt.Fprintln(table, "workload\tnemeses\tlog\tverdict\truns\tok\tunknown\tentries\tfaults\tlongest gap\tseed")
 	for _, r := range o.Rows {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%.1fs\t%d\n",
-			r.Workload, strings.Join(r.Nemeses, ","), r.LogStore, r.Verdict, r.Runs, r.Operations, r.Unknown, r.Entries, r.Faults, r.LongestGap.Seconds(), r.Seed)
+			r.Workload, strings.Join(r.Nemeses, ","), r.LogStore, r.Verdict, r.Runs, r.Operations, r.Unknown, r.Entries,
+			r.Faults, r.LongestGap.Seconds(), r.Seed)
 	}
 	_ = table.Flush()
 	for _, r := range o.Rows {
@@ -141,8 +148,10 @@ func printRows(w io.Writer, o *matrix.Outcome, dir string) {
 		}
 	}
 	t := o.Totals
-	fmt.Fprintf(w, "\n%d cells in %.0f s: %d held, %d violated, %d invalid, %d failed; %d operations ok, %d unknown, %d entries, %d faults, %d lost, %d duplicated, %d recovered, %d violations\n",
-		t.Cells, o.Seconds, t.Held, t.Violated, t.Invalid, t.Failed, t.Operations, t.Unknown, t.Entries, t.Faults, t.Lost, t.Duplicated, t.Recovered, t.Violations)
+	fmt.Fprintf(w, "\n%d cells in %.0f s: %d held, %d violated, %d invalid, %d failed; %d operations ok, "+
+		"%d unknown, %d entries, %d faults, %d lost, %d duplicated, %d recovered, %d violations\n",
+		t.Cells, o.Seconds, t.Held, t.Violated, t.Invalid, t.Failed, t.Operations, t.Unknown, t.Entries, t.Faults,
+		t.Lost, t.Duplicated, t.Recovered, t.Violations)
 	fmt.Fprintf(w, "evidence: %s\n", dir)
 }
 

@@ -135,6 +135,7 @@ func printTotals(w io.Writer, t *sim.Totals, program string) {
 	if t.Twice > 0 {
 		fmt.Fprintf(w, "\ntwice:     %d of %d plans had the same history again", t.Same, t.Twice)
 	}
-	fmt.Fprintf(w, "\n%d seeds of tier %s from %d on: %d failed; %d calls, %d jobs acknowledged, %d log entries, %d disk writes; %.1f cluster-hours simulated in %.0f s of CPU (%.0f s), %.0f seeds a minute of CPU\n",
+	fmt.Fprintf(w, "\n%d seeds of tier %s from %d on: %d failed; %d calls, %d jobs acknowledged, %d log entries, "+
+		"%d disk writes; %.1f cluster-hours simulated in %.0f s of CPU (%.0f s), %.0f seeds a minute of CPU\n",
 		t.Seeds, t.Tier, t.First, t.Failed, t.Ops, t.Acked, t.Entries, t.Writes, t.ClusterHours(), t.CPU.Seconds(), t.Real.Seconds(), t.PerMinute())
 }

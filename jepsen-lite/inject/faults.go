@@ -61,7 +61,9 @@ func (f *Faults) Give(o inside.Order) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	close(f.lifted)
-	f.order, f.since, f.lifted = o, time.Now(), make(chan struct{})
+	f.order = o
+	f.since = time.Now()
+	f.lifted = make(chan struct{})
 }
 
 func (f *Faults) current() (o inside.Order, since time.Time, lifted <-chan struct{}) {

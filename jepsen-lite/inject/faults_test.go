@@ -129,7 +129,8 @@ func TestListener_TheCallIsCarriedOutAndItsReplyDropped(t *testing.T) {
 			f := New(inside.Order{DropReplies: 1})
 			calls := 0
 			server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-				if calls++; r.Proto != version {
+				calls++
+				if r.Proto != version {
 					t.Errorf("called by %s", r.Proto)
 				}
 			}))

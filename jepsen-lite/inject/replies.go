@@ -72,7 +72,9 @@ const (
 
 func (r *frameReader) replies(p []byte) (n int) {
 	if !r.begun {
-		r.begun, r.http1, r.tls = true, bytes.HasPrefix(p, []byte("HTTP/1")), bytes.HasPrefix(p, []byte{tlsHandshake})
+		r.begun = true
+		r.http1 = bytes.HasPrefix(p, []byte("HTTP/1"))
+		r.tls = bytes.HasPrefix(p, []byte{tlsHandshake})
 	}
 	if r.tls { // the frames are encrypted, so any data may begin a reply
 		if bytes.HasPrefix(p, []byte{tlsData}) {

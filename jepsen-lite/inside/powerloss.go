@@ -37,7 +37,8 @@ func LosePower(told string) (pages int, err error) {
 			err = errors.Join(err, wrong)
 			pages++
 		}
-		if err = errors.Join(err, f.Close()); err != nil {
+		err = errors.Join(err, f.Close())
+		if err != nil {
 			return pages, err
 		}
 	}

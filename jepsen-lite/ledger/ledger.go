@@ -174,7 +174,9 @@ func (l *Ledger) replay(ctx context.Context, whole map[uint64]cluster.LogRecord,
 			if err != nil {
 				return fmt.Errorf("replay of the log: entry %d: %w", index, err)
 			}
-			entry.NowMS, entry.WallMS, entry.Commands = decoded.NowMs, decoded.WallMs, decoded.Commands
+			entry.NowMS = decoded.NowMs
+			entry.WallMS = decoded.WallMs
+			entry.Commands = decoded.Commands
 		}
 		if e.Configuration {
 			entry.Members, entry.Voters = members(e.Data)

@@ -131,7 +131,8 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	}
 	r := rand.New(rand.NewPCG(seed, 5<<32))
 	for i := range cells {
-		if cells[i].LogStore = cmp.Or(cells[i].LogStore, "wal"); r.IntN(boltOneIn) == 0 {
+		cells[i].LogStore = cmp.Or(cells[i].LogStore, "wal")
+		if r.IntN(boltOneIn) == 0 {
 			cells[i].LogStore = "bolt"
 		}
 		if tier != "smoke" {

@@ -136,7 +136,8 @@ func TestCells_RandomTakesEveryWorkloadInTurn(t *testing.T) {
 				t.Errorf("nemeses %v", c.Nemeses)
 			}
 		}
-		if slices.Sort(turn); !slices.Equal(turn, []string{"lease", "submit", "timers"}) {
+		slices.Sort(turn)
+		if !slices.Equal(turn, []string{"lease", "submit", "timers"}) {
 			t.Errorf("turn %d has the workloads %v", i, turn)
 		}
 	}
@@ -196,7 +197,8 @@ func TestWithHistory_UpgradesNeedTheirOlderProgram(t *testing.T) {
 	if kept, left := WithHistory(cells, func(string) bool { return true }); len(kept) != len(cells) || len(left) > 0 {
 		t.Errorf("with all commits %d of %d cells are kept", len(kept), len(cells))
 	}
-	if kept, left := WithHistory(cells, func(string) bool { return false }); len(kept)+len(left) != len(cells) || len(left) == 0 || !strings.Contains(left[0], "upgrade-") {
+	kept, left := WithHistory(cells, func(string) bool { return false })
+	if len(kept)+len(left) != len(cells) || len(left) == 0 || !strings.Contains(left[0], "upgrade-") {
 		t.Errorf("without them %d of %d cells are kept, and %v are left out", len(kept), len(cells), left)
 	}
 }

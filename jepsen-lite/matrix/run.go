@@ -131,7 +131,11 @@ func (c *Config) cell(ctx context.Context, r *Row, n int) {
 		r.Runs++
 		t := c.Trial
 		t.Proxy = r.Proxy && !r.Secure
-		t.Workload, t.Nemeses, t.LogStore, t.Secure, t.Seed = r.Workload, r.Nemeses, r.LogStore, r.Secure, r.Seed
+		t.Workload = r.Workload
+		t.Nemeses = r.Nemeses
+		t.LogStore = r.LogStore
+		t.Secure = r.Secure
+		t.Seed = r.Seed
 		if len(r.Nemeses) == 0 {
 			t.Mode = trial.Quiet
 		}
@@ -165,9 +169,17 @@ func (c *Config) cell(ctx context.Context, r *Row, n int) {
 }
 
 func (r *Row) take(s *trial.Summary) {
-	r.Seconds, r.Entries, r.Faults, r.LongestGap, r.Again = s.Seconds, s.Entries, len(s.Faults), s.LongestGap, s.Again
+	r.Seconds = s.Seconds
+	r.Entries = s.Entries
+	r.Faults = len(s.Faults)
+	r.LongestGap = s.LongestGap
+	r.Again = s.Again
 	r.Submissions = s.Submissions
-	r.Operations, r.Unknown, r.Violations, r.Broken, r.Why = 0, 0, 0, nil, ""
+	r.Operations = 0
+	r.Unknown = 0
+	r.Violations = 0
+	r.Broken = nil
+	r.Why = ""
 	for _, n := range s.Operations {
 		r.Operations += n[history.OK]
 		r.Unknown += n[history.Unknown]

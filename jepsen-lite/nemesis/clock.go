@@ -15,7 +15,8 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "clock-offset", About: "every node's wall clock is wrong by up to a minute, each by another amount", Least: time.Second, Most: 5 * time.Second, Inside: true,
+		Name: "clock-offset", About: "every node's wall clock is wrong by up to a minute, each by another amount",
+		Least: time.Second, Most: 5 * time.Second, Inside: true,
 		Strike: ordered(func(_ context.Context, s *site.Site, r *rand.Rand) (map[*site.Node]inside.Order, error) {
 			orders := map[*site.Node]inside.Order{}
 			for _, n := range s.Nodes {
@@ -25,7 +26,10 @@ func init() {
 		}, misread, "readings of wrong clocks"),
 	})
 	register(Nemesis{
-		Name: "clock-jump", About: "a node's wall clock jumps an hour ahead or back, runs at another rate or stands still, and returns later: the leader's, or that of a node that is made the leader then", Least: time.Second, Most: 4 * time.Second, Inside: true,
+		Name: "clock-jump",
+		About: "a node's wall clock jumps an hour ahead or back, runs at another rate or stands still, " +
+			"and returns later: the leader's, or that of a node that is made the leader then",
+		Least: time.Second, Most: 4 * time.Second, Inside: true,
 		Strike: jumpClock,
 	})
 	register(Nemesis{
@@ -36,7 +40,9 @@ func init() {
 		}, misread, "readings of a clock that stood still"),
 	})
 	register(Nemesis{
-		Name: "drop-replies", About: "a third of the replies of every node's API are replaced by a broken connection; the calls were carried out", Least: time.Second, Most: 4 * time.Second, Inside: true,
+		Name:  "drop-replies",
+		About: "a third of the replies of every node's API are replaced by a broken connection; the calls were carried out",
+		Least: time.Second, Most: 4 * time.Second, Inside: true,
 		Strike: ordered(func(_ context.Context, s *site.Site, _ *rand.Rand) (map[*site.Node]inside.Order, error) {
 			orders := map[*site.Node]inside.Order{}
 			for _, n := range s.Nodes {
@@ -58,7 +64,10 @@ func jumpClock(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(co
 	if other {
 		n = s.Nodes[r.IntN(len(s.Nodes))]
 	}
-	wrong := []inside.Clock{{Offset: time.Hour}, {Offset: -time.Hour}, {Offset: time.Hour}, {Offset: -time.Hour}, {Drift: 3}, {Drift: -0.9}, {Frozen: true}}[r.IntN(7)]
+	wrong := []inside.Clock{
+		{Offset: time.Hour}, {Offset: -time.Hour}, {Offset: time.Hour}, {Offset: -time.Hour}, {Drift: 3}, {Drift: -0.9},
+		{Frozen: true},
+	}[r.IntN(7)]
 	target, heal, err := ordered(func(context.Context, *site.Site, *rand.Rand) (map[*site.Node]inside.Order, error) {
 		return map[*site.Node]inside.Order{n: clock(wrong)}, nil
 	}, misread, "readings of a wrong clock")(ctx, s, r)

@@ -21,11 +21,15 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "corrupt-file", About: "kill a node, damage a file of its log or state, start it: it has to refuse (75) or be right; then it gets an empty disk", Least: 100 * time.Millisecond, Most: time.Second,
+		Name:  "corrupt-file",
+		About: "kill a node, damage a file of its log or state, start it: it has to refuse (75) or be right; then it gets an empty disk",
+		Least: 100 * time.Millisecond, Most: time.Second,
 		Strike: corruptFile, Proves: damaged,
 	})
 	register(Nemesis{
-		Name: "wipe", About: "kill a node and take its disk away, or its log, votes or state alone: it joins anew, replays its log, or refuses (75)", Least: 100 * time.Millisecond, Most: 2 * time.Second,
+		Name:  "wipe",
+		About: "kill a node and take its disk away, or its log, votes or state alone: it joins anew, replays its log, or refuses (75)",
+		Least: 100 * time.Millisecond, Most: 2 * time.Second,
 		Strike: wipe, Proves: damaged,
 	})
 }
@@ -66,7 +70,8 @@ func awaitMember(ctx context.Context, s *site.Site, n *site.Node) error {
 				commit = theirs.GetCommitIndex()
 			}
 			ours, oursErr := s.Status(ctx, n)
-			if err == nil && oursErr == nil && commit > 0 && ours.GetAppliedIndex() >= commit && votes(theirs, n.ID) && votes(ours, n.ID) && len(theirs.GetNodes()) >= len(s.Nodes) {
+			if err == nil && oursErr == nil && commit > 0 && ours.GetAppliedIndex() >= commit && votes(theirs, n.ID) &&
+				votes(ours, n.ID) && len(theirs.GetNodes()) >= len(s.Nodes) {
 				return nil
 			}
 		}

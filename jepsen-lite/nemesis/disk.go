@@ -15,19 +15,26 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "disk-slow", About: "every write of a node's disk takes 20 to 200 ms longer; mostly the leader's", Least: time.Second, Most: 5 * time.Second, Inside: true,
+		Name: "disk-slow", About: "every write of a node's disk takes 20 to 200 ms longer; mostly the leader's",
+		Least: time.Second, Most: 5 * time.Second, Inside: true,
 		Strike: slowDisk,
 	})
 	register(Nemesis{
-		Name: "disk-hang", About: "a node's disk stops to answer writes: it has to give itself up, and is started again; mostly the leader", Least: time.Second, Most: 3 * time.Second, Inside: true,
+		Name:  "disk-hang",
+		About: "a node's disk stops to answer writes: it has to give itself up, and is started again; mostly the leader",
+		Least: time.Second, Most: 3 * time.Second, Inside: true,
 		Strike: breakDisk(inside.Hang),
 	})
 	register(Nemesis{
-		Name: "disk-error", About: "a node's disk fails with EIO: it has to give itself up, and is started again; mostly the leader", Least: 500 * time.Millisecond, Most: 2 * time.Second, Inside: true,
+		Name:  "disk-error",
+		About: "a node's disk fails with EIO: it has to give itself up, and is started again; mostly the leader",
+		Least: 500 * time.Millisecond, Most: 2 * time.Second, Inside: true,
 		Strike: breakDisk(inside.Error),
 	})
 	register(Nemesis{
-		Name: "disk-full", About: "the disks of some nodes, or of all, are full: they give up, are started on the full disk, and again when there is room", Least: time.Second, Most: 3 * time.Second, Inside: true,
+		Name:  "disk-full",
+		About: "the disks of some nodes, or of all, are full: they give up, are started on the full disk, and again when there is room",
+		Least: time.Second, Most: 3 * time.Second, Inside: true,
 		Strike: fillDisks,
 	})
 }
@@ -59,7 +66,8 @@ func slowDisk(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 			}
 			deadline, cancel := context.WithTimeout(ctx, exitTimeout)
 			defer cancel()
-			if code = awaitExit(deadline, n); code < 0 {
+			code = awaitExit(deadline, n)
+			if code < 0 {
 				return "", err
 			}
 		}
@@ -83,7 +91,9 @@ func breakDisk(does inside.Behaviour) strike {
 		if err := giveFatal(ctx, n, o); err != nil {
 			return "", nil, err
 		}
-		return n.ID + " " + o.String(), healFatal(s, map[*site.Node]inside.Order{n: o}, func(_ context.Context, n *site.Node) error { return s.StartNode(n) }), nil
+		return n.ID + " " + o.String(), healFatal(s, map[*site.Node]inside.Order{n: o}, func(_ context.Context, n *site.Node) error {
+			return s.StartNode(n)
+		}), nil
 	}
 }
 

@@ -16,8 +16,12 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "fsync-fails", About: "a sync of a node's log fails, and its system takes what was not written for written; the node ends, is started again, and loses its power then; mostly the leader", Least: 500 * time.Millisecond, Most: 2 * time.Second, Inside: true,
-		Strike: failSync, Proves: &Rule{"X7", "what a node finds in its log after a failed sync, and tells others that it has, outlives a failure of the power"},
+		Name: "fsync-fails",
+		About: "a sync of a node's log fails, and its system takes what was not written for written; the node ends, " +
+			"is started again, and loses its power then; mostly the leader",
+		Least: 500 * time.Millisecond, Most: 2 * time.Second, Inside: true,
+		Strike: failSync,
+		Proves: &Rule{"X7", "what a node finds in its log after a failed sync, and tells others that it has, outlives a failure of the power"},
 	})
 }
 
@@ -66,12 +70,14 @@ func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 			return "", err
 		}
 		if n.Process.ExitCode() == cluster.ExitCorruption {
-			err := &Broken{fmt.Sprintf("node %s lacks %d pages of its log that it had read after a failed sync, and refuses to start: see %s", n.ID, lost, n.Log)}
+			err := &Broken{fmt.Sprintf("node %s lacks %d pages of its log that it had read after a failed sync, and refuses to start: see %s",
+				n.ID, lost, n.Log)}
 			_, lost := rejoin(ctx, s, n) // the next strike may hit another node
 			return "", errors.Join(err, lost)
 		}
 		n.Process.Expect(false)
-		return fmt.Sprintf("%s stopped with %d, was started again, and its power failed: of what it had read %d pages were not on the disk", n.ID, cluster.ExitLogStore, lost), nil
+		return fmt.Sprintf("%s stopped with %d, was started again, and its power failed: of what it had read %d pages were not on the disk",
+			n.ID, cluster.ExitLogStore, lost), nil
 	}, nil
 }
 

@@ -17,17 +17,20 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "rolling-restart", About: "stop one node after the other as an upgrade does, and start it again", Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
+		Name: "rolling-restart", About: "stop one node after the other as an upgrade does, and start it again",
+		Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
 		Strike: rollingRestart,
 	})
 	register(Nemesis{
-		Name: "new-ca", About: "change the CA and all certificates, in three steps, while everything runs", Least: 10 * time.Millisecond, Most: 100 * time.Millisecond, Secure: true,
+		Name: "new-ca", About: "change the CA and all certificates, in three steps, while everything runs",
+		Least: 10 * time.Millisecond, Most: 100 * time.Millisecond, Secure: true,
 		Strike: func(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
 			return "all processes", func(context.Context) (string, error) { return "the old CA is trusted no more", nil }, s.ChangeCA(ctx)
 		},
 	})
 	register(Nemesis{
-		Name: "replace", About: "stop a node, and start one with an empty disk in its place, which joins", Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
+		Name: "replace", About: "stop a node, and start one with an empty disk in its place, which joins",
+		Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
 		Strike: replace, Proves: damaged,
 	})
 	register(Nemesis{

@@ -20,7 +20,8 @@ func init() {
 		},
 	})
 	register(Nemesis{
-		Name: "partition-leader", About: "cut the leader off from the other nodes; clients and workers still reach it", Least: time.Second, Most: 4 * time.Second,
+		Name: "partition-leader", About: "cut the leader off from the other nodes; clients and workers still reach it",
+		Least: time.Second, Most: 4 * time.Second,
 		Strike: func(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
 			n, err := s.AwaitLeader(ctx)
 			if err != nil {
@@ -30,7 +31,9 @@ func init() {
 		},
 	})
 	register(Nemesis{
-		Name: "partition-half", About: "cut the nodes into a minority and a majority at random; the rest of the world reaches both", Least: time.Second, Most: 4 * time.Second,
+		Name:  "partition-half",
+		About: "cut the nodes into a minority and a majority at random; the rest of the world reaches both",
+		Least: time.Second, Most: 4 * time.Second,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			ids := nodeIDs(s)
 			r.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
@@ -98,7 +101,9 @@ func init() {
 		Strike: bridge,
 	})
 	register(Nemesis{
-		Name: "ring", About: "every node reaches only its neighbours in a ring, so that majorities overlap (5 nodes or more; with 3 it is one cut link)", Least: time.Second, Most: 4 * time.Second,
+		Name:  "ring",
+		About: "every node reaches only its neighbours in a ring, so that majorities overlap (5 nodes or more; with 3 it is one cut link)",
+		Least: time.Second, Most: 4 * time.Second,
 		Strike: ring,
 	})
 	register(Nemesis{

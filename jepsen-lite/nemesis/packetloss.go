@@ -19,7 +19,9 @@ const NamespaceVariable = "FANFOLD_CHAOS_NETNS"
 
 func init() {
 	register(Nemesis{
-		Name: "netns-loss", About: "2 to 15 % of all packets are lost, in a network namespace of the run's own (root, on Linux, with ip and tc)", Least: 2 * time.Second, Most: 6 * time.Second, Namespace: true,
+		Name:  "netns-loss",
+		About: "2 to 15 % of all packets are lost, in a network namespace of the run's own (root, on Linux, with ip and tc)",
+		Least: 2 * time.Second, Most: 6 * time.Second, Namespace: true,
 		Strike: losePackets,
 	})
 }

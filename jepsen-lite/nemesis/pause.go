@@ -55,7 +55,10 @@ func pause(id string, p *child.Process) (string, func(context.Context) (string, 
 
 func init() {
 	register(Nemesis{
-		Name: "suspend-leader", About: "the leader's machine sleeps: the process stands still and so does its monotonic clock; what the others had sent it arrives when it wakes", Least: 2 * time.Second, Most: 6 * time.Second, Inside: true,
+		Name: "suspend-leader",
+		About: "the leader's machine sleeps: the process stands still and so does its monotonic clock; " +
+			"what the others had sent it arrives when it wakes",
+		Least: 2 * time.Second, Most: 6 * time.Second, Inside: true,
 		Strike: suspend,
 	})
 }
@@ -113,7 +116,8 @@ func suspend(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(cont
 		total := binary.NativeEndian.Uint64(slept) + uint64(time.Since(began))
 		binary.NativeEndian.PutUint64(slept, total)
 		err := overwrite(clock, slept)
-		if err = errors.Join(err, n.Process.Thaw()); err != nil {
+		err = errors.Join(err, n.Process.Thaw())
+		if err != nil {
 			return "", err
 		}
 		time.Sleep(resendDelay)

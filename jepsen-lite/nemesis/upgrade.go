@@ -20,7 +20,9 @@ var older = []string{"9d9adf1", "053bf33", "5f62c72", "98b4efe"}
 func init() {
 	for _, commit := range older {
 		register(Nemesis{
-			Name: "upgrade-" + commit, About: "the nodes begin with the program of commit " + commit + ", are given this one in turn, one goes back for a while, and the upgrade is finished",
+			Name: "upgrade-" + commit,
+			About: "the nodes begin with the program of commit " + commit + ", are given this one in turn, " +
+				"one goes back for a while, and the upgrade is finished",
 			From: commit, Proves: &Rule{"U1", "a cluster of an older program is upgraded node by node, and one can go back until the upgrade is finished"},
 			Strike: upgrade,
 		})
@@ -47,7 +49,8 @@ func upgrade(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(cont
 	back := r.IntN(len(order))
 	var did []string
 	for i, n := range append(order, order[back], order[back]) {
-		if n.Older = i == len(order); n.Older {
+		n.Older = i == len(order)
+		if n.Older {
 			did = append(did, n.ID+" back")
 		} else {
 			did = append(did, n.ID)

@@ -33,7 +33,10 @@ func NewBalancer(upstreams []string, dial func(ctx context.Context, network, add
 	if err != nil {
 		return nil, err
 	}
-	b := &Balancer{Address: listener.Addr().String(), upstreams: upstreams, upstream: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 64, DisableCompression: true}}
+	b := &Balancer{
+		Address: listener.Addr().String(), upstreams: upstreams,
+		upstream: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: 64, DisableCompression: true},
+	}
 	quiet := log.New(io.Discard, "", 0)
 	b.server = &http.Server{ErrorLog: quiet, Handler: &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme = "http" }, Transport: nextUpstream{b}, ErrorLog: quiet,

@@ -76,7 +76,8 @@ func (f Figure) SVG() string {
 	rows := (len(f.Panels) + 1) / 2
 	foot := head + panelHigh*float64(rows)
 	height := foot + lineHigh*float64(len(f.Notes)) + 10
-	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" role="img"><title>%s</title>%s<rect class="paper" width="100%%" height="100%%"/>`,
+	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" role="img"><title>%s</title>%s`+
+		`<rect class="paper" width="100%%" height="100%%"/>`,
 		2*panelWide, height, Text(f.Title), style)
 	fmt.Fprintf(&b, `<text class="title" x="16" y="24">%s</text>`, Text(f.Title))
 	for i, line := range f.Below {

@@ -73,7 +73,10 @@ func TestFigure_KnownSeries(t *testing.T) {
 	f := Figure{
 		Title: "Throughput & <more>", X: Axis{Label: "backlog", Log: true},
 		Panels: []Panel{
-			{Label: "tasks/s", Aim: 15, AimName: "at least 15", Series: []Series{{Name: "drain", Points: []Point{{0, 10}, {100, 20}, {10_000, math.NaN()}, {1_000_000, 20}}}}},
+			{
+				Label: "tasks/s", Aim: 15, AimName: "at least 15",
+				Series: []Series{{Name: "drain", Points: []Point{{0, 10}, {100, 20}, {10_000, math.NaN()}, {1_000_000, 20}}}},
+			},
 			{Label: "p99 (ms)", Series: []Series{{Name: "a", Points: []Point{{100, 1}}}, {Name: "b", Points: []Point{{100, 1000}}}}},
 			{Label: "nothing was measured"},
 		},

@@ -53,7 +53,8 @@ var proxies = []proxy{
 	{"nginx with a prefix", "http", "7480", "/fanfold", true, shipped("nginx.conf"), ""},
 	{"nginx with TLS and grpc_pass", "https", "7443", "", true, shipped("nginx.conf"), ""},
 	{"a forward to a follower", "http", "7491", "", false, func(s *site) string {
-		return "defaults\n timeout connect 5s\n timeout client 60s\n timeout server 60s\nlisten one\n bind :7491\n server n " + nodeAddress((s.leader()+1)%3) + "\n"
+		return "defaults\n timeout connect 5s\n timeout client 60s\n timeout server 60s\nlisten one\n " +
+			"bind :7491\n server n " + nodeAddress((s.leader()+1)%3) + "\n"
 	}, ""},
 }
 
@@ -108,7 +109,10 @@ const holdScript = `name=$(tr -d '"'); echo started >>$name.starts; until [ -e $
 
 func newUsers(s *site, url string) *users {
 	u := &users{site: s, url: url, workers: []string{"go", "exec"},
-		env: []string{"FANFOLD_ADDR=" + url, "PYTHONPATH=" + repository("sdk/python"), "PYTHONDONTWRITEBYTECODE=1", "NODE_EXTRA_CA_CERTS=" + os.Getenv("SSL_CERT_FILE")}}
+		env: []string{
+			"FANFOLD_ADDR=" + url, "PYTHONPATH=" + repository("sdk/python"), "PYTHONDONTWRITEBYTECODE=1",
+			"NODE_EXTRA_CA_CERTS=" + os.Getenv("SSL_CERT_FILE"),
+		}}
 	var err error
 	if u.client, err = sdk.NewClient(sdk.ClientConfig{Addresses: []string{url}}); err != nil {
 		s.t.Fatal(err)
@@ -128,7 +132,8 @@ func newUsers(s *site, url string) *users {
 	s.t.Cleanup(func() { worker.Wait(); _ = u.client.Close() })
 	s.start("exec", u.env, *fanfold, "worker", "exec", "--task", "exec.echo", "--", "cat")
 	s.start("exec", u.env, *fanfold, "worker", "exec", "--task", "exec.hold", "--", "sh", "-c", holdScript)
-	if u.python = has("python3"); u.python {
+	u.python = has("python3")
+	if u.python {
 		s.start("python", u.env, "python3", repository("jepsen-lite/proxies/testdata/tasks.py"), "work")
 		u.workers = append(u.workers, "python")
 	}

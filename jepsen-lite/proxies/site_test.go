@@ -57,7 +57,8 @@ func enter() int {
 		args = append(args, "-fanfold", filepath.Join(dir, "fanfold"))
 	}
 	inside := exec.Command("unshare", args...)
-	inside.Env, inside.Stdout, inside.Stderr = append(os.Environ(), insideEnv+"=1"), os.Stdout, os.Stderr
+	inside.Env = append(os.Environ(), insideEnv+"=1")
+	inside.Stdout, inside.Stderr = os.Stdout, os.Stderr
 	_ = inside.Run()
 	return inside.ProcessState.ExitCode()
 }
@@ -167,7 +168,8 @@ func (s *site) start(name string, env []string, args ...string) *exec.Cmd {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,8 @@ func (c *canvas) frame(height float64, drawn string) template.HTML {
 	fmt.Fprintf(&b, `<svg viewBox="0 0 1100 %.0f" role="img">`, height+gutter)
 	for _, f := range c.faults {
 		fmt.Fprintf(&b, `<rect class="band" x="%.1f" y="0" width="%.1f" height="%.1f"><title>%s: %s, %s to %s; %s</title></rect>`,
-			c.x(f.Begin), max(1, c.x(f.End)-c.x(f.Begin)), height, plot.Text(f.Nemesis), plot.Text(f.Target), seconds(f.Begin), seconds(f.End), plot.Text(f.Effect))
+			c.x(f.Begin), max(1, c.x(f.End)-c.x(f.Begin)), height, plot.Text(f.Nemesis), plot.Text(f.Target),
+			seconds(f.Begin), seconds(f.End), plot.Text(f.Effect))
 	}
 	b.WriteString(drawn)
 	for i, l := range c.leaders {

@@ -31,7 +31,8 @@ func (c *canvas) operations(ops []history.Op) template.HTML {
 			y += rowHeight
 		}
 		fmt.Fprintf(&b, `<rect class="fault" x="%.1f" y="%.1f" width="%.1f" height="%.0f"><title>%s: %s, %s to %s; %s</title></rect>`,
-			c.x(f.Begin), rows[f.Nemesis]+2, max(2, c.x(f.End)-c.x(f.Begin)), rowHeight-4, plot.Text(f.Nemesis), plot.Text(f.Target), seconds(f.Begin), seconds(f.End), plot.Text(f.Effect))
+			c.x(f.Begin), rows[f.Nemesis]+2, max(2, c.x(f.End)-c.x(f.Begin)), rowHeight-4, plot.Text(f.Nemesis),
+			plot.Text(f.Target), seconds(f.Begin), seconds(f.End), plot.Text(f.Effect))
 	}
 	clients := map[string][]history.Op{}
 	for _, op := range ops {
@@ -73,7 +74,8 @@ func (c *canvas) row(b *strings.Builder, ops []history.Op, y float64) {
 		if op.Outcome != history.OK && told < maxTooltips {
 			told++
 			fmt.Fprintf(b, `<rect class="tip" x="%.1f" y="%.1f" width="%.1f" height="%.0f"><title>%s %s, %s to %s: %s %s</title></rect>`,
-				c.x(op.Begin), y+2, max(1, c.x(op.End)-c.x(op.Begin)), rowHeight-4, plot.Text(op.Kind), plot.Text(op.Key), seconds(op.Begin), seconds(op.End), op.Outcome, plot.Text(short(op.Error)))
+				c.x(op.Begin), y+2, max(1, c.x(op.End)-c.x(op.Begin)), rowHeight-4, plot.Text(op.Kind),
+				plot.Text(op.Key), seconds(op.Begin), seconds(op.End), op.Outcome, plot.Text(short(op.Error)))
 		}
 	}
 }

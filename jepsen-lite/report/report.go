@@ -148,11 +148,20 @@ func draw(r Run, e *evidence.Evidence) []picture {
 	// Omit operations from the settling phase, whose latencies would dwarf the others.
 	loaded := slices.DeleteFunc(slices.Clone(e.Ops), func(op history.Op) bool { return op.Begin >= e.Load })
 	pictures := []picture{
-		{"Operations and faults", "A row for each client: green an operation that succeeds, yellow one that was refused, red one whose outcome stayed unknown. Bands are faults, dashed lines begin a term.", c.operations(e.Ops)},
+		{
+			"Operations and faults",
+			"A row for each client: green an operation that succeeds, yellow one that was refused, " +
+				"red one whose outcome stayed unknown. Bands are faults, dashed lines begin a term.",
+			c.operations(e.Ops),
+		},
 		{"Throughput", "Operations of the load that succeeded, per second, in slices of " + seconds(width) + ".", c.throughput(loaded, width)},
 	}
 	for _, kind := range timeline.Kinds(e.Ops) {
-		pictures = append(pictures, picture{"Latency: " + kind, "Median, 99th percentile and slowest of those that succeeded, by the time of their end; the scale is logarithmic.", c.latency(loaded, kind, width)})
+		pictures = append(pictures, picture{
+			"Latency: " + kind,
+			"Median, 99th percentile and slowest of those that succeeded, by the time of their end; the scale is logarithmic.",
+			c.latency(loaded, kind, width),
+		})
 	}
 	return pictures
 }

@@ -28,13 +28,18 @@ func broken() (Run, *evidence.Evidence) {
 	add := func(c *fsmpb.Command, r fsm.Result) {
 		n := uint64(len(entries))
 		r.Answers = make([]fsm.Answer, 1)
-		entries = append(entries, ledger.Entry{Index: n + 1, Term: 2 + n/20, NowMS: start.UnixMilli() + int64(n)*100, Commands: []*fsmpb.Command{c}, Result: &r})
+		entries = append(entries, ledger.Entry{
+			Index: n + 1, Term: 2 + n/20, NowMS: start.UnixMilli() + int64(n)*100, Commands: []*fsmpb.Command{c},
+			Result: &r,
+		})
 	}
-	add(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: job[:], Key: "<key>"}}}, fsm.Result{Grants: []fsm.Grant{{Session: 7, Task: ref}}})
+	add(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: job[:], Key: "<key>"}}},
+		fsm.Result{Grants: []fsm.Grant{{Session: 7, Task: ref}}})
 	for range 30 {
 		add(&fsmpb.Command{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{}}}, fsm.Result{})
 	}
-	add(&fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: 9}}}, fsm.Result{Grants: []fsm.Grant{{Session: 8, Task: ref}}})
+	add(&fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: 9}}},
+		fsm.Result{Grants: []fsm.Grant{{Session: 8, Task: ref}}})
 	v := evidence.Verdict{ID: "A1", Rule: "one lease at a time", Count: 2}
 	v.Violate("index 32: task " + ref.String() + " was leased to session 8, session 7 has it")
 	e := &evidence.Evidence{

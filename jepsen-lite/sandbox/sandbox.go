@@ -150,7 +150,8 @@ func (r *run) longestGap(ctx, faulty context.Context) (longest time.Duration) {
 			}
 			wait.Sleep(ctx, 20*time.Millisecond)
 		}
-		if longest = max(longest, time.Since(began)); last {
+		longest = max(longest, time.Since(began))
+		if last {
 			return longest
 		}
 		wait.Sleep(faulty, 20*time.Millisecond)

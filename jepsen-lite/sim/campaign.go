@@ -91,7 +91,8 @@ func (c *Campaign) Run(ctx context.Context) (*Totals, error) {
 			if err != nil {
 				return t, err
 			}
-			if t.Twice++; second.Digest == r.Digest {
+			t.Twice++
+			if second.Digest == r.Digest {
 				t.Same++
 			}
 		}

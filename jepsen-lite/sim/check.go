@@ -45,7 +45,10 @@ func judge(f observations) ([]evidence.Verdict, evidence.Submissions, *ledger.Le
 func wrongClocks(p Plan, took time.Duration) (all []evidence.Fault) {
 	add := func(off, from time.Duration) {
 		if off != 0 {
-			all = append(all, evidence.Fault{Nemesis: "clock", Target: fmt.Sprintf("clock %+.1f s", off.Seconds()), Begin: from, End: took + time.Hour, Effect: "by the plan"})
+			all = append(all, evidence.Fault{
+				Nemesis: "clock", Target: fmt.Sprintf("clock %+.1f s", off.Seconds()), Begin: from,
+				End: took + time.Hour, Effect: "by the plan",
+			})
 		}
 	}
 	// Successive crashes may restart every node, so that none keeps the elapsed time. Treat that as
@@ -53,7 +56,8 @@ func wrongClocks(p Plan, took time.Duration) (all []evidence.Fault) {
 	downs := map[string]int{"blackout": p.Nodes, "kill": 1, "power": 1, "leader-kill": 1, "write-crash": 1}
 	down := 0
 	for _, f := range p.Faults { // in the order of their times
-		if down += downs[f.Kind]; down >= p.Nodes {
+		down += downs[f.Kind]
+		if down >= p.Nodes {
 			all = append(all, evidence.Fault{Nemesis: "blackout", Target: "all nodes", Begin: f.At, End: f.At + f.For, Effect: "by the plan"})
 			break
 		}
@@ -114,7 +118,8 @@ func ticks(replay *ledger.Ledger) evidence.Verdict {
 			jobs[at] = j.ID
 			count[j.Schedule]++
 		}
-		if after = next; after.IsZero() {
+		after = next
+		if after.IsZero() {
 			break
 		}
 	}
@@ -124,7 +129,8 @@ func ticks(replay *ledger.Ledger) evidence.Verdict {
 	}
 	for _, s := range all {
 		if s.Fired != count[s.Set.Name] || s.Missed+s.Skipped+s.Refused > 0 {
-			one.Violate(fmt.Sprintf("schedule %s has fired %d ticks, and missed %d, skipped %d, refused %d; there are %d jobs", s.Set.Name, s.Fired, s.Missed, s.Skipped, s.Refused, count[s.Set.Name]))
+			one.Violate(fmt.Sprintf("schedule %s has fired %d ticks, and missed %d, skipped %d, refused %d; there are %d jobs",
+				s.Set.Name, s.Fired, s.Missed, s.Skipped, s.Refused, count[s.Set.Name]))
 		}
 	}
 	return one
@@ -152,7 +158,8 @@ func checkConcurrency(replay *ledger.Ledger) evidence.Verdict {
 				continue
 			}
 			limit.Count++
-			if runs[g.Fence] = g.Session; len(runs) > limitedN {
+			runs[g.Fence] = g.Session
+			if len(runs) > limitedN {
 				limit.Violate(fmt.Sprintf("index %d: %d tasks run with the lease of %s; the limit is %d", entry.Index, len(runs), g.Task, limitedN))
 			}
 		}

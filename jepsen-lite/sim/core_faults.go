@@ -88,7 +88,8 @@ func (w *coreWorld) strike(f Fault) (undo func()) {
 	case "install":
 		if l := w.leader; l >= 0 && l != f.Node && n.up() && w.nodes[l].up() && !n.partitioned && !w.nodes[l].partitioned {
 			ghost, err := n.install(w.nodes[l])
-			if w.err = errors.Join(w.err, err); ghost != nil {
+			w.err = errors.Join(w.err, err)
+			if ghost != nil {
 				w.ghosts = append(w.ghosts, ghost)
 			}
 		}
@@ -130,7 +131,8 @@ func (w *coreWorld) revive(n *coreNode) {
 		w.violate("X3", "what was flushed is there after a crash", fmt.Sprintf("n%d opens at index %d; %d was flushed", n.index+1, n.applied(), n.flushed))
 	}
 	if n.applied() > w.commit || n.applied() > uint64(len(n.log)) {
-		w.violate("X3", "a state has nothing that was not committed", fmt.Sprintf("n%d opens at index %d; its log ends at %d, and %d are committed", n.index+1, n.applied(), len(n.log), w.commit))
+		w.violate("X3", "a state has nothing that was not committed",
+			fmt.Sprintf("n%d opens at index %d; its log ends at %d, and %d are committed", n.index+1, n.applied(), len(n.log), w.commit))
 	}
 }
 

@@ -102,7 +102,10 @@ func (w *coreWorld) op(o Op) {
 		})
 	case "limited":
 		w.retryCall("limit", key, func(ctx context.Context, e *engine.Engine) (string, error) {
-			_, err := e.SetLimit(ctx, &fsmpb.Limit{Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: limitedTask, Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: limitedN})
+			_, err := e.SetLimit(ctx, &fsmpb.Limit{
+				Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: limitedTask,
+				Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: limitedN,
+			})
 			return "", err
 		})
 		for i := range o.N {
@@ -158,7 +161,9 @@ func (w *coreWorld) retryCall(kind, key string, call func(context.Context, *engi
 		op.Outcome = coreOutcome(err)
 		w.mu.Lock()
 		if d.IntN(100) < w.drop {
-			op.Outcome, op.Value, err = history.Unknown, "", errLost
+			op.Outcome = history.Unknown
+			op.Value = ""
+			err = errLost
 		}
 		if err != nil {
 			op.Error = err.Error()

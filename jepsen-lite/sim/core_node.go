@@ -158,7 +158,9 @@ func (n *coreNode) install(from *coreNode) (ghost *fsm.Machine, err error) {
 	if err != nil {
 		return nil, err
 	}
-	ghost, n.dir, n.machine = n.machine, dir, nil
+	ghost = n.machine
+	n.dir = dir
+	n.machine = nil
 	n.log, n.synced = append([]coreEntry(nil), from.log[:w.Index]...), int(w.Index)
 	return ghost, n.open()
 }

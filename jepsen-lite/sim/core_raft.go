@@ -62,7 +62,11 @@ func (l lock) Unlock() { <-l }
 const coreLease = 250 * time.Millisecond
 
 func newCoreWorld(p Plan) *coreWorld {
-	w := &coreWorld{mu: make(lock, 1), plan: p, raftRand: newRand(p.Seed, "raft"), crashRand: newRand(p.Seed, "blows"), proposed: make(chan struct{}, 1), leader: -1, open: map[uint64]func(*fsm.Result, error){}, fired: map[string]int{}, cut: map[int]bool{}}
+	w := &coreWorld{
+		mu: make(lock, 1), plan: p, raftRand: newRand(p.Seed, "raft"), crashRand: newRand(p.Seed, "blows"),
+		proposed: make(chan struct{}, 1), leader: -1, open: map[uint64]func(*fsm.Result, error){},
+		fired: map[string]int{}, cut: map[int]bool{},
+	}
 	for i := range p.Nodes {
 		w.nodes = append(w.nodes, &coreNode{index: i, disk: vfs.NewCrashableMem(), dir: "state", hashes: map[uint64]string{}})
 		w.nodes[i].clock.Store(int64(p.Clocks[i]))
@@ -135,7 +139,10 @@ func (w *coreWorld) lead() bool {
 func (w *coreWorld) depose() {
 	w.mu.Lock()
 	end, open := w.end, w.open
-	w.leader, w.engine, w.end, w.open = -1, nil, nil, map[uint64]func(*fsm.Result, error){}
+	w.leader = -1
+	w.engine = nil
+	w.end = nil
+	w.open = map[uint64]func(*fsm.Result, error){}
 	w.mu.Unlock()
 	for _, index := range sortedIndexes(open) {
 		open[index](nil, engine.ErrOutcomeUnknown)
@@ -177,7 +184,9 @@ func (w *coreWorld) elect() {
 	}
 	c := able[w.raftRand.IntN(len(able))]
 	w.term++
-	w.leader, w.life, w.heard = c.index, c.lives, time.Now()
+	w.leader = c.index
+	w.life = c.lives
+	w.heard = time.Now()
 	c.log = append(c.log, coreEntry{term: w.term})
 }
 

@@ -58,7 +58,11 @@ func simulateCore(p Plan, r *Result) error {
 	for _, m := range w.ghosts {
 		w.err = errors.Join(w.err, m.Close())
 	}
-	f.plan, f.start, f.ops, f.broken, f.took = p, w.start, w.ops, w.broken, time.Since(w.start)
+	f.plan = p
+	f.start = w.start
+	f.ops = w.ops
+	f.broken = w.broken
+	f.took = time.Since(w.start)
 	r.Fired, r.Ops = w.fired, len(w.ops)
 	if w.err != nil {
 		return w.err

@@ -81,7 +81,9 @@ func (k *coreWorker) connect(e *engine.Engine) {
 	for _, t := range k.held {
 		t.sent = false // the acknowledgement may have been lost
 	}
-	k.stream, k.at, k.session = s, e, welcome.Session
+	k.stream = s
+	k.at = e
+	k.session = welcome.Session
 }
 
 // abandon drops the leases of an expired session. It keeps most of them in lost, to send stale

@@ -14,7 +14,9 @@ func scenario(seed uint64) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	p.Threshold, p.Trailing, p.Sync = 5, 1, 0
+	p.Threshold = 5
+	p.Trailing = 1
+	p.Sync = 0
 	p.Load = 12 * time.Second
 	p.Ops, p.Faults = nil, []Fault{{At: 2 * time.Second, For: 6 * time.Second, Kind: "partition", Node: 2}}
 	for i, kind := range []string{"chain", "map", "schedule", "unique", "twice", "chain"} {

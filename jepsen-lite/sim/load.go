@@ -72,7 +72,10 @@ func runJob[In any, Out comparable](ctx context.Context, w *world, client int, k
 }
 
 // submit retries a submission until it succeeds. It returns nil if it never does.
-func submit[In, Out any](ctx context.Context, w *world, client int, kind, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) *sdk.Job[Out] {
+func submit[In, Out any](
+	ctx context.Context, w *world, client int, kind, key string, u sdk.Submittable[In, Out], in In,
+	opts ...sdk.SubmitOption,
+) *sdk.Job[Out] {
 	opts = append(opts, sdk.Header("sim-op", key))
 	if key != "" {
 		opts = append(opts, sdk.JobKey(key))
@@ -98,7 +101,9 @@ func (w *world) retryCall(ctx context.Context, client int, kind, key string, cal
 		op := history.Op{Client: w.clientHost(client), Kind: kind, Key: key, Begin: time.Since(w.start)}
 		value, err := call(one)
 		cancel()
-		op.End, op.Value, op.Outcome = time.Since(w.start), value, outcomeOf(err)
+		op.End = time.Since(w.start)
+		op.Value = value
+		op.Outcome = outcomeOf(err)
 		if err != nil {
 			op.Error = err.Error()
 		}

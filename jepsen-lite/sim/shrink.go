@@ -58,7 +58,8 @@ func (c *Campaign) shrink(ctx context.Context, r *Result) (*Result, error) {
 			break
 		}
 	}
-	c.note("  shrunk in %d runs to %d of %d faults and %d of %d operations in %v", runs, len(best.Plan.Faults), len(r.Plan.Faults), len(best.Plan.Ops), len(r.Plan.Ops), best.Plan.Load)
+	c.note("  shrunk in %d runs to %d of %d faults and %d of %d operations in %v",
+		runs, len(best.Plan.Faults), len(r.Plan.Faults), len(best.Plan.Ops), len(r.Plan.Ops), best.Plan.Load)
 	return best, nil
 }
 

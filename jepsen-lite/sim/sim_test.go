@@ -26,7 +26,8 @@ func hold(t *testing.T, tier string, otherwise int) {
 				t.Fatal(err)
 			}
 			r := simulate(t, p, logger)
-			t.Logf("virtual %v cpu %v entries %d ops %d fired %v writes %v %+v digest %s", r.Virtual, r.CPU, r.Entries, r.Ops, r.Fired, r.Writes, r.Submissions, r.Digest)
+			t.Logf("virtual %v cpu %v entries %d ops %d fired %v writes %v %+v digest %s",
+				r.Virtual, r.CPU, r.Entries, r.Ops, r.Fired, r.Writes, r.Submissions, r.Digest)
 			if r.Failed() {
 				t.Error(r.Why(), r.Broken)
 			}

@@ -81,7 +81,9 @@ func simulateCluster(p Plan, logger *slog.Logger, r *Result) error {
 	for _, c := range w.archive.conflicts {
 		w.violate("X2", "an index is applied with the same entry on all nodes", c)
 	}
-	f.ops, f.exits, f.broken = w.ops, w.exits, w.broken
+	f.ops = w.ops
+	f.exits = w.exits
+	f.broken = w.broken
 	r.Fired, r.Ops = w.fired, len(w.ops)
 	if err != nil {
 		return err

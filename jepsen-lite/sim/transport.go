@@ -227,7 +227,10 @@ func (w *transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raf
 	return answerInto(resp, r, err)
 }
 
-func (w *transport) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (w *transport) InstallSnapshot(
+	_ raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	whole, err := io.ReadAll(data) // copy it, because the sender closes data on a timeout
 	if err != nil {
 		return err

@@ -335,7 +335,8 @@ func (s *Site) reclaimLeadership(ctx context.Context) {
 			continue
 		}
 		st, err := s.Status(ctx, n)
-		if err != nil || st.GetLeaderId() == "" || st.GetLeaderAddress() == "" || slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.ID == st.GetLeaderId() }) {
+		if err != nil || st.GetLeaderId() == "" || st.GetLeaderAddress() == "" ||
+			slices.ContainsFunc(s.Nodes, func(o *Node) bool { return o.ID == st.GetLeaderId() }) {
 			continue
 		}
 		if api, err := s.direct.At(st.GetLeaderAddress()); err == nil {

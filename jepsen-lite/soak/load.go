@@ -130,7 +130,10 @@ func (l *load) counters(ctx context.Context) (map[string]uint64, error) {
 	}
 	limits, listed := l.main.Limits(ctx)
 	err = errors.Join(err, listed)
-	all["leases under limits"], all["fairness keys under limits"], all["dead letters"], all["batches"] = 0, 0, 0, 0
+	all["leases under limits"] = 0
+	all["fairness keys under limits"] = 0
+	all["dead letters"] = 0
+	all["batches"] = 0
 	for _, limit := range limits {
 		all["leases under limits"] += limit.GetHeld()
 		all["fairness keys under limits"] += limit.GetPartitions()

@@ -51,7 +51,8 @@ func main() {
 	if !*redraw {
 		err = run(ctx, c)
 	}
-	if err = errors.Join(err, report(c)); err != nil {
+	err = errors.Join(err, report(c))
+	if err != nil {
 		fmt.Fprintf(os.Stderr, "FAILED:\n%v\n", err)
 		os.Exit(1)
 	}

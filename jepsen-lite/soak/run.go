@@ -71,7 +71,8 @@ func awaitRest(ctx context.Context, nodes *cluster, l *load) error {
 			counters[nodeID(i)+": internal errors"] = uint64(m["fanfold_internal_errors_total"])
 			counters[nodeID(i)+": failed compensations"] = uint64(m["fanfold_jobs_not_undone"])
 		}
-		if err = errors.Join(err, nonzero(counters)); err == nil {
+		err = errors.Join(err, nonzero(counters))
+		if err == nil {
 			fmt.Printf("all %d counters are zero\n", len(counters))
 			return nil
 		}

@@ -46,7 +46,10 @@ func TestRates_CountByEndAndOutcome(t *testing.T) {
 
 func TestLeaders_AreTheTermsOfTheLog(t *testing.T) {
 	start := time.UnixMilli(1000)
-	got := Leaders([]ledger.Entry{{Index: 1, Term: 2}, {Index: 2, Term: 2, NowMS: 1500}, {Index: 3, Term: 2, NowMS: 1600}, {Index: 4, Term: 5}, {Index: 5, Term: 5, NowMS: 4000}}, start)
+	got := Leaders([]ledger.Entry{
+		{Index: 1, Term: 2}, {Index: 2, Term: 2, NowMS: 1500}, {Index: 3, Term: 2, NowMS: 1600}, {Index: 4, Term: 5},
+		{Index: 5, Term: 5, NowMS: 4000},
+	}, start)
 	want := []Leader{{Term: 2, Index: 1, At: s / 2}, {Term: 5, Index: 4, At: 3 * s}}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("leaders (-want +got):\n%s", diff)

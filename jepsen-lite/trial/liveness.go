@@ -109,7 +109,12 @@ func (t *trial) strikeUntilEnd(working, ctx context.Context) error {
 
 // progress checks that operations succeeded while a lasting fault was active.
 func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verdict {
-	soon := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("a minority is lost for good: an operation begun after it succeeds within %v (%d x (3 elections of %v + 2 s))", bound, loadFactor, election), Count: 1}
+	soon := evidence.Verdict{
+		ID: "L1",
+		Rule: fmt.Sprintf("a minority is lost for good: an operation begun after it succeeds within %v (%d x (3 elections of %v + 2 s))",
+			bound, loadFactor, election),
+		Count: 1,
+	}
 	steady := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("and from then on some operation succeeds in any %v, for %v", steadyGap, steadyFor)}
 	first := end
 	for _, op := range ops {
@@ -143,7 +148,11 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 
 // recovered checks that an operation succeeded soon after each healing.
 func recovered(all []timeline.Recovery) evidence.Verdict {
-	v := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("after each healing an operation succeeds within %v (%d x (3 elections of %v + 2 s))", progressWithin, loadFactor, election)}
+	v := evidence.Verdict{
+		ID: "L1",
+		Rule: fmt.Sprintf("after each healing an operation succeeds within %v (%d x (3 elections of %v + 2 s))",
+			progressWithin, loadFactor, election),
+	}
 	var longest time.Duration
 	for _, r := range all {
 		if !r.Done && r.Took < progressWithin {
@@ -152,7 +161,8 @@ func recovered(all []timeline.Recovery) evidence.Verdict {
 		v.Count++
 		longest = max(longest, r.Took)
 		if r.Took > progressWithin {
-			v.Violate(fmt.Sprintf("%s at %v: nothing succeeded for %v after it was healed", r.Nemesis, r.Healed.Round(time.Millisecond), r.Took.Round(time.Millisecond)))
+			v.Violate(fmt.Sprintf("%s at %v: nothing succeeded for %v after it was healed",
+				r.Nemesis, r.Healed.Round(time.Millisecond), r.Took.Round(time.Millisecond)))
 		}
 	}
 	if v.Count > 0 {

@@ -125,7 +125,9 @@ func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error)
 		return nil, err
 	}
 	replay.ReadDamaged(ctx, t.site.Damaged)
-	t.evidence.Ledger, t.evidence.Ops, t.evidence.Duration = replay, t.history.Ops(), took
+	t.evidence.Ledger = replay
+	t.evidence.Ops = t.history.Ops()
+	t.evidence.Duration = took
 	if t.evidence.Output, err = t.readOutput(); err != nil {
 		return nil, err
 	}
@@ -141,7 +143,9 @@ func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error)
 	if t.Mode == Safety && len(t.nemeses) > 0 {
 		t.evidence.Settled = append(t.evidence.Settled, recovered(s.Recoveries))
 	}
-	s.Mode, s.Vitals, s.Lag = t.Mode, t.evidence.Vitals, t.evidence.Lag
+	s.Mode = t.Mode
+	s.Vitals = t.evidence.Vitals
+	s.Lag = t.evidence.Lag
 	s.Verdicts = append(append(t.evidence.Settled, checker.Check(&t.evidence)...), t.work.Check(&t.evidence)...)
 	s.Gaps = timeline.Gaps(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
 	s.Verdicts = append(s.Verdicts, t.steady(s.Gaps)...)

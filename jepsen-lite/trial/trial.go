@@ -57,7 +57,9 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	c.Nodes, c.Workers, c.Clients = cmp.Or(c.Nodes, 3), cmp.Or(c.Workers, 4), cmp.Or(c.Clients, 8)
+	c.Nodes = cmp.Or(c.Nodes, 3)
+	c.Workers = cmp.Or(c.Workers, 4)
+	c.Clients = cmp.Or(c.Clients, 8)
 	c.Workload = cmp.Or(c.Workload, "submit")
 	c.Rate = cmp.Or(c.Rate, workload.SteadyRate)
 	c.Mode, c.LogStore = cmp.Or(c.Mode, Safety), cmp.Or(c.LogStore, "wal")
@@ -139,7 +141,9 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 // nodes, and stops the cluster.
 func (t *trial) load(ctx context.Context) (err error) {
 	t.site, err = site.New(site.Config{
-		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, Command: t.Command, NodeCommand: t.nodeCommand, OlderCommand: t.older, OlderWorkers: t.older != nil && !t.work.OwnOnly, Breakable: t.breakable, Secure: t.Secure, Proxy: t.Proxy,
+		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, Command: t.Command,
+		NodeCommand: t.nodeCommand, OlderCommand: t.older, OlderWorkers: t.older != nil && !t.work.OwnOnly,
+		Breakable: t.breakable, Secure: t.Secure, Proxy: t.Proxy,
 		NodeArgs: t.nodeArgs(), WorkerArgs: []string{"--workload", t.Workload, "--dir", t.Dir},
 	})
 	if err != nil {

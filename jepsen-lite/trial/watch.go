@@ -51,7 +51,10 @@ func (t *trial) watch(ctx context.Context) {
 	}
 	all.Wait()
 	slices.SortStableFunc(w.samples, func(a, b evidence.Sample) int { return int(a.At - b.At) })
-	t.evidence.Samples, t.evidence.Probes, t.evidence.Lag, t.evidence.Slow = w.samples, w.probes, w.lag, w.slow
+	t.evidence.Samples = w.samples
+	t.evidence.Probes = w.probes
+	t.evidence.Lag = w.lag
+	t.evidence.Slow = w.slow
 }
 
 // every calls do at once and then periodically, until ctx is done.

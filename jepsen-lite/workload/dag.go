@@ -25,8 +25,9 @@ import (
 // compute each job's outcome without the cluster.
 func init() {
 	register(Workload{
-		Name:   "dag",
-		About:  "every job another random graph, of all verbs of the SDK, whose tasks fail, panic and die as an oracle knows; some jobs are canceled, some that failed are run again",
+		Name: "dag",
+		About: "every job another random graph, of all verbs of the SDK, whose tasks fail, " +
+			"panic and die as an oracle knows; some jobs are canceled, some that failed are run again",
 		Units:  dagUnits,
 		Run:    runDAG,
 		Settle: settleDAG,
@@ -207,7 +208,10 @@ func graphJobs(e *evidence.Evidence) map[string]*graphJob {
 			case *fsmpb.Command_SubmitJob:
 				g, err := dag.Decode(k.SubmitJob.Graph)
 				if id := a.Job.String(); err == nil && jobs[id] == nil {
-					j := &graphJob{key: k.SubmitJob.Key, want: sketchOf(seedOf(k.SubmitJob.Key)).expect(), canceled: canceled[id], failed: map[fsm.TaskRef]int{}}
+					j := &graphJob{
+						key: k.SubmitJob.Key, want: sketchOf(seedOf(k.SubmitJob.Key)).expect(), canceled: canceled[id],
+						failed: map[fsm.TaskRef]int{},
+					}
 					for n := range g.Steps {
 						j.names = append(j.names, g.Step(dag.StepID(n)).Name)
 					}

@@ -20,14 +20,18 @@ func graphRun(seed uint64, end string, failures map[string]map[uint64]int) *evid
 	key := "c0-0-" + strconv.FormatUint(seed, 10)
 	e := &evidence.Evidence{Ledger: &ledger.Ledger{}}
 	command := func(c *fsmpb.Command, state ...fsm.Finished) {
-		e.Ledger.Entries = append(e.Ledger.Entries, ledger.Entry{Commands: []*fsmpb.Command{c}, Result: &fsm.Result{Answers: []fsm.Answer{{Job: id}}, Finished: state}})
+		e.Ledger.Entries = append(e.Ledger.Entries, ledger.Entry{
+			Commands: []*fsmpb.Command{c}, Result: &fsm.Result{Answers: []fsm.Answer{{Job: id}}, Finished: state},
+		})
 	}
 	command(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Key: key, Graph: sketchOf(seed).workflow().Graph()}}})
 	names := graphJobs(e)[id.String()].names
 	for n, name := range names {
 		for shard, times := range failures[name] {
 			for range times {
-				command(&fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{Task: &fsmpb.TaskRef{Job: id[:], Step: uint32(n), Shard: shard}}}})
+				command(&fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{Task: &fsmpb.TaskRef{
+					Job: id[:], Step: uint32(n), Shard: shard,
+				}}}})
 			}
 		}
 	}

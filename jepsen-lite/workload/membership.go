@@ -203,7 +203,8 @@ func changes(e *evidence.Evidence) []evidence.Verdict {
 		if v := began[s.Term]; s.Leader != "" && v != nil {
 			inside.Count++
 			if !slices.Contains(v, s.Leader) {
-				inside.Violate(fmt.Sprintf("at %v node %s takes %s for the leader of term %d, which began with the voters %v", s.At, s.Node, s.Leader, s.Term, v))
+				inside.Violate(fmt.Sprintf("at %v node %s takes %s for the leader of term %d, which began with the voters %v",
+					s.At, s.Node, s.Leader, s.Term, v))
 			}
 		}
 	}

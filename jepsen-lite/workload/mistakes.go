@@ -88,7 +88,8 @@ func badChunk(name, code string, spoil func(*apiv1.PutChunkRequest, mark)) mista
 // These are templates of valid graphs. twist replaces the upper-case placeholders.
 const (
 	oneStep  = `{"v":1,"name":"%s","steps":[{"name":"a","kind":"task","task":"chaos.echo","input":{"op":"input"}}],"output":{"op":"step","step":"a"}}`
-	twoSteps = `{"v":1,"name":"%s","steps":[{"name":"a","kind":"task","task":"chaos.echo","input":INPUT},{"name":"b","kind":"task","task":"TASK","input":{"op":"step","step":"a"}OPTIONS}],"output":{"op":"step","step":"b"}}`
+	twoSteps = `{"v":1,"name":"%s","steps":[{"name":"a","kind":"task","task":"chaos.echo","input":INPUT},` +
+		`{"name":"b","kind":"task","task":"TASK","input":{"op":"step","step":"a"}OPTIONS}],"output":{"op":"step","step":"b"}}`
 )
 
 // twist fills the placeholders of twoSteps from old, new pairs, and uses valid defaults for the
@@ -216,7 +217,8 @@ func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
 	made := map[fsm.JobID]history.Op{}
 	for _, op := range e.Ops {
 		if op.Kind == "submit" {
-			if right.Count++; op.Outcome == history.Fail && !slices.Contains(transientCodes, op.Answer) {
+			right.Count++
+			if op.Outcome == history.Fail && !slices.Contains(transientCodes, op.Answer) {
 				right.Violate(fmt.Sprintf("the submission of key %s was refused at %v with %s: %s", op.Key, op.End, op.Answer, op.Error))
 			}
 		}

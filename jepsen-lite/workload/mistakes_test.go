@@ -53,7 +53,10 @@ func stateOf(t *testing.T, change func(*fsmpb.SubmitJob)) *evidence.Evidence {
 	if err != nil {
 		t.Fatal(err)
 	}
-	submit := &fsmpb.SubmitJob{Job: id[:], Namespace: "default", Graph: []byte(strings.ReplaceAll(oneStep, "%s", "right")), Input: &fsmpb.Value{Inline: []byte("1")}}
+	submit := &fsmpb.SubmitJob{
+		Job: id[:], Namespace: "default", Graph: []byte(strings.ReplaceAll(oneStep, "%s", "right")),
+		Input: &fsmpb.Value{Inline: []byte("1")},
+	}
 	change(submit)
 	entry, err := fsm.EncodeEntry(1, []*fsmpb.Command{{Kind: &fsmpb.Command_SubmitJob{SubmitJob: submit}}})
 	if err != nil {

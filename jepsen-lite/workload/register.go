@@ -46,8 +46,9 @@ const (
 
 func init() {
 	register(Workload{
-		Name:   "register",
-		About:  "clients create, cancel, retry and read jobs that nobody runs, and set and read queues, each on every node: registers that have to be linearizable",
+		Name: "register",
+		About: "clients create, cancel, retry and read jobs that nobody runs, and set and read queues, " +
+			"each on every node: registers that have to be linearizable",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{echoTask} },
 		Run:    runRegister,
 		Settle: settleRegister,
@@ -74,7 +75,8 @@ func (s *slot) take() (key string, made bool) {
 	defer s.mu.Unlock()
 	if s.ops == maxKeyOps || s.key == "" {
 		s.ops, s.made = 0, false
-		if s.key = sdk.NewJobID(); !s.isJob() {
+		s.key = sdk.NewJobID()
+		if !s.isJob() {
 			s.key = fmt.Sprintf("%s%d-%08x", queuePrefix, s.number, s.r.Uint32())
 		}
 	}
@@ -267,7 +269,8 @@ func callAt(ctx context.Context, c *sdk.Client, address string, op *history.Op) 
 	switch {
 	case op.Kind == opRead || op.Kind == opStale:
 		err = readAt(ctx, api, op)
-		if op.Answer = cmp.Or(op.Answer, codeOf(err)); op.Answer == notFound {
+		op.Answer = cmp.Or(op.Answer, codeOf(err))
+		if op.Answer == notFound {
 			op.Answer, err = absent, nil // absence is a valid value
 		}
 		return err

@@ -47,7 +47,8 @@ func judgeRegister(ops []history.Op, log map[string][]version, dir string) []evi
 			}
 		}
 		for _, v := range phantoms {
-			untrue.Violate(fmt.Sprintf("index %d: %s of key %s (%s) is in the log; no client has done it, or heard that it may have been done", v.index, v.kind, key, v.token))
+			untrue.Violate(fmt.Sprintf("index %d: %s of key %s (%s) is in the log; no client has done it, or heard that it may have been done",
+				v.index, v.kind, key, v.token))
 		}
 	}
 	return append([]evidence.Verdict{order, untrue}, indexes(ops, log)...)
@@ -78,7 +79,8 @@ func indexes(ops []history.Op, log map[string][]version) []evidence.Verdict {
 		}
 		forward.Count++
 		if was, ok := newest[op.Client]; ok && was.Index > op.Index && was.End <= op.Begin {
-			forward.Violate(fmt.Sprintf("index %d: %s of key %s at %v; %s had seen index %d at %v", op.Index, op.Kind, op.Key, op.Begin, op.Client, was.Index, was.End))
+			forward.Violate(fmt.Sprintf("index %d: %s of key %s at %v; %s had seen index %d at %v",
+				op.Index, op.Kind, op.Key, op.Begin, op.Client, was.Index, was.End))
 		}
 		if newest[op.Client].Index <= op.Index {
 			newest[op.Client] = op
@@ -99,7 +101,8 @@ func disagrees(op history.Op, log []version) string {
 		if holds := valueAt(log, op.Index); holds != op.Answer {
 			return fmt.Sprintf("the answer is %s, and the log says %s", op.Answer, holds)
 		}
-	case op.Kind == opWrite && !has(opWrite, op.Value), op.Kind == opCreate && op.Answer == created && !has(opCreate, ""), op.Kind == opRetry && !has(opRetry, ""):
+	case op.Kind == opWrite && !has(opWrite, op.Value),
+		op.Kind == opCreate && op.Answer == created && !has(opCreate, ""), op.Kind == opRetry && !has(opRetry, ""):
 		return "the log does not have it"
 	}
 	return ""

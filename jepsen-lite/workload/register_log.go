@@ -150,7 +150,10 @@ func resolved(ops []history.Op, log []version, s commitTimes, last time.Duration
 				op.Begin = min(op.Begin, other.Begin)
 			}
 			op.Client = unknown[id][i].Client
-			op.Outcome, op.Index, op.Answer, op.End = history.OK, v.index, "", max(op.Begin, s.by(v.index, last))
+			op.Outcome = history.OK
+			op.Index = v.index
+			op.Answer = ""
+			op.End = max(op.Begin, s.by(v.index, last))
 			all = append(all, op)
 		}
 	}

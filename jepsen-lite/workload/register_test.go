@@ -28,7 +28,9 @@ func (h *told) says(client, kind, key, value, answer string, begin, end int, ind
 // breaks makes the last operation end without an answer.
 func (h *told) breaks(o history.Outcome, answer string) {
 	last := &(*h)[len(*h)-1]
-	last.Outcome, last.Answer, last.Index = o, answer, 0
+	last.Outcome = o
+	last.Answer = answer
+	last.Index = 0
 }
 
 func writes(tokens ...string) map[string][]version {
@@ -68,7 +70,10 @@ func TestRegister_FindsWhatIsForged(t *testing.T) {
 			h.says("a", opRead, queue, "", "1", 4, 5, 20)
 		}},
 		{"a write that was acknowledged is not there", "C3", nil, func(h *told) { h.says("a", opWrite, queue, "1", "1", 0, 1, 10) }},
-		{"a retry that was acknowledged is not there", "C3", map[string][]version{job: canceledBy7}, func(h *told) { h.says("a", opRetry, job, "", running, 0, 1, 30) }},
+		{
+			"a retry that was acknowledged is not there", "C3", map[string][]version{job: canceledBy7},
+			func(h *told) { h.says("a", opRetry, job, "", running, 0, 1, 30) },
+		},
 		{"a retry wins over a job that runs", "C1", map[string][]version{job: {{10, opCreate, "", running}, {20, opRetry, "", running}}}, func(h *told) {
 			h.says("a", opCreate, job, "", created, 0, 1, 10)
 			h.says("a", opRetry, job, "", running, 2, 3, 20)

@@ -148,7 +148,10 @@ func lastBackup(ops []history.Op) (last history.Op, ok bool) {
 }
 
 func checkRestore(e *evidence.Evidence) []evidence.Verdict {
-	kept := evidence.Verdict{ID: "R1", Rule: "what was acknowledged before a backup began is in the cluster that is restored from it, with the result that it had"}
+	kept := evidence.Verdict{
+		ID:   "R1",
+		Rule: "what was acknowledged before a backup began is in the cluster that is restored from it, with the result that it had",
+	}
 	above := evidence.Verdict{ID: "R2", Rule: "a restored cluster's fences are above all that the old one ever gave"}
 	backup, _ := lastBackup(e.Ops)
 	had, highest := map[string]string{}, uint64(0) // results before the backup; highest token

@@ -191,7 +191,8 @@ func judgeRounds(results []round) evidence.Verdict {
 	for _, r := range results {
 		all.Count++
 		if r.Done != roundsPerJob || r.Sum != roundsPerJob*roundAdds {
-			all.Violate(fmt.Sprintf("the job of %s has gone %d rounds with the sum %d, and not %d with %d", r.Key, r.Done, r.Sum, roundsPerJob, roundsPerJob*roundAdds))
+			all.Violate(fmt.Sprintf("the job of %s has gone %d rounds with the sum %d, and not %d with %d",
+				r.Key, r.Done, r.Sum, roundsPerJob, roundsPerJob*roundAdds))
 		}
 	}
 	return all

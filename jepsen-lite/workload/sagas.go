@@ -195,12 +195,14 @@ func judgeSagas(effects []effect, orders []settledOrder) []evidence.Verdict {
 	for _, o := range orders {
 		stands := slices.Sorted(maps.Keys(standing[o.key]))
 		if o.result == nil {
-			if none.Count++; len(stands) > 0 {
+			none.Count++
+			if len(stands) > 0 {
 				none.Violate(fmt.Sprintf("order %s was compensated, but %v still stand", o.key, stands))
 			}
 			continue
 		}
-		if whole.Count++; !slices.Equal(stands, o.result.Effects) {
+		whole.Count++
+		if !slices.Equal(stands, o.result.Effects) {
 			whole.Violate(fmt.Sprintf("order %s succeeded; missing from the ledger: %v; missing from its result: %v",
 				o.key, without(o.result.Effects, stands), without(stands, o.result.Effects)))
 		}

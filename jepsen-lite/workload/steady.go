@@ -129,7 +129,8 @@ func backUp(ctx context.Context, l *Load, every time.Duration) {
 			return "", l.Site.Backup(call, l.Site.Nodes[n%len(l.Site.Nodes)], path)
 		})
 		cancel()
-		if next = every; err != nil { // the node may be down; try the next one soon
+		next = every
+		if err != nil { // the node may be down; try the next one soon
 			next /= 10
 		}
 	}

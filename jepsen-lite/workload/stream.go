@@ -199,7 +199,8 @@ func (d *reader) stream(ctx context.Context) error {
 			Client: d.name, Kind: opWatch, Key: d.job, Value: strconv.Itoa(number), Node: id, Begin: begin, End: d.l.History.Now(), Outcome: history.OK,
 			Index: stream.Msg().GetIndex(), Answer: statusText(status),
 		})
-		if d.over = sdk.State(status.GetState()).Ended(); d.over {
+		d.over = sdk.State(status.GetState()).Ended()
+		if d.over {
 			return nil
 		}
 		d.slow(ctx, nil)
@@ -216,7 +217,8 @@ func settleStream(ctx context.Context, l *Load) error {
 			if kind == opWatch {
 				read = d.watch
 			}
-			if read(ctx); !d.over {
+			read(ctx)
+			if !d.over {
 				return fmt.Errorf("%s has no end: %w", kind, ctx.Err())
 			}
 		}

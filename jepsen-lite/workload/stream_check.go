@@ -75,7 +75,11 @@ func lineIndexes(entries []ledger.Entry) map[string]uint64 {
 // judgeFollowers checks every page that a reader received against the job's log in the final state.
 // That works because a log within its size limit is append-only.
 func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verdict {
-	pages := evidence.Verdict{ID: "C4", Rule: "a job's log is followed in order, each line once, without a gap, from any node, and is what the cluster's log says at each page's index"}
+	pages := evidence.Verdict{
+		ID: "C4",
+		Rule: "a job's log is followed in order, each line once, without a gap, from any node, " +
+			"and is what the cluster's log says at each page's index",
+	}
 	source := evidence.Verdict{ID: "C4", Rule: "the lines of an attempt are in its job's log in order, each once, and each was brought by an entry of the log"}
 	type cursor struct {
 		seen  int // lines
@@ -94,7 +98,8 @@ func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verd
 			at[op.Client+" "+op.Key] = c
 		}
 		fault := func(format string, args ...any) {
-			pages.Violate(fmt.Sprintf("index %d: log of job %s, read by %s at %v from %s: ", op.Index, op.Key, op.Client, op.End, op.Node) + fmt.Sprintf(format, args...))
+			pages.Violate(fmt.Sprintf("index %d: log of job %s, read by %s at %v from %s: ",
+				op.Index, op.Key, op.Client, op.End, op.Node) + fmt.Sprintf(format, args...))
 		}
 		var p page
 		if err := json.Unmarshal([]byte(op.Answer), &p); err != nil {
@@ -118,7 +123,9 @@ func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verd
 				fault("line %d, %q, came at index %d", n, line, log[n].index)
 			}
 		}
-		c.seen, c.index, c.next = c.seen+len(p.Lines), op.Index, p.Next
+		c.seen += len(p.Lines)
+		c.index = op.Index
+		c.next = p.Next
 		if n := c.seen; !p.More && n < len(log) && log[n].index <= op.Index && log[n].index > 0 {
 			fault("there is said to be no more after %d lines; line %d came at index %d", n, n, log[n].index)
 		}
@@ -170,7 +177,8 @@ func judgeWatchers(ops []history.Op, log map[string][]version) evidence.Verdict 
 		}
 		v.Count++
 		fault := func(format string, args ...any) {
-			v.Violate(fmt.Sprintf("index %d: status of job %s, seen by %s at %v from %s: ", op.Index, op.Key, op.Client, op.End, op.Node) + fmt.Sprintf(format, args...))
+			v.Violate(fmt.Sprintf("index %d: status of job %s, seen by %s at %v from %s: ",
+				op.Index, op.Key, op.Client, op.End, op.Node) + fmt.Sprintf(format, args...))
 		}
 		if holds := valueAt(log[op.Key], op.Index); holds != op.Answer {
 			fault("it is %s; the log says %s", op.Answer, holds)

@@ -52,8 +52,14 @@ func TestStream_FindsWhatIsForgedOfALog(t *testing.T) {
 		{"it ends too soon", four, func(h *told) { h.page("a", page{Next: 1, Ended: true, Lines: []string{"7 0", "7 1"}}, 40) }, false},
 		{"the index goes back", four, func(h *told) { h.page("a", first, 25); h.page("a", page{After: 1, Next: 1, More: true}, 24) }, false},
 		{"the cursor goes back", four, func(h *told) { h.page("a", first, 15); h.page("a", page{After: 1, Next: 0, More: true}, 15) }, false},
-		{"the log has a line twice", []logLine{{"7 0", 10}, {"7 0", 10}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 0", "7 0"}}, 15) }, false},
-		{"the log has lines of an attempt in another order", []logLine{{"7 1", 10}, {"7 0", 10}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 1", "7 0"}}, 15) }, false},
+		{
+			"the log has a line twice", []logLine{{"7 0", 10}, {"7 0", 10}},
+			func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 0", "7 0"}}, 15) }, false,
+		},
+		{
+			"the log has lines of an attempt in another order", []logLine{{"7 1", 10}, {"7 0", 10}},
+			func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 1", "7 0"}}, 15) }, false,
+		},
 		{"the log has a line that nobody has brought", []logLine{{"7 0", 0}}, func(h *told) { h.page("a", page{Next: 1, Lines: []string{"7 0"}}, 15) }, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -68,7 +74,10 @@ func TestStream_FindsWhatIsForgedOfALog(t *testing.T) {
 }
 
 func TestStream_FindsWhatIsForgedOfAStatus(t *testing.T) {
-	log := map[string][]version{"job": {{index: 10, value: "RUNNING STARTED(10.0) -"}, {index: 20, value: "RUNNING SUCCESS STARTED(20.1)"}, {index: 30, value: "SUCCESS SUCCESS SUCCESS"}}}
+	log := map[string][]version{"job": {
+		{index: 10, value: "RUNNING STARTED(10.0) -"}, {index: 20, value: "RUNNING SUCCESS STARTED(20.1)"},
+		{index: 30, value: "SUCCESS SUCCESS SUCCESS"},
+	}}
 	for _, c := range []struct {
 		name string
 		ops  func(h *told)
@@ -125,10 +134,13 @@ func TestStream_StatusesOfALog(t *testing.T) {
 	entry(&fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{Task: first.Proto(), Fence: fence(3)}}}, grant(second, 2))
 	entry(&fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{Task: second.Proto(), Fence: fence(4)}}}, fsm.Result{})
 	entry(&fsmpb.Command{}, grant(second, 2))
-	entry(&fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{Task: second.Proto(), Fence: fence(6)}}}, fsm.Result{Finished: []fsm.Finished{{Job: id, State: fsm.JobSuccess}}})
+	entry(&fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{
+		Task: second.Proto(), Fence: fence(6),
+	}}}, fsm.Result{Finished: []fsm.Finished{{Job: id, State: fsm.JobSuccess}}})
 	all := statuses(log)[id.String()]
 	for i, want := range []string{
-		absent, "RUNNING STARTED(1.0) -", "RUNNING - -", "RUNNING STARTED(3.0) -", "RUNNING SUCCESS STARTED(4.0)", "RUNNING SUCCESS -", "RUNNING SUCCESS STARTED(6.0)", "SUCCESS SUCCESS SUCCESS",
+		absent, "RUNNING STARTED(1.0) -", "RUNNING - -", "RUNNING STARTED(3.0) -", "RUNNING SUCCESS STARTED(4.0)",
+		"RUNNING SUCCESS -", "RUNNING SUCCESS STARTED(6.0)", "SUCCESS SUCCESS SUCCESS",
 	} {
 		if got := valueAt(all, uint64(i)); got != want {
 			t.Errorf("at index %d: %s, want %s", i, got, want)

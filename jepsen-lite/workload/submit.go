@@ -181,7 +181,8 @@ func checkMerged(e *evidence.Evidence) evidence.Verdict {
 		if v.JobResult(&got, id) != nil {
 			continue // it has not succeeded
 		}
-		if merged.Count++; got.String() != want {
+		merged.Count++
+		if got.String() != want {
 			merged.Violate(fmt.Sprintf("job %s has the result %s; the last input was %s", id, got.String(), want))
 		}
 	}

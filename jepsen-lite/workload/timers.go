@@ -42,8 +42,10 @@ var (
 )
 
 const (
-	queueRate, queueWindow, queueFew = "rate", "window", "few"
-	queueNobody                      = "nobody" // no worker serves it
+	queueRate   = "rate"
+	queueWindow = "window"
+	queueFew    = "few"
+	queueNobody = "nobody" // no worker serves it
 )
 
 func init() {
@@ -88,14 +90,47 @@ var schedules = []struct {
 	{Schedule: sdk.Schedule{Name: "skip", Every: time.Second, Overlap: sdk.OverlapSkip}, mostMS: 1500},
 	{Schedule: sdk.Schedule{Name: "one", Every: time.Second, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedFireAll, MissedMax: 5}, mostMS: 1500},
 	{Schedule: sdk.Schedule{Name: "old", Every: time.Second, Overlap: sdk.OverlapCancelOld, Missed: sdk.MissedFireAll, MissedMax: 5}, mostMS: 2500},
-	{Schedule: sdk.Schedule{Name: "cron", Cron: "* * * * * *", Overlap: sdk.OverlapAllow, Missed: sdk.MissedSkip, MaxLateness: 1500 * time.Millisecond}, mostMS: 200},
+	{
+		Schedule: sdk.Schedule{
+			Name: "cron", Cron: "* * * * * *", Overlap: sdk.OverlapAllow, Missed: sdk.MissedSkip,
+			MaxLateness: 1500 * time.Millisecond,
+		},
+		mostMS: 200,
+	},
 	{Schedule: sdk.Schedule{Name: pausedSchedule, Every: 2 * time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 20}, mostMS: 200},
-	{Schedule: sdk.Schedule{Name: "jitter", Every: time.Second, Jitter: 600 * time.Millisecond, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 50}, mostMS: 200},
+	{
+		Schedule: sdk.Schedule{
+			Name: "jitter", Every: time.Second, Jitter: 600 * time.Millisecond, Overlap: sdk.OverlapAllow,
+			Missed: sdk.MissedFireAll, MissedMax: 50,
+		},
+		mostMS: 200,
+	},
 	{Schedule: sdk.Schedule{Name: "jitter-old", Every: time.Second, Jitter: time.Hour, Overlap: sdk.OverlapCancelOld}, mostMS: 1500},
-	{Schedule: sdk.Schedule{Name: "jitter-cron", Cron: "*/2 * * * * *", Jitter: 1900 * time.Millisecond, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedSkip, MaxLateness: time.Second}, mostMS: 2500},
-	{Schedule: sdk.Schedule{Name: "zone", Cron: "1-59/3 * * * * *", Zone: "Europe/Berlin", Overlap: sdk.OverlapSkip, Missed: sdk.MissedFireAll, MissedMax: 3}, mostMS: 2500},
-	{Schedule: sdk.Schedule{Name: "bounded", Every: time.Second, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedFireAll, MissedMax: 5}, mostMS: 1500, from: 2500 * time.Millisecond, to: 8 * time.Second},
-	{Schedule: sdk.Schedule{Name: "jitter-bounded", Every: time.Second, Jitter: 900 * time.Millisecond, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 20}, mostMS: 200, from: time.Second, to: 10 * time.Second},
+	{
+		Schedule: sdk.Schedule{
+			Name: "jitter-cron", Cron: "*/2 * * * * *", Jitter: 1900 * time.Millisecond, Overlap: sdk.OverlapQueueOne,
+			Missed: sdk.MissedSkip, MaxLateness: time.Second,
+		},
+		mostMS: 2500,
+	},
+	{
+		Schedule: sdk.Schedule{
+			Name: "zone", Cron: "1-59/3 * * * * *", Zone: "Europe/Berlin", Overlap: sdk.OverlapSkip,
+			Missed: sdk.MissedFireAll, MissedMax: 3,
+		},
+		mostMS: 2500,
+	},
+	{
+		Schedule: sdk.Schedule{Name: "bounded", Every: time.Second, Overlap: sdk.OverlapQueueOne, Missed: sdk.MissedFireAll, MissedMax: 5},
+		mostMS:   1500, from: 2500 * time.Millisecond, to: 8 * time.Second,
+	},
+	{
+		Schedule: sdk.Schedule{
+			Name: "jitter-bounded", Every: time.Second, Jitter: 900 * time.Millisecond, Overlap: sdk.OverlapAllow,
+			Missed: sdk.MissedFireAll, MissedMax: 20,
+		},
+		mostMS: 200, from: time.Second, to: 10 * time.Second,
+	},
 	{Schedule: sdk.Schedule{Name: movedSchedule, Every: time.Second, Overlap: sdk.OverlapAllow, Missed: sdk.MissedFireAll, MissedMax: 20}, mostMS: 200},
 }
 
@@ -127,7 +162,9 @@ func setTimers(ctx context.Context, l *Load) error {
 		if t.from != 0 {
 			t.Start, t.End = time.Now().Add(t.from), time.Now().Add(t.to)
 		}
-		if _, err := l.Do("tuner", "set-schedule", t.Name, "", func() (string, error) { return "", napTask.Schedule(ctx, l.Client, t.mostMS, t.Schedule) }); err != nil {
+		if _, err := l.Do("tuner", "set-schedule", t.Name, "", func() (string, error) {
+			return "", napTask.Schedule(ctx, l.Client, t.mostMS, t.Schedule)
+		}); err != nil {
 			return err
 		}
 	}
@@ -143,7 +180,9 @@ func tuneTimers(ctx context.Context, l *Load) {
 		b.N = max(1, b.N/2+r.IntN(b.N+1))
 		_, _ = l.Do("tuner", "set-limit", b.Name, fmt.Sprintf("%s %d", b.Kind, b.N), func() (string, error) { return "", l.Client.SetLimit(call, b) })
 		if n%2 == 0 {
-			_, _ = l.Do("tuner", "pause-schedule", pausedSchedule, "", func() (string, error) { return "", l.Client.PauseSchedule(call, pausedSchedule, "chaos") })
+			_, _ = l.Do("tuner", "pause-schedule", pausedSchedule, "", func() (string, error) {
+				return "", l.Client.PauseSchedule(call, pausedSchedule, "chaos")
+			})
 		} else {
 			_, _ = l.Do("tuner", "resume-schedule", pausedSchedule, "", func() (string, error) { return "", l.Client.ResumeSchedule(call, pausedSchedule) })
 		}
@@ -152,7 +191,9 @@ func tuneTimers(ctx context.Context, l *Load) {
 		if r.IntN(3) == 0 {
 			moved.Start = time.Now().Add(time.Duration(r.IntN(4000)-2000) * time.Millisecond)
 		}
-		_, _ = l.Do("tuner", "set-schedule", movedSchedule, moved.Every.String(), func() (string, error) { return "", napTask.Schedule(call, l.Client, 200, moved) })
+		_, _ = l.Do("tuner", "set-schedule", movedSchedule, moved.Every.String(), func() (string, error) {
+			return "", napTask.Schedule(call, l.Client, 200, moved)
+		})
 		cancel()
 	}
 }
@@ -197,7 +238,9 @@ func timed[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.
 	})
 }
 
-func submitTimed[In, Out any](ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) (job *sdk.Job[Out], err error) {
+func submitTimed[In, Out any](
+	ctx context.Context, l *Load, client, key string, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption,
+) (job *sdk.Job[Out], err error) {
 	_, err = l.Do(client, "submit", key, "", func() (string, error) {
 		var err error
 		if job, err = u.Submit(ctx, l.Client, in, append(opts, sdk.JobKey(key))...); err != nil {
