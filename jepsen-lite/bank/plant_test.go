@@ -14,18 +14,21 @@ import (
 	"path"
 	"path/filepath"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
 )
 
-// listed is a package as `go list` says.
+// listed is a package in the output of `go list`.
 type listed struct {
 	ImportPath, Dir, Export string
 	GoFiles                 []string
 }
 
-// packages lists all that a node is made of, compiled.
+// packages compiles and lists all packages of a node.
 func packages(t *testing.T) map[string]listed {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./cluster")
+	args := append([]string{"list"}, buildflags.For(buildflags.Tags(false))...)
+	cmd := exec.Command("go", append(args, "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./cluster")...)
 	cmd.Dir, cmd.Stderr = filepath.Join("..", ".."), os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -50,7 +53,7 @@ func packages(t *testing.T) map[string]listed {
 	return all
 }
 
-// Each bug's texts are where it says, once, and the product compiles with what replaces them.
+// Every bug's patch applies, and the patched packages type-check.
 func TestBugs_TheProductCompilesWithEach(t *testing.T) {
 	const module = "github.com/fanfold/fanfold/"
 	all := packages(t)

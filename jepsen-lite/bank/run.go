@@ -15,6 +15,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/sim"
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 )
@@ -103,7 +104,7 @@ func Run(ctx context.Context, c Config) (rows []Row, err error) {
 // build builds jepsen-lite with the chaos tag, and with bug b unless b is nil.
 func build(ctx context.Context, b *Bug, path string) error {
 	if b == nil {
-		return inside.BuildWith(ctx, path, "chaos")
+		return inside.BuildWith(ctx, path, buildflags.Tags(true))
 	}
 	source, err := inside.Source(ctx)
 	if err != nil {
@@ -118,7 +119,7 @@ func build(ctx context.Context, b *Bug, path string) error {
 	if err != nil {
 		return err
 	}
-	return inside.BuildWith(ctx, path, "chaos", "-overlay", overlay)
+	return inside.BuildWith(ctx, path, buildflags.Tags(true), "-overlay", overlay)
 }
 
 // try runs a bug's cell until the bug is caught.

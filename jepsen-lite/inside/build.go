@@ -7,9 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
+	"slices"
 	"strings"
 	"sync"
+
+	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
 )
 
 const module = "github.com/fanfold/fanfold"
@@ -48,7 +50,7 @@ func Build(ctx context.Context, dir string, k Kind) (string, error) {
 	if k.Race {
 		more = []string{"-race"}
 	}
-	if err := BuildWith(ctx, path, tags(k), more...); err != nil {
+	if err := BuildWith(ctx, path, buildflags.Tags(k.Faults || Built), more...); err != nil {
 		return "", fmt.Errorf("%w (or build it there, go build -tags chaos -o node ./jepsen-lite, and say --node-binary node)", err)
 	}
 	buildCache.paths[k] = path
@@ -72,29 +74,13 @@ func BuildWith(ctx context.Context, path, tags string, flags ...string) error {
 	if err != nil {
 		return err
 	}
-	args := append([]string{"build", "-tags", tags, "-o", path}, flags...)
+	args := slices.Concat([]string{"build", "-o", path}, buildflags.For(tags), flags)
 	build := exec.CommandContext(ctx, "go", append(args, "./jepsen-lite")...)
 	build.Dir = source
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("build it: %w\n%s", err, out)
 	}
 	return nil
-}
-
-// tags returns the running binary's build tags, plus chaos if k needs it.
-func tags(k Kind) string {
-	all := ""
-	if k.Faults {
-		all = "chaos"
-	}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "-tags" && s.Value != "" {
-				all = strings.Trim(all+","+s.Value, ",")
-			}
-		}
-	}
-	return all
 }
 
 // Probe returns an error if binary lacks fault injection.

@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
 )
 
 // Older builds jepsen-lite from an older commit, with the current dependency versions, and returns
@@ -49,7 +51,8 @@ func Older(ctx context.Context, commit string) (string, error) {
 		}
 	}
 	built := filepath.Join(dir, "jepsen-lite")
-	if err := runIn(ctx, tree, "", "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", built, "./jepsen-lite"); err != nil {
+	args := append([]string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", built}, buildflags.For(buildflags.Tags(false))...)
+	if err := runIn(ctx, tree, "", "go", append(args, "./jepsen-lite")...); err != nil {
 		return "", err
 	}
 	return path, install(built, path)

@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
 )
 
-// marks are what only the faults bring into a binary: the names of their functions, which Go keeps for stack
-// traces also in a stripped one, what they say, and their flags' names.
+// marks are strings that only fault injection puts into a binary: function names, which Go keeps
+// for stack traces even in a stripped binary, error messages, and the help of a flag.
 var marks = []string{
 	"jepsen-lite/inject.(*Faults)", "jepsen-lite/inject.(*logStore)", "jepsen-lite/inject.(*conn)",
 	"chaos: the disk failed on order", "chaos: the disk is full on order",
@@ -18,13 +20,18 @@ var marks = []string{
 	"where to take orders for faults; none: no faults",
 }
 
-// A release has no faults in it that anybody could order; a binary built with the tag has them.
+// A release binary contains no fault injection, and one built with the chaos tag does. The default
+// run builds only the release of fanfold; TestRelease_DoesNotImportFaults covers all combinations.
 func TestRelease_HasNoFaults(t *testing.T) {
 	for _, c := range []struct{ program, tags string }{{"cmd/fanfold", ""}, {"jepsen-lite", ""}, {"jepsen-lite", "chaos"}} {
 		t.Run(c.program+" "+c.tags, func(t *testing.T) {
+			if c.program != "cmd/fanfold" && os.Getenv("FANFOLD_TEST_FULL") == "" {
+				t.Skip("set FANFOLD_TEST_FULL to build this binary")
+			}
 			t.Parallel()
 			binary := filepath.Join(t.TempDir(), "binary")
-			inRepository(t, "build", "-tags", c.tags, "-ldflags=-s -w", "-o", binary, "./"+c.program)
+			args := append([]string{"build"}, buildflags.For(buildflags.Tags(c.tags == "chaos"))...)
+			inRepository(t, append(args, "-ldflags=-s -w", "-o", binary, "./"+c.program)...)
 			content, err := os.ReadFile(binary)
 			if err != nil {
 				t.Fatal(err)
@@ -38,7 +45,7 @@ func TestRelease_HasNoFaults(t *testing.T) {
 	}
 }
 
-// The packages that a program is made of include the faults with the tag, and only then.
+// A program imports the fault injection packages only with the chaos tag.
 func TestRelease_DoesNotImportFaults(t *testing.T) {
 	for _, program := range []string{"cmd/fanfold", "jepsen-lite"} {
 		for _, tags := range []string{"", "chaos"} {

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
 )
 
 var (
@@ -50,7 +52,8 @@ func enter() int {
 	if *fanfold == "" {
 		dir, _ := os.MkdirTemp("", "proxies")
 		defer os.RemoveAll(dir)
-		if out, err := exec.Command("go", "build", "-o", dir, "../../cmd/fanfold").CombinedOutput(); err != nil {
+		args := append([]string{"build", "-o", dir}, buildflags.For(buildflags.Tags(false))...)
+		if out, err := exec.Command("go", append(args, "../../cmd/fanfold")...).CombinedOutput(); err != nil {
 			fmt.Printf("%v: %s", err, out)
 			return 1
 		}

@@ -12,7 +12,8 @@ func TestCluster_SeedsHold(t *testing.T) { hold(t, TierCluster, 4) }
 
 func TestCore_SeedsHold(t *testing.T) { hold(t, TierCore, 20) }
 
-// hold runs the first seeds of a tier. FANFOLD_SIM_SEEDS says how many, FANFOLD_SIM_SEED the first one.
+// hold runs the first seeds of a tier. FANFOLD_SIM_SEEDS sets their number, and
+// FANFOLD_SIM_SEED the first one.
 func hold(t *testing.T, tier string, otherwise int) {
 	first, seeds := number("FANFOLD_SIM_SEED", 1), number("FANFOLD_SIM_SEEDS", otherwise)
 	logger := quiet
@@ -42,7 +43,8 @@ func number(variable string, otherwise int) int {
 	return otherwise
 }
 
-// A power failure at any write leaves nothing lost. All writes are for the command; here it is some of each node.
+// A power failure at a write loses nothing. `sim --writes` tests every write. This test crashes
+// each node once, or twice if FANFOLD_TEST_FULL is set.
 func TestWrites_NothingIsLost(t *testing.T) {
 	p, err := scenario(1)
 	if err != nil {
@@ -57,6 +59,9 @@ func TestWrites_NothingIsLost(t *testing.T) {
 			t.Errorf("node %d writes only %d times", node, writes)
 		}
 		for i := range 2 {
+			if i != node%2 && os.Getenv("FANFOLD_TEST_FULL") == "" {
+				continue
+			}
 			p.Crash = &CrashAt{Node: node, Write: writes * (2 + 3*i) / 6, After: i == 0}
 			if r := simulate(t, p, quiet); r.Failed() {
 				t.Errorf("crash %s: %s", p.Crash, r.Why())
