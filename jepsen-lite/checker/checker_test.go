@@ -20,7 +20,7 @@ var (
 	acked  = history.Op{Kind: "submit", Key: "k", Value: job.String(), Outcome: history.OK}
 )
 
-// judge runs the folds over a forged log, in which a map has two items and a fold one node.
+// judge runs the checkers on a forged log, in which a map has two items and a fold has one node.
 func judge(f *forged, ops ...history.Op) ([]evidence.Verdict, evidence.Submissions) {
 	all := events(f.entries)
 	told, n := submissions(ops, all)
@@ -28,7 +28,7 @@ func judge(f *forged, ops ...history.Op) ([]evidence.Verdict, evidence.Submissio
 	return slices.Concat(told, leases(all), attempts(all), order(all, total)), n
 }
 
-// run is one attempt that succeeds.
+// run appends one successful attempt.
 func (f *forged) run(ref fsm.TaskRef) {
 	f.complete(ref, 1, f.grant(ref, 1, 1, 0), "1", fsm.Answer{})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// forged is a log that no cluster has written: what a broken one might have decided. Every method is an entry.
+// forged builds a synthetic log, such as a faulty cluster might commit. Its methods append entries.
 type forged struct {
 	entries []ledger.Entry
 	nowMS   int64
@@ -31,7 +31,7 @@ func (f *forged) submit(id fsm.JobID, key string, g *dag.Graph, notBeforeMS int6
 	}}}, fsm.Answer{Job: id}, fsm.Result{})
 }
 
-// grant gives a lease under a new fence.
+// grant grants a lease with a new fencing token.
 func (f *forged) grant(ref fsm.TaskRef, session uint64, attempt, crashes uint32) fsm.Fence {
 	fence := fsm.Fence{Index: uint64(len(f.entries) + 1)}
 	f.entry(nil, fsm.Answer{}, fsm.Result{Grants: []fsm.Grant{{Task: ref, Session: session, Fence: fence, Attempt: attempt, Crashes: crashes}}})
@@ -77,7 +77,7 @@ func (f *forged) end(id fsm.JobID, s fsm.JobState) {
 	f.entry(nil, fsm.Answer{}, fsm.Result{Finished: []fsm.Finished{{Job: id, State: s}}})
 }
 
-// chain is two plain steps, the second of which takes the first's result; three attempts and two crashes are too many.
+// chain returns a graph of two sequential steps, with a limit of three attempts and two crashes.
 func chain(t *testing.T) *dag.Graph {
 	t.Helper()
 	b := dag.NewBuilder("chain")
@@ -87,7 +87,7 @@ func chain(t *testing.T) *dag.Graph {
 	return build(t, b)
 }
 
-// mapped is a map of two items, a fold that takes them as they land, and a step after both.
+// mapped returns a graph with a map of two items, a streaming fold, and a step after both.
 func mapped(t *testing.T) *dag.Graph {
 	t.Helper()
 	b := dag.NewBuilder("mapped")

@@ -114,7 +114,7 @@ func (p *progress) complete(ref fsm.TaskRef) {
 	p.done[ref] = true
 }
 
-// miss counts a failed item of a map that tolerates failures as one that later steps need not wait for.
+// miss records a failed attempt. If its map tolerates failures, later steps need not wait for it.
 func (p *progress) miss(ref fsm.TaskRef) {
 	g := p.graph[ref.Job]
 	if g == nil || p.done[ref] || p.missed[ref] {

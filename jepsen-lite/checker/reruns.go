@@ -11,7 +11,8 @@ import (
 //
 //   - The retry of a job may reopen its child jobs, so each of them counts as retried too.
 //   - A step that was compensated, or follows one that was, starts clean. That shows in its next
-//     grant, whose idempotency key is new. Under an old key, a finished task must still not run again.
+//     grant, whose idempotency key is new. Under an old key, a finished task must still not run
+//     again.
 //
 // last is a job's state at the end of the log, or nil.
 func reruns(all []event, last func(fsm.JobID) *fsm.JobView) []event {

@@ -226,7 +226,7 @@ func (s *schedule) decide(due []int64, index uint64, now int64) {
 		}
 	}
 	if len(due) > 1 && keep > 1 && s.set.Overlap != fsmpb.Overlap_OVERLAP_ALLOW && s.version >= stoppingVersion {
-		s.skipped = "it caught up under an overlap policy" // fsm/internal/queuemodel checks that
+		s.skipped = "it caught up under an overlap policy" // fsm/internal/queuemodel covers this case
 		return
 	}
 	for _, at := range due[max(0, len(due)-keep):] {
@@ -285,7 +285,7 @@ func clockText(ms int64) string { return time.UnixMilli(ms).UTC().Format("15:04:
 
 const (
 	// stoppingVersion is the cluster version from which a canceled job counts as running until its
-	// worker has let go of it.
+	// worker has released it.
 	stoppingVersion = 5
 	// stopNoticeMS is how long after that a waiting run may start.
 	stopNoticeMS = 50
@@ -317,7 +317,8 @@ func (s *schedule) stopping() bool {
 }
 
 // mayRelease reports whether the waiting run starts in an entry at this time. After a worker has
-// let go, any time within stopNoticeMS is right, so the model follows the job's real creation.
+// released its lease, any time within stopNoticeMS is right, so the model follows the job's real
+// creation.
 func (s *schedule) mayRelease(now int64) bool {
 	if len(s.running) > 0 || s.stopping() {
 		return false

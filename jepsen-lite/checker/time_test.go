@@ -26,7 +26,7 @@ func (f *forged) limit(kind fsmpb.LimitKind, n uint64, more ...func(*fsmpb.Limit
 	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: l}}}, fsm.Answer{}, fsm.Result{})
 }
 
-// lease grants a task of a job of its own in the queue q, in a session of its own.
+// lease grants a task in queue q, with its own job and session.
 func (f *forged) lease(n byte) fsm.Fence {
 	fence := fsm.Fence{Index: uint64(len(f.entries) + 1)}
 	f.entry(nil, fsm.Answer{}, fsm.Result{Grants: []fsm.Grant{{
@@ -128,7 +128,8 @@ func TestLimits_FindWhatIsForged(t *testing.T) {
 	}
 }
 
-// bounded is one plain step whose attempts have 100 ms, and whose wait has 50 ms.
+// bounded returns a graph of one step, with an attempt timeout of 100 ms and a queue wait limit of
+// 50 ms.
 func bounded(t *testing.T) *dag.Graph {
 	t.Helper()
 	b := dag.NewBuilder("bounded")
@@ -193,7 +194,8 @@ func TestTimeouts_FindWhatIsForged(t *testing.T) {
 
 func TestClocks_FindWhatIsForged(t *testing.T) {
 	const start = 1_000_000 // unix ms
-	// stamp is an entry in a term, stamped so many ms after the start, that a client knows of at that time.
+	// stamp describes an entry: its term, its timestamp in ms after the start, and when a client
+	// observed it.
 	type stamp struct {
 		term  uint64
 		stamp int64
@@ -242,7 +244,7 @@ func TestClocks_FindWhatIsForged(t *testing.T) {
 func TestClocks_TheStateNeverGoesBack(t *testing.T) {
 	f := &forged{}
 	f.at(500).submit(job, "", chain(t), 0)
-	f.at(400).submit(fsm.JobID{2}, "", chain(t), 0) // stamped earlier: the state's time stays
+	f.at(400).submit(fsm.JobID{2}, "", chain(t), 0) // an earlier timestamp must not move time back
 	f.end(job, fsm.JobSuccess)
 	all := events(f.entries)
 	judge := func(second int64) evidence.Verdict {
@@ -280,7 +282,8 @@ func TestTicks_FindWhatIsForged(t *testing.T) {
 	}
 	all := &fsmpb.SetSchedule{Overlap: fsmpb.Overlap_OVERLAP_ALLOW, Missed: fsmpb.Missed_MISSED_FIRE_ALL}
 	jittered := &fsmpb.SetSchedule{Overlap: fsmpb.Overlap_OVERLAP_ALLOW, Missed: fsmpb.Missed_MISSED_FIRE_ALL, JitterMs: 5000}
-	jittery := timetable{set: &fsmpb.SetSchedule{Name: "s", JitterMs: 5000}, interval: 1000} // each second, below the next
+	// the jitter is capped by the next tick
+	jittery := timetable{set: &fsmpb.SetSchedule{Name: "s", JitterMs: 5000}, interval: 1000}
 	for _, at := range []int64{1000, 2000, 3000} {
 		if due := jittery.dueAt(at); due <= at || due >= at+1000 {
 			t.Fatalf("the tick at %d is due at %d", at, due)
@@ -293,7 +296,7 @@ func TestTicks_FindWhatIsForged(t *testing.T) {
 		}
 		return data
 	}
-	berlin, kolkata := rulesOf("Europe/Berlin"), rulesOf("Asia/Kolkata") // the full hour is half past there
+	berlin, kolkata := rulesOf("Europe/Berlin"), rulesOf("Asia/Kolkata") // Kolkata is offset by half an hour
 	inZone := func(release string, data []byte) *fsmpb.SetSchedule {
 		return &fsmpb.SetSchedule{Cron: "0 * * * *", Zone: "Land/City", ZoneRelease: release, ZoneData: data, Overlap: fsmpb.Overlap_OVERLAP_ALLOW}
 	}

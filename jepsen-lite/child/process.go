@@ -31,7 +31,7 @@ type Process struct {
 	stdin  io.Closer
 	killed atomic.Bool
 	done   chan struct{}
-	err    error // of the exit; valid after done is closed
+	err    error // exit status; valid after done is closed
 }
 
 // Start runs this executable with the given arguments and --with-parent, its output appended to the

@@ -2,8 +2,9 @@
 
 #include "textflag.h"
 
-// clockGettime is clock_gettime as the kernel's vDSO has it, for C's calling convention: the runtime calls it for the time. From
-// the monotonic clock it takes what *stood says. The caller adds seconds and nanoseconds up, so the latter may be less than 0.
+// clockGettime replaces the vDSO's clock_gettime, and uses the C calling convention. It subtracts
+// *stood from the monotonic clock. The nanoseconds may become negative, which is harmless because
+// the runtime adds them to the seconds.
 TEXT ·clockGettime(SB),NOSPLIT|NOFRAME,$0-0
 	MOVL $228, AX // clock_gettime; the kernel keeps DI and SI
 	SYSCALL
@@ -16,7 +17,7 @@ done:
 	XORL AX, AX
 	RET
 
-// entry is where clockGettime begins.
+// entry returns the address of clockGettime.
 TEXT ·entry(SB),NOSPLIT,$0-8
 	LEAQ ·clockGettime(SB), AX
 	MOVQ AX, ret+0(FP)

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestStandStill_TheRuntimesClockLacksWhatTheFileSays compares the runtime's clock with the system's, which is read before and after it.
+// The runtime's clock lags the system's by the time in the file. The test brackets it with two
+// readings of the system's clock.
 func TestStandStill_TheRuntimesClockLacksWhatTheFileSays(t *testing.T) {
 	system := func() time.Duration {
 		var now unix.Timespec
@@ -43,7 +44,7 @@ func TestStandStill_TheRuntimesClockLacksWhatTheFileSays(t *testing.T) {
 	}
 	check(0)
 	const slept = 3 * time.Millisecond
-	for system() < second+2*slept { // no clock goes back
+	for system() < second+2*slept { // wait, so that the subtraction cannot move the clock back
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {

@@ -59,7 +59,7 @@ type Ledger struct {
 	Entries []Entry
 	// Disagreements say where the logs of two nodes differ below the last committed index.
 	Disagreements []string
-	// Damaged are the logs that were damaged.
+	// Damaged holds the results of ReadDamaged.
 	Damaged []Damaged
 	// Hashes holds the replay's state hash at each HashState command, by index.
 	Hashes map[uint64]string

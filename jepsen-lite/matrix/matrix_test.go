@@ -19,7 +19,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 )
 
-// outcomes runs no cluster: the trial of each workload comes to what is asked of it.
+// outcomes returns a fake for trial.Run that yields the given summaries for each workload.
 func outcomes(of map[string][]trial.Summary) func(context.Context, trial.Config) (*trial.Summary, error) {
 	var mu sync.Mutex
 	return func(_ context.Context, c trial.Config) (*trial.Summary, error) {
@@ -91,7 +91,7 @@ func TestCells_NightlyCrossesAllAndIsTheSameOfTheSameSeed(t *testing.T) {
 	if diff := cmp.Diff(cells, nightly(workloads, nemeses, 7)); diff != "" {
 		t.Errorf("two lists of one seed differ:\n%s", diff)
 	}
-	if len(cells) != 5+4 { // kill, odd links, brand-new, composed, nothing; odd links are useless for timers
+	if len(cells) != 5+4 { // kill, odd links, brand-new, mixed, none; timers skips odd links
 		t.Errorf("%d cells: %v", len(cells), cells)
 	}
 	if !slices.ContainsFunc(cells, func(c Cell) bool { return slices.Equal(c.Nemeses, []string{"brand-new"}) }) {

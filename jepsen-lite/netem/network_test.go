@@ -42,7 +42,7 @@ type world struct {
 	r   *bufio.Reader
 }
 
-// newWorld is a connection from host a to an echo at host b.
+// newWorld connects host a to an echo server on host b.
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, net: netem.New()}
 	door, err := w.net.Door("a", "b", echo(t))
@@ -77,8 +77,7 @@ func (w *world) hear(line string) {
 	}
 }
 
-// silent checks that nothing comes for a while: a cut must not leak. (A slow machine can only make it
-// pass.)
+// silent checks that no data arrives for a while. A slow machine cannot make it fail.
 func (w *world) silent() {
 	w.t.Helper()
 	_ = w.c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))

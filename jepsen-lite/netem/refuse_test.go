@@ -18,7 +18,7 @@ func onLinux(t *testing.T) {
 	}
 }
 
-// until asks again and again, for a while.
+// until polls ok, and fails the test if it stays false.
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
@@ -37,8 +37,8 @@ func refused(address string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// TestDoor_RefusesWhileNobodyListens: a host whose process has ended refuses, and so does the door to it; whoever had a
-// connection is refused already when it hears of the end. A cut link refuses nobody.
+// A door refuses connections while its target is down, starting before a connected client sees the
+// close. Over a cut link it refuses none.
 func TestDoor_RefusesWhileNobodyListens(t *testing.T) {
 	onLinux(t)
 	n := netem.New()
@@ -81,7 +81,7 @@ func TestDoor_RefusesWhileNobodyListens(t *testing.T) {
 	}
 }
 
-// TestDoor_KeepsItsPort: nobody else gets it while it refuses.
+// No other socket can take a door's port while the door refuses connections.
 func TestDoor_KeepsItsPort(t *testing.T) {
 	onLinux(t)
 	n := netem.New()

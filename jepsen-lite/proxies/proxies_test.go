@@ -96,7 +96,7 @@ func TestProxies(t *testing.T) {
 						return func() { _ = root.nodes[leader].Process.Signal(syscall.SIGCONT) }
 					}
 					kill(running)
-					time.Sleep(2 * time.Second) // longer than the grace of a direct connection
+					time.Sleep(2 * time.Second) // longer than the reconnect grace period of a direct connection
 					running = s.startProxy(p)
 					return func() {}
 				})
@@ -227,7 +227,8 @@ func (u *users) http(method, path, body string) string {
 	return string(text)
 }
 
-// survive injects a fault while every worker runs a task, and logs how long each takes to run a new one.
+// survive injects a fault while every worker runs a task, and logs how long each takes to run a new
+// one.
 func (u *users) survive(fault string, inject func() (heal func())) {
 	var held, fresh sync.WaitGroup
 	run := time.Now().Format("150405.000")

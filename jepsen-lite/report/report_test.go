@@ -19,7 +19,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
-// broken is a run of one job in which a task was granted twice, written down by hand.
+// broken returns a synthetic run of one job, in which a task was granted twice.
 func broken() (Run, *evidence.Evidence) {
 	job := fsm.JobID{1, 2, 3}
 	ref := fsm.TaskRef{Job: job}
@@ -75,7 +75,7 @@ func TestWrite_SaysWhatWasBrokenAndShowsTheLogAroundIt(t *testing.T) {
 		"1 of 1 invariants were broken", "seed 42", "go run ./jepsen-lite run --seed 42",
 		`<tr class="here"><td class="n">32</td>`, // the entry itself
 		`<td class="n">26</td>`,                  // one before it
-		"SubmitJob", "key &#34;&lt;key&gt;&#34;", // the job's own beginning, far from it
+		"SubmitJob", "key &#34;&lt;key&gt;&#34;", // the job's submission, far from the violation
 		"granted: task", "kill-leader", "process 1 was killed", // the fault
 		"<td class=\"n\">500ms</td><td class=\"n\">4.00s</td>", // the gap
 	} {

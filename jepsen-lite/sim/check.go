@@ -17,7 +17,7 @@ import (
 // observations is the input that a simulation gives to the checkers.
 type observations struct {
 	plan   Plan
-	start  time.Time // of the load
+	start  time.Time // start of the load
 	ops    []history.Op
 	exits  []string
 	final  map[string]string

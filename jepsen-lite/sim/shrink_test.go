@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What is printed of a plan that was shrunk leads to that plan again.
+// The arguments printed for a shrunk plan reproduce that plan.
 func TestArguments_KeepRepeatsThem(t *testing.T) {
 	whole, err := Generate(TierCluster, 4)
 	if err != nil {
@@ -30,7 +30,7 @@ func TestArguments_KeepRepeatsThem(t *testing.T) {
 	}
 }
 
-// Whatever pair of elements a failure needs is what shrinking ends with.
+// If a failure needs a pair of elements, shrinking ends with exactly that pair.
 func TestWithout_EndsWithWhatIsNeeded(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 7, 20} {
 		for a := range n {

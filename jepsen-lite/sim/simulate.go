@@ -69,7 +69,7 @@ func simulateCluster(p Plan, logger *slog.Logger, r *Result) error {
 		err = w.restartAndHash(&f)
 	}
 	w.ending.Store(true)
-	w.net.Close() // first, so that no node waits for its clients to leave
+	w.net.Close() // close it first, so that no node waits for its clients
 	for _, n := range w.nodes {
 		n.stop()
 		r.Writes = append(r.Writes, n.writes)

@@ -28,7 +28,7 @@ type world struct {
 	workers []*worker
 	tasks   *tasks
 	logger  *slog.Logger
-	start   time.Time // of the load
+	start   time.Time // start of the load
 	slow    []atomic.Int64
 	archive archive
 	ending  atomic.Bool    // disables the planned crash

@@ -90,8 +90,8 @@ func (c *cluster) health() (kills int, err error) {
 	return c.kills, child.Crashes(c.processes[:])
 }
 
-// killLeaders kills the leader in the middle of each interval, so that both compared periods contain
-// the same number of failovers.
+// killLeaders kills the leader in the middle of each interval, so that both compared periods
+// contain the same number of failovers.
 func (c *cluster) killLeaders(ctx context.Context, every, total time.Duration) error {
 	began := time.Now()
 	for at := every / 2; at+downTime < total && wait.Sleep(ctx, at-time.Since(began)); at += every {

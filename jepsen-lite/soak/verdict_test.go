@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// hour returns level samples, to which change is applied in the given range of minutes.
+// hour returns an hour of constant samples, with change applied in the given range of minutes.
 func hour(from, to float64, change func(*sample)) (all []sample) {
 	for seconds := 10.0; seconds <= 3660; seconds += 10 {
 		s := sample{Seconds: seconds, Rate: 1000, P99: 20, Nodes: []nodeSample{{Disk: 300, Memory: 200, Goroutines: 50}}}

@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// GapLeast is the shortest time without a success that counts as a gap: an election takes about as long.
+// GapLeast is the shortest time without a success that counts as a gap: an election takes about as
+// long.
 const GapLeast = time.Second
 
 // Gap is a time in which no operation of any client succeeded.
@@ -104,7 +105,7 @@ func Recoveries(ops []history.Op, faults []evidence.Fault, until time.Duration) 
 type Leader struct {
 	Term  uint64        `json:"term"`
 	Index uint64        `json:"index"` // the term's first entry
-	At    time.Duration `json:"at"`    // of its first command, by the leader's clock
+	At    time.Duration `json:"at"`    // time of its first command, by the leader's clock
 }
 
 // Leaders returns the terms in the log. start is time zero of the run.

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/timeline"
 )
 
-// successes are operations of 100 ms that succeed, one after another.
+// successes returns consecutive successful operations of 100 ms each.
 func successes(from, to time.Duration) (ops []history.Op) {
 	for at := from; at < to; at += 100 * time.Millisecond {
 		ops = append(ops, history.Op{Begin: at, End: at + 100*time.Millisecond, Outcome: history.OK})
@@ -23,7 +23,7 @@ func TestProgress_AClusterThatStandsStillIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		ops          []history.Op
-		soon, steady bool // held
+		soon, steady bool // whether each verdict holds
 	}{
 		{"it goes on after an election", append(successes(0, 3*s), successes(5*s, 40*s)...), true, true},
 		{"it never goes on", successes(0, 3*s), false, false},

@@ -125,7 +125,7 @@ type graphJob struct {
 	want     expected
 	canceled bool // a cancel was acknowledged, or may have happened
 	retried  bool
-	names    []string // of the steps
+	names    []string // step names
 	failed   map[fsm.TaskRef]int
 	state    fsm.JobState
 }

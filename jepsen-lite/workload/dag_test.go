@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// graphRun forges the evidence of one graph that came to an end, with the failures that the log has of it.
+// graphRun forges the evidence of one finished graph, with the given failed attempts in the log.
 func graphRun(seed uint64, end string, failures map[string]map[uint64]int) *evidence.Evidence {
 	id := fsm.JobID(ulid.Make())
 	key := "c0-0-" + strconv.FormatUint(seed, 10)
@@ -50,7 +50,8 @@ func brokenGraphs(e *evidence.Evidence) (ids []string) {
 }
 
 func TestCheckDAG_FindsWhatTheOracleDoesNotSay(t *testing.T) {
-	alive, deadly, failing := uint64(0), uint64(0), uint64(0) // seeds of graphs that succeed, that cannot, that fail on their way
+	// Find the seeds of a graph that succeeds, one that must fail, and one with failed attempts.
+	alive, deadly, failing := uint64(0), uint64(0), uint64(0)
 	for seed := uint64(1); alive == 0 || deadly == 0 || failing == 0; seed++ {
 		switch want := sketchOf(seed).expect(); {
 		case len(want.killers) > 0:

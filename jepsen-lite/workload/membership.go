@@ -184,7 +184,7 @@ func changes(e *evidence.Evidence) []evidence.Verdict {
 	overlap := evidence.Verdict{ID: "X6", Rule: "one change of members touches one voter, so that the majorities before and after it overlap"}
 	inside := evidence.Verdict{ID: "X6", Rule: "who leads a term is a voter of the configuration in which it begins: who was removed commits nothing"}
 	told := evidence.Verdict{ID: "X6", Rule: "a node whose removal was acknowledged is no member afterwards"}
-	voters := []string(nil)                                 // of the latest configuration
+	voters := []string(nil)                                 // voters in the latest configuration
 	began, seen := map[uint64][]string{}, map[uint64]bool{} // voters at the start of each term
 	for _, entry := range e.Ledger.Entries {
 		if !seen[entry.Term] {

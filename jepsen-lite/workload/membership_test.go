@@ -19,7 +19,7 @@ func TestChanges_AConfigurationThatAllowsTwoMajoritiesIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		e      evidence.Evidence
-		broken int // which of the three, or -1
+		broken int // index of the violated verdict, or -1
 	}{
 		{"one at a time", evidence.Evidence{Ledger: &ledger.Ledger{Entries: honest}, Samples: []evidence.Sample{{Term: 3, Leader: "d"}}}, -1},
 		{"two at once", evidence.Evidence{Ledger: &ledger.Ledger{Entries: []ledger.Entry{honest[0], configuration(2, 2, "a", "d", "e")}}}, 0},

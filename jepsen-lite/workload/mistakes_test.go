@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestMistakes_EachIsRefusedWithItsCode: what the table says of the API is so.
+// The real API rejects each mistake with the code that the table lists.
 func TestMistakes_EachIsRefusedWithItsCode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1).Client()
@@ -41,7 +41,7 @@ func TestMistakes_EachIsRefusedWithItsCode(t *testing.T) {
 	})
 }
 
-// stateOf is a state in which a job was submitted.
+// stateOf returns evidence whose state contains one submitted job.
 func stateOf(t *testing.T, change func(*fsmpb.SubmitJob)) *evidence.Evidence {
 	t.Helper()
 	m, err := fsm.Open(vfs.NewMem(), "state", fsm.Options{})
@@ -85,7 +85,7 @@ func TestCheckMistakes_FindsWhatIsForged(t *testing.T) {
 		name   string
 		op     history.Op
 		stored func(*fsmpb.SubmitJob)
-		broken string // the end of the rule
+		broken string // suffix of the violated rule
 	}{
 		{"refused", refused, nothing, ""},
 		{"unknown", with(func(o *history.Op) { o.Outcome, o.Answer = history.Unknown, "" }), nothing, ""},

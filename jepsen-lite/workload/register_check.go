@@ -60,7 +60,7 @@ func indexes(ops []history.Op, log map[string][]version) []evidence.Verdict {
 	forward := evidence.Verdict{ID: "C2", Rule: "no client sees the cluster go back"}
 	exact := evidence.Verdict{ID: "C3", Rule: "every answer, a stale one too, says its index, and is what the log says at it"}
 	heard := highWaterOf(ops)
-	newest := map[string]history.Op{} // of each client
+	newest := map[string]history.Op{} // by client
 	for _, op := range ops {
 		if op.Outcome != history.OK || op.Index == 0 && op.Answer == absent {
 			continue

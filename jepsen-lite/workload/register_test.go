@@ -14,10 +14,11 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// told is a history that no cluster has caused.
+// told builds a synthetic history.
 type told []history.Op
 
-// says adds an operation of a client from begin to end, in milliseconds, with its answer, which holds at index.
+// says adds a successful operation from begin to end, in ms, whose answer reflects the log at
+// index.
 func (h *told) says(client, kind, key, value, answer string, begin, end int, index uint64) {
 	*h = append(*h, history.Op{
 		Client: client, Kind: kind, Key: key, Value: value, Answer: answer, Node: "n1", Index: index, Outcome: history.OK,
@@ -25,7 +26,7 @@ func (h *told) says(client, kind, key, value, answer string, begin, end int, ind
 	})
 }
 
-// breaks makes the last operation end without an answer.
+// breaks turns the last operation into one that failed or has an unknown outcome.
 func (h *told) breaks(o history.Outcome, answer string) {
 	last := &(*h)[len(*h)-1]
 	last.Outcome = o
@@ -101,7 +102,7 @@ func TestRegister_FindsWhatIsForged(t *testing.T) {
 		}},
 		{"an unknown write happens after it was seen in the log", "C1", writes("1", "2"), func(h *told) {
 			h.says("a", opWrite, queue, "1", "", 0, 1, 0)
-			h.breaks(history.Unknown, "") // it is at 10, and so has happened by 2 ms
+			h.breaks(history.Unknown, "") // it is at index 10, so it took effect by 2 ms
 			h.says("b", opWrite, "queue/other", "9", "9", 1, 2, 11)
 			h.says("b", opWrite, queue, "2", "2", 3, 4, 20)
 			h.says("c", opRead, queue, "", "1", 5, 6, 20)
@@ -128,8 +129,8 @@ func broken(verdicts []evidence.Verdict, id string) bool {
 	return false
 }
 
-// TestRegister_AcceptsWhatMayBe is a history in which all that is allowed happens: calls that overlap, changes that
-// nobody heard of, which happened late or never, refusals that say what there was.
+// The checker accepts everything that is allowed: overlapping calls, unacknowledged changes that
+// take effect late or never, and rejections that reveal the value.
 func TestRegister_AcceptsWhatMayBe(t *testing.T) {
 	const job, queue = "01JOB", "queue/q"
 	var h told
@@ -177,7 +178,7 @@ func TestRegister_DrawsWhatHasNoOrder(t *testing.T) {
 	}
 }
 
-// TestRegister_VersionsOfALog holds the fold against a log in which a cancel comes twice.
+// A repeated cancel in the log adds no version.
 func TestRegister_VersionsOfALog(t *testing.T) {
 	id := fsm.JobID{1}
 	ms := int64(5)

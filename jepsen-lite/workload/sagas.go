@@ -54,7 +54,8 @@ func runSagas(ctx context.Context, l *Load) error {
 	return nil
 }
 
-// placeOrder submits one order and follows it until it succeeds, has run maxOrderRuns times, or a call fails.
+// placeOrder submits one order and follows it until it succeeds, has run maxOrderRuns times, or a
+// call fails.
 func placeOrder(ctx context.Context, l *Load, r *rand.Rand, client, key string) {
 	do := func(kind, key string, call func(context.Context) (string, error)) (string, error) {
 		ctx, cancel := context.WithTimeout(ctx, opTimeout)

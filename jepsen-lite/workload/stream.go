@@ -109,7 +109,7 @@ type reader struct {
 	r         *rand.Rand
 	node      int
 	hurried   bool   // it pauses only after an error
-	next      uint64 // cursor of follow
+	next      uint64 // log cursor
 	over      bool   // the stream has come to its end
 }
 

@@ -86,7 +86,7 @@ func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verd
 		index uint64
 		next  uint64
 	}
-	at := map[string]*cursor{} // of each follower and job
+	at := map[string]*cursor{} // by reader and job
 	for _, op := range ops {
 		if op.Kind != opFollow || op.Outcome != history.OK {
 			continue

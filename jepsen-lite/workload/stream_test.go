@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// pages adds a page of a job's log that a client was given.
+// page adds a page of a job's log that a client received.
 func (h *told) page(client string, p page, index uint64) {
 	text, err := json.Marshal(p)
 	if err != nil {
@@ -109,7 +109,7 @@ func TestStream_FindsWhatIsForgedOfAStatus(t *testing.T) {
 	}
 }
 
-// TestStream_StatusesOfALog holds the fold against a log in which a worker is lost, an attempt fails, and the job ends.
+// statuses follows a job through a lost worker, a failed attempt and its completion.
 func TestStream_StatusesOfALog(t *testing.T) {
 	b := dag.NewBuilder("two")
 	b.Output(b.Task("second", dag.Step{Task: "b", Input: b.Task("first", dag.Step{Task: "a", Input: dag.Input()})}))

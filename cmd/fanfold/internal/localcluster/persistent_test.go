@@ -19,7 +19,7 @@ func TestLasting_NodesAreWhereTheyWere(t *testing.T) {
 		}
 		return c
 	}
-	lasting(3, "127.0.0.1:1", "") // nothing came of it, as when the port is taken
+	lasting(3, "127.0.0.1:1", "") // never started, as when the port is taken
 	first := lasting(3, "127.0.0.1:2", "127.0.0.1:3")
 	if n := first.Nodes[0]; n.API != "127.0.0.1:2" || n.Raft != "127.0.0.1:3" {
 		t.Errorf("the first node is at %s and %s", n.API, n.Raft)

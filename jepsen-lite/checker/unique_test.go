@@ -13,7 +13,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-// submitUnique submits a job with a unique key; the answer is another job when told is one, and EXISTS when it is none.
+// submitUnique submits a job with a unique key. The answer is the job told, or EXISTS if told is
+// zero.
 func (f *forged) submitUnique(t *testing.T, id, told fsm.JobID) {
 	t.Helper()
 	f.submitMode(t, id, told, &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE})
@@ -36,7 +37,7 @@ func (f *forged) submitMode(t *testing.T, id, told fsm.JobID, u *fsmpb.Unique) {
 	f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: c}}, a, fsm.Result{})
 }
 
-// ended says that the last entry has ended jobs, too.
+// ended adds finished jobs to the last entry.
 func (f *forged) ended(jobs ...fsm.JobID) {
 	for _, id := range jobs {
 		r := f.entries[len(f.entries)-1].Result
@@ -123,7 +124,7 @@ func TestUnique_OtherModesAreHeldToTheirRules(t *testing.T) {
 	}
 }
 
-// holds reports whether all verdicts do, and what broke the first that does not.
+// holds reports whether all verdicts hold, and otherwise returns the first violation.
 func holds(all []evidence.Verdict) (bool, string) {
 	for _, v := range all {
 		if !v.Held() {
@@ -205,7 +206,8 @@ func TestExpiries_ASessionHasItsWholeTimeToLiveInEveryTerm(t *testing.T) {
 	}
 }
 
-// TestExpiries_WhoseConnectionHasEndedHasAMoment, in front of the leader that saw it end, and only as long as it is away.
+// A disconnected session may expire early, but only under the leader that saw it disconnect, and
+// only until it reconnects.
 func TestExpiries_WhoseConnectionHasEndedHasAMoment(t *testing.T) {
 	start := time.Unix(1000, 0)
 	set := func(connected bool) *fsmpb.Command {
@@ -214,7 +216,7 @@ func TestExpiries_WhoseConnectionHasEndedHasAMoment(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		back   bool
-		closed uint64 // in this term
+		closed uint64 // term in which it is closed
 		held   bool
 	}{{"away", false, 1, true}, {"back", true, 1, false}, {"another leader", false, 2, false}} {
 		f := &forged{}
