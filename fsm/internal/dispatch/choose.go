@@ -5,10 +5,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
-// The choice of the next task of a queue. docs/internals/scheduling.md has the rule in words, and
-// TestMatch_GrantsEqualTheNaiveModel has it as a program that is slow and obviously right.
+// This file chooses the next task of a queue. docs/internals/scheduling.md describes the rule, and
+// TestMatch_GrantsEqualTheNaiveModel compares this code with a simple, slow implementation of it.
 
-// pick is a task that can be granted.
+// pick is a task that can be granted, with the slots that would take it and its sort keys.
 type pick struct {
 	lane  *Lane
 	head  window.Item
@@ -18,13 +18,13 @@ type pick struct {
 	level int64
 }
 
-// rank is a task's virtual deadline: the start of its wait plus one aging period for each priority
-// level. The order by rank does not change with time, and starves no task.
+// rank returns a task's virtual deadline: the start of its wait plus one aging period for each
+// priority level. The order by rank does not change with time, and starves no task.
 func (l *Lane) rank(i window.Item, ageing int64) int64 {
 	return meta.SeqTimeMS(i.Minor) + int64(l.priority-1)*ageing
 }
 
-// before is the order by place.
+// before orders tasks by place: by rank, then by sequence number.
 func (p *pick) before(o *pick) bool {
 	if p.rank != o.rank {
 		return p.rank < o.rank
@@ -35,8 +35,8 @@ func (p *pick) before(o *pick) bool {
 	return p.head.Ref.Compare(o.head.Ref) < 0
 }
 
-// choose chooses a task that a free session offers and no limit throttles, and that session. The lane
-// is nil if there is none.
+// choose returns the next task of q that one of the free slot groups offers and that no limit
+// throttles, and that slot group. The lane is nil if there is no such task.
 func (d *Dispatcher) choose(q *Queue, free []*SlotGroup) (*Lane, window.Item, *SlotGroup) {
 	if q.Paused || len(free) == 0 {
 		return nil, window.Item{}, nil
@@ -63,7 +63,7 @@ func (d *Dispatcher) choosePlain(q *Queue, classes []*class, free []*SlotGroup, 
 	var best, p pick
 	var kind uint32
 	var taker *SlotGroup
-	looked := false // at the limits of the kind
+	looked := false // whether the limits of kind have been checked
 	ageing := q.Ageing()
 	for _, c := range classes {
 		if c.kind != kind {
@@ -96,8 +96,8 @@ func (d *Dispatcher) choosePlain(q *Queue, classes []*class, free []*SlotGroup, 
 	return &best
 }
 
-// limitsAdmit reports whether the limits admit a task without a fairness key. If they will later, it
-// schedules another look at the queue.
+// limitsAdmit reports whether the limits allow starting a task without a fairness key. If they will
+// allow it at a known time, it schedules a wakeup for the queue.
 func (d *Dispatcher) limitsAdmit(q *Queue, kind uint32) bool {
 	k := d.names.kindOfLane(kind)
 	if len(q.limits)+len(k.limits)+len(d.pauses) == 0 {
@@ -106,7 +106,8 @@ func (d *Dispatcher) limitsAdmit(q *Queue, kind uint32) bool {
 	return !d.blockedBy(q, d.overallLimits(q, k)) && !d.blockedBy(q, d.partitionLimits(q, k, ""))
 }
 
-// blockedBy reports whether limits are full, and notes when match has to look at the queue again.
+// blockedBy reports whether f blocks grants. If f ends at a known time, it lowers q.wakeMS to that
+// time.
 func (d *Dispatcher) blockedBy(q *Queue, f blockage) bool {
 	if f.blocked && f.limiter == nil && (q.wakeMS == 0 || f.until < q.wakeMS) {
 		q.wakeMS = f.until
@@ -114,12 +115,12 @@ func (d *Dispatcher) blockedBy(q *Queue, f blockage) bool {
 	return f.blocked
 }
 
-// chooseFair chooses in a queue with fairness keys.
+// chooseFair chooses the next task in a queue with fairness keys.
 //
-// Each priority has a level: its number, less one for every aging period that its oldest eligible
-// task has waited, and at least 0. The lowest level is served first, within it the partition with
-// the lowest tag, and within that the first task by place. A level for each task would let one
-// tenant's old backlog delay another tenant's new task until the backlog is gone.
+// Each priority has a level (agedLevel), which falls as its oldest eligible task waits. The lowest
+// level is served first, within it the partition with the lowest tag, and within that the first
+// task by place. Levels belong to priorities and not to tasks, because otherwise one tenant's old
+// backlog would delay another tenant's new task until the backlog is gone.
 func (d *Dispatcher) chooseFair(q *Queue, classes []*class, free []*SlotGroup, prefetch bool) *pick {
 	picks := d.picks[:0]
 	var oldest [11]pick
@@ -170,7 +171,8 @@ func (p *pick) fairBefore(o *pick) bool {
 	return p.before(o)
 }
 
-// agedLevel is a priority's number, lowered by the age of its oldest task.
+// agedLevel returns the level of a priority whose oldest task has the given rank. It starts at
+// prio-1, and falls by one for each aging period that the task has waited, down to 0.
 func agedLevel(rank, now, ageing int64, prio uint8) int64 {
 	l := rank - now
 	if l <= 0 {
@@ -179,8 +181,8 @@ func agedLevel(rank, now, ageing int64, prio uint8) int64 {
 	return min((l+ageing-1)/ageing, int64(prio-1))
 }
 
-// classHeads returns the oldest task of a class that can be granted, and the one to serve: of the partition
-// with the lowest tag. Lanes that a limit holds back are parked on the way.
+// classHeads returns two grantable tasks of a class: first is the oldest, and served is the next
+// one of the partition with the lowest tag. It parks the throttled lanes that it encounters.
 func (d *Dispatcher) classHeads(q *Queue, k *Kind, c *class, ageing int64) (first, served pick) {
 	if i, ok := c.plain.first(d); ok && !d.blockedBy(q, d.partitionLimits(q, k, "")) {
 		first = pick{lane: c.plain, head: i, rank: c.plain.rank(i, ageing), tag: q.Tag}
@@ -204,7 +206,8 @@ func (d *Dispatcher) classHeads(q *Queue, k *Kind, c *class, ageing int64) (firs
 	return first, served
 }
 
-// firstUnthrottled is the first lane of a tree that no limit holds back.
+// firstUnthrottled returns the first lane of a tree that is not throttled, or nil, and parks the
+// lanes before it. first is the tree's Min method.
 func (d *Dispatcher) firstUnthrottled(q *Queue, k *Kind, first func() (*Lane, bool)) *Lane {
 	for {
 		l, ok := first()
@@ -219,8 +222,8 @@ func (d *Dispatcher) firstUnthrottled(q *Queue, k *Kind, first func() (*Lane, bo
 	}
 }
 
-// mayPrefetch reports whether a queue's tasks may be prefetched (job/plan.go). Tasks under a limit may not:
-// they would use its capacity while they wait in a worker.
+// mayPrefetch reports whether a queue's tasks may be prefetched (see job/plan.go). Tasks under a
+// limit may not be, because they would use its capacity while they wait in a worker.
 func (d *Dispatcher) mayPrefetch(q *Queue) bool {
 	if q.noPrefetchTasks > 0 || len(q.limits) > 0 {
 		return false

@@ -14,18 +14,18 @@ import (
 var IndexThreshold = new(16) // a variable for tests
 
 // classIndex sorts the classes of a queue by their first tasks, so that a dispatch among thousands
-// of task types visits a few. It only nominates candidates: choosePlain and chooseFair choose among
-// them by the same rule as among all classes.
+// of task types visits only a few. It only nominates candidates: choosePlain and chooseFair apply
+// the same rule to them as they would to all classes.
 //
-// A dispatch still passes over the classes ahead of its choice whose workers are all busy, or whose
-// own limit is full. Classes that no worker offers are set aside until a worker connects.
+// A dispatch still visits the classes ahead of its choice whose workers are all busy, or whose own
+// limit is full. Classes that no worker offers are set aside until a worker connects.
 type classIndex struct {
 	trees   [dag.MaxPriority + 1][orderCount]ordered.Set[classEntry] // nil until needed
-	changed []*class                                                 // whose entries are out of date
+	changed []*class                                                 // classes whose entries are out of date
 	aside   []*class
-	plain   int      // classes with a task in their plain lane
-	limited []*class // whose kind has a limit
-	epoch   uint64   // dispatcher.epoch, as of aside and limited
+	plain   int      // number of classes with a task in their plain lane
+	limited []*class // classes whose kind has a limit
+	epoch   uint64   // Dispatcher.epoch when aside and limited were reset
 
 	candidates []*class
 }
@@ -50,16 +50,16 @@ func (x classEntry) less(y classEntry) bool {
 	return cmp.Or(cmp.Compare(x.tag, y.tag), window.Compare(x.head, y.head), cmp.Compare(x.c.kind, y.c.kind)) < 0
 }
 
-// indexedClass is what the index knows about a class.
+// indexedClass is the state of one class in a classIndex.
 type indexedClass struct {
 	index   *classIndex
 	entries [orderCount]classEntry
 	changed bool
-	aside   bool   // its entries are not in the trees
+	aside   bool   // no worker offers it, so its entries are not in the trees
 	offered uint64 // 1 + the epoch in which a worker was last found to offer it
 }
 
-// touch notes that the first lanes of a class may have changed.
+// touch marks the class's index entries as out of date.
 func (c *class) touch() {
 	if x := c.indexed; x != nil && !x.changed {
 		x.changed = true
@@ -99,7 +99,8 @@ func (d *Dispatcher) indexOf(q *Queue) *classIndex {
 	return x
 }
 
-// reconsider follows a change of the workers or of the limits.
+// reconsider restores the classes that were set aside and rebuilds limited, after the workers or
+// the limits have changed.
 func (x *classIndex) reconsider(d *Dispatcher, q *Queue) {
 	for _, c := range x.aside {
 		c.indexed.aside = false
@@ -117,7 +118,7 @@ func (x *classIndex) reconsider(d *Dispatcher, q *Queue) {
 	}
 }
 
-// update replaces the entries of a class.
+// update recomputes the index entries of a class.
 func (x *classIndex) update(d *Dispatcher, c *class) {
 	var entries [orderCount]classEntry
 	if head, ok := c.plain.first(d); ok {
@@ -147,10 +148,11 @@ func (x *classIndex) update(d *Dispatcher, c *class) {
 	c.indexed.entries, c.indexed.changed = entries, false
 }
 
-// noKind has no limits: with it, whole and narrow report the limits of the queue alone.
+// noKind is a kind without limits. With it, overallLimits and partitionLimits report only the
+// queue's limits.
 var noKind Kind
 
-// candidates returns classes among which is the one to serve next. The slice is reused.
+// candidates returns a set of classes that includes the one to serve next. The slice is reused.
 func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, prefetch bool) []*class {
 	x := d.indexOf(q)
 	if x == nil {
@@ -162,7 +164,7 @@ func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, prefetch bool) []*c
 	}
 	for prio := range x.trees {
 		for order, tree := range x.trees[prio] {
-			// A full limit of the queue holds back every class, so none has to be visited.
+			// A full queue limit throttles every class, so none has to be visited.
 			if tree == nil || tree.Len() == 0 || d.blockedBy(q, d.overallLimits(q, &noKind)) ||
 				order == plainByPlace && d.blockedBy(q, d.partitionLimits(q, &noKind, "")) {
 				continue
@@ -188,8 +190,8 @@ func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, prefetch bool) []*c
 	return x.candidates
 }
 
-// firstUnthrottledEntry returns the first lane of an entry's class that no limit holds back. It is never
-// before the entry, which is therefore a lower bound.
+// firstUnthrottledEntry returns the entry for the first lane of e's class that is not throttled, if
+// there is one. The result never sorts before e, so e is a lower bound.
 func (d *Dispatcher) firstUnthrottledEntry(q *Queue, e classEntry, order int) (classEntry, bool) {
 	c := e.c
 	k := d.names.kindOfLane(c.kind)

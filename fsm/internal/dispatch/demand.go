@@ -8,24 +8,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
-// maxDemandLanes is how many lanes one call of Demand inspects. It holds up Apply meanwhile, and there
-// may be a million partitions.
+// maxDemandLanes limits the keyed lanes that one EstimateDemand inspects. The estimate blocks
+// Apply, and there may be a million partitions.
 const maxDemandLanes = 20_000
 
-// EstimateDemand returns a function that estimates the runnable tasks of one queue after another.
+// EstimateDemand returns a function that estimates how many tasks of a queue could start now. All
+// calls of that function share one allowance of maxDemandLanes.
 func (d *Dispatcher) EstimateDemand() func(*Queue) uint64 {
 	return (&demand{dispatcher: d, lanes: maxDemandLanes, room: map[limiterKey]uint64{}}).runnable
 }
 
-// demand estimates how many waiting tasks would start if there were enough workers. It uses only
-// what is in memory, and errs upward where that does not give the length of a lane.
+// demand estimates how many waiting tasks would start if there were enough workers. It reads only
+// memory, and overestimates when the length of a lane is not known from there.
 type demand struct {
 	dispatcher *Dispatcher
-	lanes      int // that may still be inspected
+	lanes      int // how many more lanes may be inspected
 
 	q           *Queue
-	room        map[limiterKey]uint64 // what each limiter still allows the queue
-	rateLimited bool                  // tasks wait for a time to pass
+	room        map[limiterKey]uint64 // how many more tasks of q each limiter allows
+	rateLimited bool                  // a rate limit or a pause is delaying tasks of q
 }
 
 type limiterKey struct {
@@ -57,12 +58,12 @@ func (d *demand) runnable(q *Queue) uint64 {
 		}
 	}
 	if n == 0 && d.rateLimited {
-		return 1 // keeps one worker, which would otherwise be stopped between any two starts
+		return 1 // keeps an autoscaler from stopping the last worker between two starts
 	}
 	return min(n, q.Pending)
 }
 
-// length is an upper bound of the tasks in a lane.
+// length returns an upper bound on the number of tasks in a lane.
 func (d *demand) length(l *Lane) uint64 {
 	exact := !l.window.HasMore
 	l.window.Tree.Ascend(func(i window.Item) bool {
@@ -75,7 +76,7 @@ func (d *demand) length(l *Lane) uint64 {
 	return uint64(l.window.Tree.Len())
 }
 
-// admit is take, unless a handler has paused the partition's tasks.
+// admit is like take, but returns 0 if a handler has paused the kind in this partition.
 func (d *demand) admit(kind *Kind, limits []*Limit, partition string, n uint64) uint64 {
 	if n > 0 && d.dispatcher.pauses[pauseKey{kind.ID, partition}] > d.dispatcher.state.NowMS {
 		d.rateLimited = true
@@ -109,7 +110,8 @@ func (d *demand) take(limits []*Limit, partition string, n uint64) uint64 {
 	return n
 }
 
-// allowed is how many attempts a limit would let start now. s is nil if it has counted none.
+// allowed returns how many attempts a limit would let start now. s is nil if the limit has counted
+// none.
 func (d *demand) allowed(l *Limit, s *Limiter) uint64 {
 	if s == nil {
 		s = &Limiter{limit: l}
@@ -118,7 +120,7 @@ func (d *demand) allowed(l *Limit, s *Limiter) uint64 {
 	var used uint64
 	switch l.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
-		// Leases in other queues do not count: a queue without workers would never get its turn.
+		// Ignore leases in other queues, or a queue without workers would never show any demand.
 		used = min(s.Held, d.q.Started)
 	case fsmpb.LimitKind_LIMIT_KIND_WINDOW:
 		used = s.Total

@@ -23,21 +23,21 @@ type Dispatcher struct {
 
 	Limits           []*Limit // by ID, ascending
 	Expiries         ordered.Set[Expiry]
-	crossQueueLimits int // limits that span queues
-	pauses           map[pauseKey]int64
+	crossQueueLimits int                // number of limits on a namespace or a task kind
+	pauses           map[pauseKey]int64 // when each pause ends
 	wakeups          ordered.Set[*wakeup]
 
 	partitions      map[uint64]*Partition
 	dirtyPartitions []*Partition // changed in this entry
 
 	sessions       map[uint64]*Session
-	nonces         map[string]uint64 // to session IDs
-	sharedSessions []*Session        // with shared slots, by ID
+	nonces         map[string]uint64 // session IDs by nonce
+	sharedSessions []*Session        // sessions with shared slots, by ID
 	dirtySessions  []*Session        // changed in this entry
-	leaseCount     int               // of all sessions
+	leaseCount     int               // leases of all sessions
 
-	trialHosts  []*Session // reserved for trials, by ID
-	trialQueues []uint32   // in which suspects may wait for a trial, ascending
+	trialHosts  []*Session // sessions reserved for trials, by ID
+	trialQueues []uint32   // queues that may have suspects waiting for a trial, ascending
 	trialWakeMS int64      // when matchTrials has to run again; 0: never
 
 	marked      []uint32 // queues that match examines, ascending
@@ -50,13 +50,13 @@ type Dispatcher struct {
 	picks        []pick
 }
 
-// Granter is everything that dispatch needs from jobs. worker.Granter implements it.
+// Granter is everything that the dispatcher needs from jobs. worker.Granter implements it.
 type Granter interface {
 	// ReadLane returns up to n stored tasks of a lane that follow an item.
 	ReadLane(l *Lane, after window.Item, n int) []window.Item
-	// grant leases the task at the head of a lane to a session.
+	// Grant leases the task at the head of a lane to a session.
 	Grant(from *Lane, head window.Item, g *SlotGroup)
-	// GrantSome is grant, but may lease several items of a map at once.
+	// GrantSome is like Grant, but may lease several items of a map at once.
 	GrantSome(q *Queue, from *Lane, head window.Item, g *SlotGroup)
 	// GrantedEnough reports whether further grants have to wait for the next entry.
 	GrantedEnough() bool
@@ -64,7 +64,8 @@ type Granter interface {
 	UpcomingFence() record.Fence
 	// TrialLengthMS returns how long the suspect at the head of a lane has to run alone.
 	TrialLengthMS(from *Lane, head window.Item) int64
-	// BeginChoice and EndChoice enclose a choice, so that a panic in it is blamed on the queue.
+	// BeginChoice and EndChoice enclose the choice of a task, so that a panic in it is attributed
+	// to the queue.
 	BeginChoice(q *Queue)
 	EndChoice()
 }
@@ -82,6 +83,7 @@ type recordWriter interface {
 	Del(key []byte)
 }
 
+// New returns an empty dispatcher. Load fills it from the store.
 func New(state *meta.State, names *Registry, work *meter.Work) Dispatcher {
 	return Dispatcher{
 		state: state, names: names, work: work, Expiries: newExpiries(), wakeups: newWakeups(),
@@ -93,7 +95,8 @@ func New(state *meta.State, names *Registry, work *meter.Work) Dispatcher {
 // SetTx connects the dispatcher to a new transaction.
 func (d *Dispatcher) SetTx(g Granter, w recordWriter) { d.granter, d.records = g, w }
 
-// Dispatch gives runnable tasks to free slots, and reports whether it had to leave some.
+// Dispatch grants runnable tasks to free slots. It reports whether the entry's grant limit left
+// some for the next entry.
 func (d *Dispatcher) Dispatch() (more bool) {
 	d.grantsLeft = false
 	d.match()

@@ -7,22 +7,22 @@ import "github.com/fanfold/fanfold/fsm/record"
 // theirs.
 var MaxPartitions = new(1_000_000) // a variable for tests
 
-// Partition is a fairness key of a queue while it has waiting or leased tasks. Its ID comes from
-// NextSeq and is never reused.
+// Partition is the state of one fairness key of a queue. It exists while the key has waiting or
+// leased tasks. Its ID is a sequence number, and is never reused.
 //
-// Fairness is start-time fair queueing. A partition that begins to wait gets at least the queue's
-// virtual time as its tag. The lowest tag is served next. A grant advances the virtual time to that
-// tag, and the tag by an amount inversely proportional to the partition's weight.
+// The algorithm is start-time fair queueing. A partition that begins to wait gets at least the
+// queue's virtual time as its tag. The lowest tag is served next. A grant advances the virtual time
+// to that tag, and the tag by an amount inversely proportional to the partition's weight.
 type Partition struct {
 	ID      uint64
 	Queue   uint32
 	Name    string
-	Waiting uint64 // runnable keys
+	Waiting uint64 // its entries in lanes; a group counts as one
 	Leased  uint64
 	Tag     uint64
 	dirty   bool
 
-	lanes []*Lane // those that have tasks; derived
+	lanes []*Lane // its non-empty lanes; not stored
 }
 
 // strideUnit is how far a grant moves the tag of a partition of weight 1.
@@ -45,7 +45,8 @@ func DecodePartition(id uint64, b []byte) *Partition {
 	return p
 }
 
-// StoredID is the ID in records, which is 0 for the empty key.
+// StoredID returns the ID that records use for the partition. It is 0 for nil, which stands for the
+// empty fairness key.
 func (p *Partition) StoredID() uint64 {
 	if p == nil {
 		return 0
@@ -53,7 +54,7 @@ func (p *Partition) StoredID() uint64 {
 	return p.ID
 }
 
-// PartitionByID returns a partition that has tasks, or nil. ID 0, the empty key, has none.
+// PartitionByID returns a partition that has tasks, or nil. It returns nil for ID 0, the empty key.
 func (d *Dispatcher) PartitionByID(id uint64) *Partition { return d.partitions[id] }
 
 func (d *Dispatcher) partitionName(id uint64) string {
@@ -63,11 +64,12 @@ func (d *Dispatcher) partitionName(id uint64) string {
 	return ""
 }
 
-// TrackedPartitions returns what counts toward MaxPartitions: the partitions that have tasks, and the
-// limiters and pauses that have yet to expire.
+// TrackedPartitions returns what counts toward MaxPartitions: the partitions that have tasks, and
+// the limiters and pauses that have yet to expire.
 func (d *Dispatcher) TrackedPartitions() int { return len(d.partitions) + d.Expiries.Len() }
 
-// EnsurePartition returns a queue's partition, which it creates if necessary. The empty key has none.
+// EnsurePartition returns a queue's partition, which it creates if necessary. It returns nil for
+// the empty key.
 func (d *Dispatcher) EnsurePartition(q *Queue, name string) *Partition {
 	if name == "" {
 		return nil
@@ -90,7 +92,8 @@ func (d *Dispatcher) addPartition(p *Partition) {
 	d.partitions[p.ID] = p
 }
 
-// touchPartition marks a partition for the end of the entry: it is written then, or forgotten.
+// touchPartition marks a partition as dirty, so that it is written or deleted at the end of the
+// entry.
 func (d *Dispatcher) touchPartition(p *Partition) {
 	if !p.dirty {
 		p.dirty = true
@@ -98,7 +101,8 @@ func (d *Dispatcher) touchPartition(p *Partition) {
 	}
 }
 
-// addWaiting counts one more waiting task. A partition gets no credit for the time in which it was idle.
+// addWaiting counts one more waiting task. A partition gets no credit for the time in which it was
+// idle.
 func (d *Dispatcher) addWaiting(q *Queue, p *Partition) {
 	if p == nil {
 		if len(q.partitions) > 0 && q.Tag < q.VirtualTime && !d.hasPlainTask(q) {
@@ -119,7 +123,7 @@ func (d *Dispatcher) removeWaiting(p *Partition) {
 	d.touchPartition(p)
 }
 
-// hasPlainTask reports whether a task of the partition "" waits in a queue.
+// hasPlainTask reports whether a task without a fairness key is waiting in a queue.
 func (d *Dispatcher) hasPlainTask(q *Queue) bool {
 	if x := d.indexOf(q); x != nil {
 		return x.plain > 0

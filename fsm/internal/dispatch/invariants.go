@@ -5,8 +5,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckLanes checks that partitions count their tasks, and that a lane with a task is in its class's trees, or
-// parked because a limit holds it back.
+// CheckLanes checks the partitions against the store and against waiting and leased, which count
+// tasks by partition ID. It also checks that each keyed lane is either in its class's trees, or
+// parked and throttled.
 func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uint64, bad func(string, ...any)) {
 	for id, p := range d.partitions { // Order-independent: only checks.
 		if p.Waiting != waiting[id] || p.Leased != leased[id] || p.Waiting+p.Leased == 0 {
@@ -42,7 +43,8 @@ func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uin
 	}
 }
 
-// CheckLimits checks what limits have counted against the leases and the store.
+// CheckLimits checks that concurrency limiters agree with the leases, and that all other limiters
+// have an expiry.
 func (d *Dispatcher) CheckLimits(bad func(string, ...any)) {
 	for _, l := range d.Limits {
 		held := make(map[string]uint64)
@@ -83,7 +85,8 @@ func (d *Dispatcher) CheckLimits(bad func(string, ...any)) {
 	}
 }
 
-// CheckClassIndexes checks that every class is either marked as changed, or indexed by its first task.
+// CheckClassIndexes checks that every class is either marked as changed, or indexed by its first
+// task.
 func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 	for _, q := range d.names.Queues[1:] {
 		for _, class := range q.classes {
@@ -124,8 +127,8 @@ func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map
 	return leases
 }
 
-// CheckFreeSlots checks that no task waits which a free slot could run. mayPrefetch reports whether
-// the prefetch room of a queue's workers counts as free.
+// CheckFreeSlots checks that no waiting task could run in a free slot. mayPrefetch reports whether
+// the prefetch capacity of a queue's workers counts as free.
 func (d *Dispatcher) CheckFreeSlots(from storedState, mayPrefetch func(queue uint32) bool, bad func(string, ...any)) {
 	for k := range from.ScanTag(record.TagRunnable) {
 		p := record.ParseRunnable(k)
@@ -143,7 +146,7 @@ func (d *Dispatcher) CheckFreeSlots(from storedState, mayPrefetch func(queue uin
 }
 
 // CheckPins compares the pinned versions in the store and in memory with jobs, which counts the
-// unfinished jobs by the ID of their version. It consumes jobs.
+// unfinished jobs by version ID. It modifies jobs.
 func (d *Dispatcher) CheckPins(from storedState, jobs map[uint32]uint64, bad func(string, ...any)) {
 	delete(jobs, 0)
 	pins := d.names.pins

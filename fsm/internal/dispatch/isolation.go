@@ -9,25 +9,29 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A trial is the isolated run of a suspect (worker/crash_isolation.go). Its host is a session that takes no other
-// tasks. The trial starts when the host is empty, or has started nothing for the trial's length, so
-// that a task that crashes within that time would have done so. It is over when the suspect ends or
-// has run for that long; the host then takes the next suspect, or returns to ordinary work.
+// A suspect is a task that may have crashed its worker (worker/crash_isolation.go), and a trial
+// runs a suspect in isolation. The trial's host is a session that is granted no other tasks. The
+// trial starts when the host is empty, or has started nothing for the length of the trial, so that
+// any of its other tasks that crashes as quickly would already have done so. The trial ends when
+// the suspect ends or has run for that length. The host then takes the next suspect, or returns to
+// ordinary work.
 
-// workersPerTrial limits trials to one in so many of a queue's workers, but allows at least one.
+// workersPerTrial limits concurrent trials to one for every four workers of a queue. One trial is
+// always allowed.
 const workersPerTrial = 4
 
 const (
 
-	// laneTrial marks the lane of tasks that wait for a trial. No session offers such a lane.
+	// laneTrial is the bit of a lane kind that marks tasks waiting for a trial. No session offers
+	// such a lane, so ordinary matching skips it.
 	laneTrial = 1 << 31
 )
 
 // trialHost is the stored state of a session that is reserved for trials.
 type trialHost struct {
 	reserved bool
-	sinceMS  int64        // it has been granted nothing after this
-	trial    record.Fence // zero: no trial is under way
+	sinceMS  int64        // nothing has been granted to it since this time
+	trial    record.Fence // the suspect's fencing token; zero: no trial is running
 	untilMS  int64        // the end of the trial
 }
 
@@ -39,7 +43,7 @@ func (s *Session) Trial() record.Fence { return s.host.trial }
 
 func (s *Session) onTrial() bool { return s.host.trial != record.Fence{} }
 
-// usedSlots is how many leases the session has.
+// usedSlots returns how many leases the session holds.
 func (s *Session) usedSlots() (n uint32) {
 	for _, g := range s.Slots {
 		n += g.used
@@ -52,7 +56,7 @@ func (s *Session) hasOneSlot() bool {
 	return s.Shared == 1 || s.Shared == 0 && len(s.Slots) == 1 && s.Slots[0].Slots == 1
 }
 
-// markForTrials makes matchTrials look at a queue.
+// markForTrials adds a queue to those that matchTrials examines.
 func (d *Dispatcher) markForTrials(queue uint32) {
 	if i, ok := slices.BinarySearch(d.trialQueues, queue); !ok {
 		d.trialQueues = slices.Insert(d.trialQueues, i, queue)
@@ -69,7 +73,7 @@ func (d *Dispatcher) addHost(s *Session) {
 // there are hosts or suspects, and depends on the stored state alone.
 func (d *Dispatcher) matchTrials() {
 	for _, s := range d.trialHosts {
-		// A host that is away has probably crashed, and its trial is the evidence.
+		// A disconnected host has probably crashed, so keep its trial as evidence.
 		if l := s.leases[s.host.trial]; !s.onTrial() || s.Away && l != nil {
 			continue
 		} else if l == nil || l.Revoked || d.state.NowMS >= s.host.untilMS {
@@ -112,7 +116,8 @@ func (d *Dispatcher) matchTrials() {
 
 func (d *Dispatcher) wakeForTrials(at int64) { d.trialWakeMS = meta.Earliest(d.trialWakeMS, at) }
 
-// firstSuspect returns the task of a class that has waited longest; the lane is nil if none does.
+// firstSuspect returns the task of a class that has waited longest. The lane is nil if the class is
+// empty.
 func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head window.Item) {
 	if i, ok := c.plain.first(d); ok {
 		from, head = c.plain, i
@@ -139,9 +144,9 @@ func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Sessi
 		}
 		length := d.granter.TrialLengthMS(l, head)
 		k := d.names.kindOfLane(c.kind)
-		whole, narrow := d.overallLimits(q, k), d.partitionLimits(q, k, d.partitionName(l.part.StoredID()))
-		roomAt := max(whole.until, narrow.until)
-		if roomAt > d.state.NowMS+length { // no worker has to stand idle for a rate limit yet
+		overall, perKey := d.overallLimits(q, k), d.partitionLimits(q, k, d.partitionName(l.part.StoredID()))
+		roomAt := max(overall.until, perKey.until)
+		if roomAt > d.state.NowMS+length { // too early to idle a worker: a rate limit ends much later
 			d.wakeForTrials(roomAt - length)
 			return needed
 		}
@@ -155,7 +160,7 @@ func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Sessi
 			d.addHost(s)
 			d.touchSession(s)
 		}
-		if !ready || whole.blocked || narrow.blocked {
+		if !ready || overall.blocked || perKey.blocked {
 			if at := max(s.host.sinceMS+length, roomAt); !ready && at > d.state.NowMS {
 				d.wakeForTrials(at)
 			} else if roomAt > d.state.NowMS {
@@ -170,7 +175,8 @@ func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Sessi
 }
 
 // chooseHost picks the session for the next trial of a kind: one that is ready for it, or else one
-// that is reserved already, or else the least loaded. It returns nil if no more may host a trial.
+// that is already reserved, or else the least loaded. It returns nil if no session may host another
+// trial.
 func (d *Dispatcher) chooseHost(q *Queue, kind uint32, lengthMS int64) (host *SlotGroup, ready bool) {
 	d.work.Visits += len(q.slotGroups)
 	workers, trials := 0, 0

@@ -13,23 +13,24 @@ import (
 )
 
 const (
-	// laneWindow is the minimum number of a lane's tasks that a read brings into memory.
+	// laneWindow is how many of a lane's tasks are read into memory at a time.
 	laneWindow = 256
-	// laneWindowSmall is the same for the lane of a fairness key, of which there can be a million.
+	// laneWindowSmall replaces laneWindow for keyed lanes, of which there can be a million.
 	laneWindowSmall = 8
 )
 
 // class groups the lanes of one task kind, pinned version and priority in a queue: the plain lane
-// for tasks without a fairness key, and one lane for each key.
+// for tasks without a fairness key, and one keyed lane for each key.
 //
-// A grant must not visit a million lanes. So the keyed lanes that wait only for a slot are in two
-// trees: by their partition's tag, which is the order of service, and by place, because the oldest
-// task sets the urgency of the class. A throttled lane is in neither (park).
+// A grant must not visit a million lanes, so the keyed lanes that wait only for a slot are in two
+// trees. byTag orders them by their partition's tag, which is the order of service. byPlace orders
+// them by their first task, because the oldest task determines the aging of the class. A throttled
+// lane is in neither tree (see park).
 type class struct {
 	queue, kind uint32
 	priority    uint8
 	plain       *Lane
-	keyed       map[uint64]*Lane // by partition; nil until there is one
+	keyed       map[uint64]*Lane // by partition ID; nil until there is one
 	byTag       ordered.Set[*Lane]
 	byPlace     ordered.Set[*Lane]
 	indexed     *indexedClass // nil unless its queue has a classIndex
@@ -40,14 +41,15 @@ type classKey struct {
 	prio uint8
 }
 
-// Lane is the runnable tasks of one class and fairness key, oldest first. Queues are split by kind
-// so that a task which no worker offers never blocks others.
+// Lane holds the runnable tasks of one class and fairness key, oldest first. Queues are split by
+// kind so that a task which no worker offers never blocks others.
 type Lane struct {
 	*class
-	part   *Partition // nil: ""
+	part   *Partition // nil for the plain lane
 	window *window.Window
 
-	// A keyed lane is in the trees, under head and tag, while it has a task and is not parked.
+	// A keyed lane is in its class's trees while it has a task and is not parked. head and tag are
+	// its sort keys there.
 
 	inTrees bool
 	head    window.Item
@@ -55,7 +57,8 @@ type Lane struct {
 	parked  *wakeup
 }
 
-// LanePlace is where a task or a group is in its lane.
+// LanePlace identifies a lane, and the position of a task or group in it. Kind is a lane kind (see
+// KindBits), and Part is a partition ID.
 type LanePlace struct {
 	Queue, Kind uint32
 	Part        uint64
@@ -63,6 +66,7 @@ type LanePlace struct {
 	Seq         uint64
 }
 
+// Key returns the key of the runnable entry for a shard at this place.
 func (p LanePlace) Key(shard uint64) []byte {
 	return record.KeyRunnable(p.Queue, p.Kind, p.Part, p.Priority, p.Seq, shard)
 }
@@ -70,7 +74,7 @@ func (p LanePlace) Key(shard uint64) []byte {
 // Partition returns the lane's partition, which is nil for tasks without a fairness key.
 func (l *Lane) Partition() *Partition { return l.part }
 
-// Place returns the place in the lane that has a sequence number.
+// Place returns the LanePlace of a sequence number in this lane.
 func (l *Lane) Place(seq uint64) LanePlace {
 	return LanePlace{Queue: l.queue, Kind: l.kind, Part: l.part.StoredID(), Priority: l.priority, Seq: seq}
 }
@@ -99,7 +103,8 @@ func (d *Dispatcher) ensureClass(q *Queue, kind uint32, prio uint8) *class {
 	return c
 }
 
-// freeNodes is shared by the small trees: each would keep a list of its own.
+// freeNodes is the B-tree free list that the windows of all keyed lanes share. Otherwise each would
+// allocate its own.
 var freeNodes = btree.NewFreeListG[window.Item](1024)
 
 // ensureLane returns the lane of a partition, which it creates if necessary.
@@ -133,9 +138,9 @@ func (l *Lane) first(d *Dispatcher) (window.Item, bool) {
 	return l.window.First(func(after window.Item, n int) []window.Item { return d.granter.ReadLane(l, after, n) })
 }
 
-// PrepareEnqueue returns the lane for a task that becomes runnable, and counts the task for fairness.
-// The caller then stores the task's key, and calls Enqueue. The key must not be stored earlier,
-// because this may read lanes.
+// PrepareEnqueue returns the lane for a task that becomes runnable, and counts the task for
+// fairness. The caller then stores the task's key, and calls Enqueue. The key must not be stored
+// earlier, because this may read lanes.
 func (d *Dispatcher) PrepareEnqueue(q *Queue, kind uint32, prio uint8, p *Partition) *Lane {
 	l := d.ensureClass(q, kind, prio).ensureLane(p)
 	d.addWaiting(q, p)
@@ -186,8 +191,8 @@ func (d *Dispatcher) removeFromWindow(at LanePlace, ref record.TaskRef) *Lane {
 }
 
 // CountForPrefetch counts a task or group that enters (delta 1) or leaves (-1) a lane of a queue.
-// noPrefetch says that it has to start when it is granted. When the last task that prevents
-// prefetching leaves, the others may be prefetched again.
+// noPrefetch means that it must start when it is granted. When a task that prevented prefetching
+// leaves, the queue is marked, because the others may be prefetched again.
 func (d *Dispatcher) CountForPrefetch(q *Queue, kind uint32, noPrefetch bool, delta int64) {
 	if noPrefetch {
 		q.noPrefetchTasks = uint64(int64(q.noPrefetchTasks) + delta)
@@ -201,8 +206,8 @@ func (d *Dispatcher) CountForPrefetch(q *Queue, kind uint32, noPrefetch bool, de
 // NoPrefetchCount returns the number of runnable tasks and groups that must not be prefetched.
 func (q *Queue) NoPrefetchCount() uint64 { return q.noPrefetchTasks }
 
-// reposition repositions a keyed lane after its head or its tag has changed, or drops it if it is
-// empty.
+// reposition updates a keyed lane in the trees after its head or its tag has changed, or deletes
+// the lane if it is empty.
 func (d *Dispatcher) reposition(l *Lane) {
 	head, ok := l.first(d)
 	if !ok {
@@ -218,7 +223,6 @@ func (d *Dispatcher) reposition(l *Lane) {
 	}
 }
 
-// addToTrees puts a lane into the trees of its class.
 func (l *Lane) addToTrees(head window.Item) {
 	l.inTrees, l.head, l.tag = true, head, l.part.Tag
 	l.byTag.ReplaceOrInsert(l)
@@ -226,7 +230,6 @@ func (l *Lane) addToTrees(head window.Item) {
 	l.touch()
 }
 
-// removeFromTrees removes a lane from the trees of its class.
 func (l *Lane) removeFromTrees() {
 	if l.inTrees {
 		l.byTag.Delete(l)

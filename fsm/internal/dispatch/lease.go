@@ -13,9 +13,9 @@ type Lease struct {
 	Ref     record.TaskRef
 	Queue   uint32
 	Kind    uint32
-	Part    uint64 // partition; 0 = ""
-	Revoked bool   // the attempt is over: only the slot is still taken
-	Cause   string
+	Part    uint64 // partition ID; 0: no fairness key
+	Revoked bool   // the attempt is void, but still occupies its slot
+	Cause   string // why it was revoked
 
 	GrantedMS int64
 	LimitMS   int64 // when the attempt times out; 0 = never
@@ -56,7 +56,8 @@ func DecodeLease(b []byte) *Lease {
 	return l
 }
 
-// MarkDirty notes that the next commit has to write the lease, and reports whether that is new.
+// MarkDirty notes that the next commit has to write the lease, and reports whether the lease was
+// clean before.
 func (l *Lease) MarkDirty() (first bool) {
 	first = !l.dirty
 	l.dirty = true
@@ -76,12 +77,13 @@ func (l *Lease) Ended() bool { return l.ended }
 // range that has not been split.
 func (s *Session) Lease(f record.Fence) *Lease { return s.leases[f] }
 
-// Fences lists a session's leases in the order of their fences.
+// Fences returns the fencing tokens of the session's leases in ascending order.
 func (s *Session) Fences() []record.Fence {
 	return slices.SortedFunc(maps.Keys(s.leases), record.Fence.Compare)
 }
 
-// LeaseCount returns the number of leases of all sessions, including revoked ones and those in ranges.
+// LeaseCount returns the number of leases of all sessions, including revoked ones and those in
+// ranges.
 func (d *Dispatcher) LeaseCount() int { return d.leaseCount }
 
 // AddLease takes a slot for a new lease, and counts it for fairness and in the limits.
@@ -102,7 +104,7 @@ func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Part
 	d.acquireLimits(q, l.Kind, name)
 }
 
-// RemoveLease is the inverse of AddLease.
+// RemoveLease ends a lease, and frees its slot and its share of the concurrency limits.
 func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 	l.ended = true
 	delete(s.leases, f)
@@ -144,7 +146,8 @@ func (d *Dispatcher) RemoveRangeLeases(s *Session, queue, n uint32) {
 	d.Look(q)
 }
 
-// AdoptLease gives the session a lease of a range that is being split. AddRangeLeases has counted it.
+// AdoptLease adds a lease from a range that is being split to the session. AddRangeLeases has
+// already counted it.
 func (s *Session) AdoptLease(f record.Fence, l *Lease) { s.leases[f] = l }
 
 // HeldLease is a lease with its session and its fencing token.

@@ -15,12 +15,12 @@ type Limit struct {
 	Namespace string
 	Scope     fsmpb.LimitScope
 	Name      string
-	Per       bool // each partition has its own n
+	Per       bool // N applies to each fairness key separately
 	Kind      fsmpb.LimitKind
 	N, Burst  uint64
 	Period    int64 // ms
 
-	States map[string]*Limiter // what it has counted, by partition; derived, or stored apart
+	States map[string]*Limiter // by fairness key, or under "" unless Per; not in the limit's record
 }
 
 func (l *Limit) Encode() []byte {
@@ -46,12 +46,12 @@ func DecodeLimit(id uint32, b []byte) *Limit {
 	return l
 }
 
-// Same reports whether c names this limit.
+// Same reports whether c identifies this limit. It does not compare N, Period and Burst.
 func (l *Limit) Same(c *fsmpb.Limit) bool {
 	return l.Namespace == c.Namespace && l.Scope == c.Scope && l.Name == c.Name && l.Per == c.PerPartition && l.Kind == c.Kind
 }
 
-// limitByID finds a limit by its number.
+// limitByID returns the limit with an ID, or nil.
 func (d *Dispatcher) limitByID(id uint32) *Limit {
 	i, ok := slices.BinarySearchFunc(d.Limits, id, func(l *Limit, id uint32) int { return cmp.Compare(l.ID, id) })
 	if !ok {
@@ -86,6 +86,7 @@ func (d *Dispatcher) AddLimit(l *Limit) {
 	d.epoch++
 }
 
+// RemoveLimit is the inverse of AddLimit.
 func (d *Dispatcher) RemoveLimit(l *Limit) {
 	cut := func(all []*Limit) []*Limit { return slices.DeleteFunc(all, func(x *Limit) bool { return x == l }) }
 	d.Limits = cut(d.Limits)
@@ -114,7 +115,7 @@ func (d *Dispatcher) LimitChanged(l *Limit) {
 	}
 }
 
-// Bounds reports whether a limit applies to a task of a queue and a kind.
+// Bounds reports whether the limit applies to the tasks of kind k in queue q.
 func (l *Limit) Bounds(q *Queue, k *Kind) bool {
 	if q.Namespace != l.Namespace {
 		return false
@@ -168,7 +169,8 @@ func (d *Dispatcher) CountHeld(l *Limit) {
 	}
 }
 
-// countLoadedLease counts a lease in the concurrency limits that apply to it.
+// countLoadedLease counts a lease that was loaded from the store in the concurrency limits that
+// apply to it.
 func (d *Dispatcher) countLoadedLease(l *Lease) {
 	for _, all := range [][]*Limit{d.names.Queues[l.Queue].limits, d.names.Kinds[l.Kind].limits} {
 		for _, x := range all {
@@ -189,7 +191,8 @@ func (d *Dispatcher) acquireLimits(q *Queue, kind uint32, partition string) {
 	}
 }
 
-// releaseLimits counts the end of a lease, and wakes what waited for it.
+// releaseLimits removes an ended lease from the concurrency limits, and wakes the lanes that they
+// throttled.
 func (d *Dispatcher) releaseLimits(q *Queue, l *Lease) {
 	k := d.names.Kinds[l.Kind]
 	if len(q.limits)+len(k.limits) == 0 {
@@ -216,8 +219,9 @@ func (d *Dispatcher) releaseConcurrency(s *Limiter) {
 	if s.Held == 0 {
 		delete(s.limit.States, s.Name)
 	}
-	// Plain lanes are never parked, so their queues are marked here. There may be very many queues:
-	// only a limit that was full has throttled any, and only those with a task and a worker.
+	// Plain lanes are never parked, so their queues must be marked here. There may be very many
+	// queues, so this is done only if the limit was full, and only for queues with a task and a
+	// worker.
 	if s.Name == "" && s.limit.Scope != fsmpb.LimitScope_LIMIT_SCOPE_QUEUE && s.Held+1 == s.limit.N {
 		queues := d.queuesOf(s.limit)
 		d.work.Visits += len(queues)
@@ -240,21 +244,24 @@ func (d *Dispatcher) Throttled(q *Queue, kind uint32, part uint64) bool {
 	return d.overallLimits(q, k).blocked || d.partitionLimits(q, k, d.partitionName(part)).blocked
 }
 
-// blockage describes limits without room: until a time, or until a lease ends.
+// blockage says whether limits block a grant, and for how long: until a time, or until a lease
+// ends.
 type blockage struct {
 	blocked bool
-	until   int64    // the latest time of those that end by time
-	limiter *Limiter // one that ends with a lease
+	until   int64    // when the last of the full rate limits and pauses allows a grant
+	limiter *Limiter // a full concurrency limiter, or nil
 }
 
-// overallLimits reports which overall limits of a queue and a kind are full.
+// overallLimits returns the blockage from the limits of a queue and a kind that apply across
+// fairness keys.
 func (d *Dispatcher) overallLimits(q *Queue, k *Kind) (f blockage) {
 	f.add(q.limits, false, "", d.state.NowMS)
 	f.add(k.limits, false, "", d.state.NowMS)
 	return f
 }
 
-// partitionLimits reports which limits of one fairness key are full, including a handler's pause.
+// partitionLimits returns the blockage from the limits for one fairness key, including a pause that
+// a handler requested.
 func (d *Dispatcher) partitionLimits(q *Queue, k *Kind, partition string) (f blockage) {
 	f.add(q.limits, true, partition, d.state.NowMS)
 	f.add(k.limits, true, partition, d.state.NowMS)

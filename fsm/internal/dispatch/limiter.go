@@ -9,27 +9,30 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Limiter is the state of a limit, overall or for one fairness key. It is removed when a new one
-// would allow the same (expire).
+// Limiter is the state of a limit, overall or for one fairness key. It is deleted once it is
+// equivalent to a new one (see ExpireLimiters and releaseConcurrency).
 type Limiter struct {
 	limit *Limit
-	Name  string // of the partition; "" also for the whole
+	Name  string // the fairness key; "" also for an overall limit
 
-	// RATE: the theoretical arrival time of the next attempt (GCRA), in units of 1/n ms, so that a rate
-	// that does not divide the period is exact; n as it was when tat was computed.
+	// For a RATE limit, Tat is the theoretical arrival time of the next attempt (GCRA). Its unit is
+	// 1/N ms, which is exact even if the rate does not divide the period. N is Limit.N at the time
+	// when Tat was computed.
 	Tat, N uint64
 
-	// WINDOW: when attempts began, oldest first, and how many in all.
+	// For a WINDOW limit, Times counts attempts by their start time, oldest first, and Total is
+	// their sum.
 	Times []WindowBucket
 	Total uint64
 
-	// CONCURRENCY: leases. Derived from them, not stored.
+	// For a CONCURRENCY limit, Held is the number of leases. It is derived from them, not stored.
 	Held   uint64
-	parked []*wakeup // lanes that wait for one of them to end
+	parked []*wakeup // lanes that wait for one of those leases to end
 
-	Expires int64 // RATE, WINDOW
+	Expires int64 // when a RATE or WINDOW limiter is deleted
 }
 
+// WindowBucket counts the attempts that started in one millisecond.
 type WindowBucket struct {
 	Ms int64
 	N  uint64
@@ -51,7 +54,8 @@ func DecodeRate(b []byte) (tat, n uint64) {
 
 func DecodeWindowCount(b []byte) uint64 { return record.DecodeCount("window", b) }
 
-// Room reports whether one more attempt may begin now; else when, or 0 when a lease has to end.
+// Room reports whether one more attempt may start now. If not, until is the time when it may, or 0
+// if a lease has to end first.
 func (s *Limiter) Room(now int64) (ok bool, until int64) {
 	switch s.limit.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
@@ -67,11 +71,13 @@ func (s *Limiter) Room(now int64) (ok bool, until int64) {
 	return false, int64(ceilDiv(tat-slack, s.limit.N))
 }
 
-// maxArrival caps a theoretical arrival time at the largest clock in units of the largest n. A used
-// burst can lie centuries ahead, and further after n has changed.
+// maxArrival caps a theoretical arrival time, to prevent overflow. It is the largest cappedTime
+// multiplied by the largest Limit.N. After a burst the arrival time can lie centuries ahead, and
+// further still if N changes.
 const maxArrival = 1 << 63
 
-// arrival is the theoretical arrival time in units of the limit's present n, not before now.
+// arrival returns the theoretical arrival time, converted to the limit's current N. It is never
+// earlier than now.
 func (s *Limiter) arrival(now int64) uint64 {
 	tat := s.Tat
 	if s.N != s.limit.N && s.N > 0 {
@@ -88,8 +94,9 @@ func (s *Limiter) arrival(now int64) uint64 {
 	return max(min(tat, maxArrival), cappedTime(now)*s.limit.N)
 }
 
-// ApplyRaisedRate applies a raised rate at once, by capping the debt at one burst. Otherwise, after
-// one an hour, the next attempt could be an hour away whatever the new rate.
+// ApplyRaisedRate applies a raised rate at once, by capping the limiter's debt at one burst.
+// Otherwise, after a rate of one per hour, the next attempt could be an hour away whatever the new
+// rate.
 func (d *Dispatcher) ApplyRaisedRate(s *Limiter) {
 	spent := cappedTime(d.state.NowMS)*s.limit.N + s.limit.Burst*uint64(s.limit.Period)
 	if s.arrival(d.state.NowMS) <= spent {
@@ -121,7 +128,7 @@ func (s *Limiter) roomInWindow(now int64) (ok bool, until int64) {
 	return true, 0
 }
 
-// countAttempt counts an attempt that begins now.
+// countAttempt counts an attempt that starts now in a limiter.
 func (d *Dispatcher) countAttempt(s *Limiter) {
 	switch s.limit.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
@@ -149,7 +156,8 @@ func (d *Dispatcher) countAttempt(s *Limiter) {
 	d.SetExpiry(s)
 }
 
-// Expiry is the time at which a limiter, or with Limit 0 the pause of a kind, is removed.
+// Expiry schedules the deletion of a limiter or, if Limit is 0, of the pause of a kind. Name is the
+// fairness key.
 type Expiry struct {
 	At          int64
 	Limit, kind uint32
@@ -162,6 +170,7 @@ func newExpiries() ordered.Set[Expiry] {
 	})
 }
 
+// SetExpiry schedules the deletion of a RATE or WINDOW limiter for when it stops having any effect.
 func (d *Dispatcher) SetExpiry(s *Limiter) {
 	if s.Expires > 0 {
 		d.Expiries.Delete(Expiry{At: s.Expires, Limit: s.limit.ID, Name: s.Name})
@@ -174,10 +183,11 @@ func (d *Dispatcher) SetExpiry(s *Limiter) {
 	d.Expiries.ReplaceOrInsert(Expiry{At: s.Expires, Limit: s.limit.ID, Name: s.Name})
 }
 
-// maxExpiries limits what one entry removes.
+// maxExpiries limits how many expired records one entry deletes.
 const maxExpiries = 1000
 
-// ExpireLimiters removes limiters that would allow what a fresh one does, and pauses that are over.
+// ExpireLimiters deletes the limiters that have become equivalent to new ones, and the pauses that
+// have ended.
 func (d *Dispatcher) ExpireLimiters() {
 	for n := 0; n < maxExpiries; n++ {
 		e, ok := d.Expiries.Min()

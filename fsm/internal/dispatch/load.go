@@ -62,7 +62,7 @@ func (d *Dispatcher) loadLimits(from storedState) {
 	}
 }
 
-// loadSettings reads all of them; there are at most as many as queues.
+// loadSettings reads the settings of the cluster and of all queues.
 func (d *Dispatcher) loadSettings(from storedState) {
 	for k, v := range from.ScanTag(record.TagControl) {
 		c := DecodeQueueSettings(append([]byte(nil), v...))
@@ -92,7 +92,8 @@ func (d *Dispatcher) loadSessions(from storedState) {
 	}
 }
 
-// loadLanes finds the lanes by jumping from the head of each to the next.
+// loadLanes rebuilds the lanes. It reads only the first task of each, and then seeks to the next
+// lane.
 func (d *Dispatcher) loadLanes(from storedState) {
 	it := from.Iter([]byte{record.TagRunnable}, []byte{record.TagRunnable + 1})
 	defer func() { record.Must(it.Close()) }()

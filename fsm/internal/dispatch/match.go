@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 )
 
-// Look marks a queue in which a slot or a task has become available. The mark only narrows the
-// search: a restarted replica marks all queues and makes the same grants.
+// Look marks a queue for the next dispatch, because a slot or a task has become available in it.
+// Marks are only an optimization: a restarted replica marks all queues and makes the same grants.
 func (d *Dispatcher) Look(q *Queue) {
 	d.work.Visits++
 	d.newlyMarked = append(d.newlyMarked, q.ID)
@@ -22,9 +22,9 @@ func (d *Dispatcher) Look(q *Queue) {
 // MarkedQueues returns the number of queues that the next dispatch examines.
 func (d *Dispatcher) MarkedQueues() int { return len(d.marked) }
 
-// match gives runnable tasks to free slots. Before an entry, no task waits that a free slot could
-// run, except those beyond maxGrants, so only marked queues are examined. Dedicated slots are filled
-// first, because shared slots can take what they cannot.
+// match grants runnable tasks to free slots. After each entry, no waiting task could run in a free
+// slot, unless the entry reached its grant limit, so only marked queues need to be examined.
+// Dedicated slots are filled first, because shared slots can also serve other queues.
 func (d *Dispatcher) match() {
 	d.wakeDue()
 	d.trialWakeMS = 0
@@ -44,7 +44,7 @@ func (d *Dispatcher) match() {
 			return
 		}
 		if len(d.newlyMarked) == 0 {
-			break // a grant made no other task runnable
+			break // this round marked no further queue
 		}
 	}
 	for _, id := range d.marked {
@@ -56,7 +56,8 @@ func (d *Dispatcher) match() {
 	d.marked = d.marked[:0]
 }
 
-// matchDedicated fills the dedicated slots of each queue. It returns false at the entry's grant limit.
+// matchDedicated fills the dedicated slots of each marked queue. It returns false at the entry's
+// grant limit.
 func (d *Dispatcher) matchDedicated() bool {
 	for last := uint32(0); ; {
 		i, found := slices.BinarySearch(d.marked, last+1)
@@ -90,11 +91,11 @@ func (d *Dispatcher) matchQueue(q *Queue) bool {
 	return true
 }
 
-// matchAcrossQueues replaces matchDedicated when limits span queues. It serves the oldest task of all queues
-// first: otherwise the first queue would always use up such a limit.
+// matchAcrossQueues replaces matchDedicated when limits span queues. It serves the oldest task of
+// all queues first: otherwise the first queue would always use up such a limit.
 func (d *Dispatcher) matchAcrossQueues() bool {
 	picks := make(map[uint32]pick)
-	var ids []uint32 // that have, or had, a pick
+	var ids []uint32 // queues that have or had a pick, ascending
 	look := func(id uint32) {
 		q := d.names.Queues[id]
 		l, i, g := d.choose(q, d.freeSlots(q))
@@ -132,7 +133,8 @@ func (d *Dispatcher) matchAcrossQueues() bool {
 		d.newlyMarked = d.newlyMarked[:0]
 		d.granter.Grant(l, best.head, best.slots)
 		look(queue)
-		if space := d.names.Queues[queue].Space; len(kind.limits) > 0 || space.atLeaseLimit() { // what it allows may be taken now
+		// the grant may have filled a limit of other queues
+		if space := d.names.Queues[queue].Space; len(kind.limits) > 0 || space.atLeaseLimit() {
 			for _, id := range ids {
 				if _, ok := picks[id]; ok && id != queue && (kind.waitsIn(id) || d.names.Queues[id].Space == space) {
 					look(id)
@@ -151,7 +153,8 @@ func (k *Kind) waitsIn(queue uint32) bool {
 	return found
 }
 
-// freeSlots lists the sessions with a free slot of the queue's own, by id. The slice is reused.
+// freeSlots returns the queue's dedicated slot groups that can take another lease, by session ID.
+// The slice is reused.
 func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
 	d.free = d.free[:0]
 	d.work.Visits += len(q.slotGroups)
@@ -163,8 +166,9 @@ func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
 	return d.free
 }
 
-// mostFree chooses the session with the most idle slots, then the most prefetch room, then the
-// oldest. So no task waits in one worker while another has an idle slot.
+// mostFree chooses the slot group for a task of a lane kind: the one with the most idle slots, then
+// the most prefetch capacity, then the oldest session. So no task waits in one worker while another
+// has an idle slot.
 func mostFree(free []*SlotGroup, kind uint32, prefetch bool) *SlotGroup {
 	var best *SlotGroup
 	for _, g := range free {
@@ -176,13 +180,16 @@ func mostFree(free []*SlotGroup, kind uint32, prefetch bool) *SlotGroup {
 	return best
 }
 
-// accepts reports whether a group with room may get a task, given whether its queue allows prefetch.
+// accepts reports whether a slot group with free capacity may get a task, given whether its queue
+// allows prefetch.
 func (g *SlotGroup) accepts(prefetch bool) bool {
 	return prefetch || g.Session.Shared > 0 || g.idle() > 0
 }
 
-// ChooseForSpeculation chooses the session with the most idle slots, then the oldest. What makes an item slow is often its worker: that one gets the
-// copy only if there is no other.
+// ChooseForSpeculation chooses the slot group for a speculative attempt: the one with the most idle
+// slots, then the oldest session. It returns nil if none is idle. An item is often slow because of
+// its worker, so the session holder, which runs the first attempt, is chosen only if no other
+// offers the kind.
 func (d *Dispatcher) ChooseForSpeculation(q *Queue, kind uint32, holder uint64) *SlotGroup {
 	var best, same *SlotGroup
 	others, most := false, uint32(0)

@@ -2,7 +2,8 @@ package dispatch
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// pauseKey names a kind of task in one partition.
+// pauseKey identifies a pause, which stops the grants of one task kind for one fairness key after a
+// handler has reported a rate limit.
 type pauseKey struct {
 	kind      uint32
 	partition string
@@ -31,7 +32,7 @@ func (d *Dispatcher) PauseKind(kind uint32, part uint64, until int64) {
 	}
 }
 
-// setPause replaces the end of a pause; old is 0 when there is none.
+// setPause moves the end of a pause from old to until. old is 0 for a new pause.
 func (d *Dispatcher) setPause(key pauseKey, old, until int64) {
 	if old > 0 {
 		d.Expiries.Delete(Expiry{At: old, kind: key.kind, Name: key.partition})

@@ -6,21 +6,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A worker may say which version of its tasks it runs, and a job may be bound to one: then no other worker gets its tasks. They wait in
-// lanes of their own, whose number is that of the kind with that of the version above it.
+// A worker may declare which version of its tasks it runs, and a job may be pinned to a version, so
+// that only workers of that version get its tasks. Those tasks wait in separate lanes.
 //
-// The naive way, a kind for each task of each version, fills the table of names, which only grows, with every release that people make. So a
-// version has a number only while unfinished jobs are bound to it.
+// A separate kind for each version of each task would add to the registry with every deployment,
+// and kinds are never deleted. Instead, a version has an ID only while unfinished jobs are pinned
+// to it.
 
 const (
-	KindBits = 17 // of a lane's number: more than MaxNames
+	// KindBits is the number of low bits of a lane kind that hold the kind ID; they are enough for
+	// MaxNames. The bits above them hold the ID of the pinned version, and the top bit is
+	// laneTrial.
+	KindBits = 17
 	kindMask = 1<<KindBits - 1
 
-	// MaxPinnedVersions is how many versions jobs may be bound to at a time.
+	// MaxPinnedVersions limits how many versions jobs may be pinned to at a time.
 	MaxPinnedVersions = 10_000
 )
 
-// PinnedVersion is a version of tasks that unfinished jobs are bound to.
+// PinnedVersion is a worker version that unfinished jobs are pinned to.
 type PinnedVersion struct {
 	ID        uint32
 	Namespace string
@@ -48,10 +52,10 @@ func keyPinnedVersion(id uint32) []byte {
 	return record.BigEndian.AppendUint32(record.NewKey(record.TagBound), id)
 }
 
-// kindOfLane is the kind of the tasks of a lane.
+// kindOfLane returns the task kind of a lane kind.
 func (n *Registry) kindOfLane(lane uint32) *Kind { return n.Kinds[lane&kindMask] }
 
-// offersLane reports whether a session may get tasks of a lane.
+// offersLane reports whether the session runs the task kind and the version of a lane kind.
 func (s *Session) offersLane(lane uint32) bool {
 	v := lane >> KindBits
 	return (v == 0 || v == s.pinID) && s.kindIDs[lane&kindMask]
@@ -72,7 +76,8 @@ func (n *Registry) touchPin(b *PinnedVersion) {
 	}
 }
 
-// flushPins writes the changed ones. A number may have gone and been given again meanwhile.
+// flushPins writes the changed versions. It looks each up by ID, because the ID may have been freed
+// and reused since it was marked.
 func (n *Registry) flushPins(t recordWriter) {
 	for _, b := range n.dirtyPins {
 		b.dirty = false
@@ -93,8 +98,8 @@ func (n *Registry) PinID(namespace, version string) uint32 {
 // PinCount returns the number of versions that unfinished jobs are pinned to.
 func (n *Registry) PinCount() int { return len(n.pinIDs) }
 
-// AddPin gives a version that has no ID the lowest free one, and returns it. The caller counts the
-// first job with Pin.
+// AddPin assigns the lowest free ID to a version that has none, and returns the ID. The caller
+// counts the first job with Pin.
 func (d *Dispatcher) AddPin(namespace, version string) uint32 {
 	n := d.names
 	b := &PinnedVersion{ID: uint32(len(n.pins)), Namespace: namespace, Name: version}
@@ -119,7 +124,7 @@ func (d *Dispatcher) Pin(id uint32) {
 	d.names.touchPin(b)
 }
 
-// Unpin counts one job less. The last one frees the ID.
+// Unpin is the inverse of Pin. Unpinning the last job frees the ID.
 func (d *Dispatcher) Unpin(id uint32) {
 	n := d.names
 	b := n.pins[id]

@@ -7,38 +7,38 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Queue is a named lane in a namespace. A task waits in exactly one.
+// Queue is a named task queue in a namespace. Every task belongs to exactly one.
 type Queue struct {
 	ID              uint32
 	Namespace       string
-	Space           *NamespaceUsage // of the namespace; derived
+	Space           *NamespaceUsage // the usage of its namespace; not stored
 	Name            string
-	Pending         uint64            // runnable tasks, the waiting shards of groups included
-	Started         uint64            // leases
-	noPrefetchTasks uint64            // of the runnable tasks and groups, those that have to begin when they are granted (job/plan.go)
-	Paused          bool              // grants nothing
-	AgeingMS        int64             // 0 = default, -1 = off
-	Weights         map[string]uint32 // of partitions; absent = 1
-	VirtualTime     uint64            // the virtual time of its partitions' fairness (fairness.go)
-	Tag             uint64            // the tag of the partition ""
-	Live            Usage             // unfinished jobs
-	Ended           [len(EndedStates)]Usage
+	Pending         uint64                  // runnable tasks, including the waiting shards of groups
+	Started         uint64                  // leased tasks
+	noPrefetchTasks uint64                  // runnable tasks and groups that must not be prefetched (job/plan.go)
+	Paused          bool                    // no tasks are granted
+	AgeingMS        int64                   // 0 = default, -1 = off
+	Weights         map[string]uint32       // by fairness key; absent = 1
+	VirtualTime     uint64                  // for fair queueing; see Partition
+	Tag             uint64                  // Partition.Tag for tasks without a fairness key
+	Live            Usage                   // unfinished jobs
+	Ended           [len(EndedStates)]Usage // ended jobs that are still stored
 	dirty           bool
 
-	Control *QueueSettings // a record of its own; nil: nothing is set
+	Control *QueueSettings // stored in a separate record; nil: nothing is set
 
-	// What follows is derived.
+	// The remaining fields are not stored.
 
-	limits     []*Limit              // of scope QUEUE, by id
+	limits     []*Limit              // the limits of the queue and its namespace, by ID
 	classes    []*class              // by kind and priority, ascending
 	index      *classIndex           // nil while there are few classes
-	partitions map[string]*Partition // named ones that have tasks
-	slotGroups []*SlotGroup          // of live sessions, by session id, ascending
-	marked     bool                  // something may be granted
-	parked     []*wakeup             // lanes that limits hold back
-	wakeMS     int64                 // when limits that hold back whole classes have room, as far as match has seen; 0 = none does
-	wake       *wakeup               // that, once match is done with the queue
-	grants     uint64                // leases since the machine was opened
+	partitions map[string]*Partition // by fairness key; only those that have tasks
+	slotGroups []*SlotGroup          // of live sessions, by session ID
+	marked     bool                  // it is in Dispatcher.marked
+	parked     []*wakeup             // its throttled lanes
+	wakeMS     int64                 // during match: when a throttled class can next be served; 0: none
+	wake       *wakeup               // the wakeup that match scheduled for wakeMS
+	grants     uint64                // leases granted since the machine was opened
 }
 
 func (q *Queue) Encode() []byte {
@@ -62,7 +62,7 @@ func (q *Queue) Encode() []byte {
 		e.Uint(n.Jobs)
 		e.Uint(n.Bytes)
 	}
-	if q.noPrefetchTasks > 0 { // rare, and later than the rest
+	if q.noPrefetchTasks > 0 { // optional: usually zero, and absent from older records
 		e.Uint(q.noPrefetchTasks)
 	}
 	return e
@@ -94,16 +94,16 @@ func DecodeQueue(id uint32, b []byte) *Queue {
 func (q *Queue) Describe() string { return "queue " + q.Name + " of namespace " + q.Namespace }
 
 const (
-	// DefaultAgeingMS: a waiting task gains one level of priority a minute.
+	// DefaultAgeingMS lets a waiting task gain one priority level per minute.
 	DefaultAgeingMS = 60_000
-	// AgeingOff stands for no ageing: a level takes 34 years.
+	// AgeingOff is an aging period so long, 34 years, that it disables aging.
 	AgeingOff = 1 << 40
 
-	MaxWeight  = 1_000 // of a partition
-	MaxWeights = 1_000 // partitions of a queue that have a weight
+	MaxWeight  = 1_000 // the largest weight of a fairness key
+	MaxWeights = 1_000 // the most fairness keys with a weight in one queue
 )
 
-// Ageing is how long a task waits for one level of priority, in milliseconds.
+// Ageing returns how long a task must wait to gain one priority level, in milliseconds.
 func (q *Queue) Ageing() int64 {
 	switch {
 	case q.AgeingMS < 0:
@@ -114,21 +114,21 @@ func (q *Queue) Ageing() int64 {
 	return q.AgeingMS
 }
 
-// Kind is a task's name, with the types that it is used with.
+// Kind is a task type: a task name in a namespace.
 type Kind struct {
 	ID        uint32
 	Namespace string
 	Name      string
-	Types     string // fingerprint, up to version 1; "" = not known
-	LiveSteps uint64 // steps of unfinished jobs
-	Defaults  []byte // dag.EncodeDefaults of what workers have declared; nil: nothing
+	Types     string // type fingerprint, only in cluster version 1; "" = unknown
+	LiveSteps uint64 // its uses in the steps of unfinished jobs
+	Defaults  []byte // the options that workers declared (dag.EncodeDefaults), or nil
 	dirty     bool
 
-	// What follows is derived.
+	// The remaining fields are not stored.
 
 	sessions uint64   // live sessions that offer it
-	limits   []*Limit // of scope TASK, by id
-	queues   []uint32 // that have a class of it, ascending
+	limits   []*Limit // limits of scope TASK, by ID
+	queues   []uint32 // queues that have a class of this kind, ascending
 }
 
 func (k *Kind) Encode() []byte {

@@ -6,19 +6,20 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// QueueSettings is what an operator has set for a queue, and what is under way for it. Most queues have none.
-// Queue 0 is the cluster, of which only the budget is used.
+// QueueSettings holds what an operator has configured for a queue, and the progress of its purge
+// and retention. Most queues have none. The settings under queue ID 0 are the cluster's, and use
+// only Budget.
 type QueueSettings struct {
-	Draining bool
+	Draining bool // the queue rejects new jobs
 	Budget   Quota
 	Keep     [len(EndedStates)]Retention
 
-	// A purge under way, or the last one.
+	// The remaining fields describe the current purge, or the last one.
 
-	PurgeSeq    uint64 // places up to this are purged; 0: no purge is under way
-	PurgeCursor []byte // the runnable key that it has come to
-	PurgeDue    int64  // when it goes on, unix ms
-	Purged      uint64 // jobs that it has canceled so far
+	PurgeSeq    uint64 // tasks up to this sequence number are purged; 0: no purge is running
+	PurgeCursor []byte // the runnable key that the purge has reached
+	PurgeDue    int64  // when the purge continues, unix ms
+	Purged      uint64 // jobs canceled so far
 }
 
 func (c *QueueSettings) Encode() []byte {
@@ -85,9 +86,11 @@ func (n *Registry) EnsureSettings(q *Queue) *QueueSettings {
 // QueuesWithSettings returns the number of queues that have settings.
 func (n *Registry) QueuesWithSettings() int { return n.withSettings }
 
+// Quota limits a Usage. A zero field means no limit.
 type Quota struct{ Jobs, Bytes uint64 }
 
-// UsedFraction is the larger part of what is bounded.
+// UsedFraction returns the used fraction of the job quota or of the byte quota, whichever is
+// larger.
 func (b *Quota) UsedFraction(used Usage) (part float64) {
 	if b.Jobs > 0 {
 		part = float64(used.Jobs) / float64(b.Jobs)
@@ -98,22 +101,24 @@ func (b *Quota) UsedFraction(used Usage) (part float64) {
 	return part
 }
 
-// Retention bounds the ended jobs of one state.
+// Retention limits the age, number and size of a queue's ended jobs in one state. Limits on number
+// and size need an index of those jobs by end time.
 type Retention struct {
 	AgeMS        int64
 	Count, Bytes uint64
 
-	Due    int64 // when the timer fires that lists or purges, unix ms; 0: nothing to do
-	Listed bool  // all ended jobs are in the index; until then the walk is at cursor
+	Due    int64 // when the timer that indexes or purges fires, unix ms; 0: none is set
+	Listed bool  // the index is complete; until then, indexing has reached Cursor
 	Cursor record.JobID
 	Aside  Usage // jobs that do not count toward the limits because they are still needed
 
-	From int64 // derived: the oldest job in the index ended no earlier
+	From int64 // a lower bound on the end times in the index; not stored
 }
 
 var defaultRetention Retention
 
-// Keep is the bounds for a state's ended jobs. Read only.
+// Keep returns the retention of the queue's jobs that ended in state s. The result must not be
+// modified unless the queue has settings.
 func (q *Queue) Keep(s record.JobState) *Retention {
 	if q.Control == nil {
 		return &defaultRetention
@@ -121,25 +126,30 @@ func (q *Queue) Keep(s record.JobState) *Retention {
 	return &q.Control.Keep[s-record.JobSuccess]
 }
 
-// RetentionMS is how long an ended job of the queue is kept unless it says so itself; 0: the state's default.
+// RetentionMS returns how long the queue keeps jobs that ended in state s, unless a job sets its
+// own retention. 0 means the default for that state.
 func (q *Queue) RetentionMS(s record.JobState) int64 { return q.Keep(s).AgeMS }
 
-// Bounded says that there is a bound for which the jobs must be listed.
+// Bounded reports whether there is a limit on number or size, which needs the index.
 func (k *Retention) Bounded() bool { return k.Count > 0 || k.Bytes > 0 }
 
+// Exceeded reports whether the usage n exceeds the limit on number or size.
 func (k *Retention) Exceeded(n *Usage) bool {
 	return k.over(n, 0, 0)
 }
 
 const (
-	// GraceMS is longer than a client needs to find the next leader and ask again.
+	// GraceMS is how long a job that has just ended is kept regardless of those limits. It is
+	// longer than a client needs to find a new leader and ask for the result again.
 	GraceMS    = 30_000
 	graceBytes = 256 << 20
 )
 
+// GraceJobs and graceBytes are how far jobs in their grace period may exceed the limits.
 var GraceJobs = new(uint64(100_000)) // a variable for tests
 
-// Overfull reports whether there is so much above a bound that not even the grace keeps it.
+// Overfull reports whether the usage n exceeds a limit by so much that the grace period does not
+// apply.
 func (k *Retention) Overfull(n *Usage) bool {
 	return k.over(n, *GraceJobs, graceBytes)
 }

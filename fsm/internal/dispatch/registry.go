@@ -2,13 +2,14 @@ package dispatch
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// Queues and kinds of tasks are named by users and numbered here: keys and records hold the number.
-// All of them are in memory; there are at most MaxNames of each.
+// MaxNames limits the number of queues, and separately of task kinds, because all of them stay in
+// memory.
 var MaxNames = new(100_000) // a variable for tests
 
-// Registry finds queues and kinds by name and by number.
+// Registry assigns IDs to queues, task kinds and pinned versions, and finds them by name and by ID.
+// Keys and records contain the IDs. The maps are keyed by namespace and name.
 type Registry struct {
-	Queues      []*Queue // by id; id 0 is not used
+	Queues      []*Queue // by ID; ID 0 is not used
 	Kinds       []*Kind
 	QueueIDs    map[[2]string]uint32
 	KindIDs     map[[2]string]uint32
@@ -17,12 +18,12 @@ type Registry struct {
 	dirtyKinds  []*Kind
 	dirtyPins   []*PinnedVersion
 
-	pins   []*PinnedVersion // by id; id 0 is not used, nil: free
+	pins   []*PinnedVersion // by ID; ID 0 is not used, and nil marks a free ID
 	pinIDs map[[2]string]uint32
 
-	Total           Usage          // unfinished jobs, and the bytes of all jobs: the sum over the queues
-	ClusterSettings *QueueSettings // of the cluster; nil: none
-	withSettings    int            // queues with a control
+	Total           Usage          // unfinished jobs and the bytes of all jobs, over all queues
+	ClusterSettings *QueueSettings // nil if none are set
+	withSettings    int            // number of queues that have settings
 }
 
 func NewRegistry() Registry {
@@ -33,7 +34,7 @@ func NewRegistry() Registry {
 	}
 }
 
-// EnsureQueue finds a queue or makes it.
+// EnsureQueue returns a queue, which it creates if necessary.
 func (n *Registry) EnsureQueue(namespace, name string) *Queue {
 	if id, ok := n.QueueIDs[[2]string{namespace, name}]; ok {
 		return n.Queues[id]
@@ -44,7 +45,7 @@ func (n *Registry) EnsureQueue(namespace, name string) *Queue {
 	return q
 }
 
-// EnsureKind finds a kind or makes it.
+// EnsureKind returns a kind, which it creates if necessary.
 func (n *Registry) EnsureKind(namespace, name string) *Kind {
 	if id, ok := n.KindIDs[[2]string{namespace, name}]; ok {
 		return n.Kinds[id]
@@ -74,6 +75,7 @@ func (n *Registry) addKind(k *Kind) {
 	n.KindIDs[[2]string{k.Namespace, k.Name}] = k.ID
 }
 
+// TouchQueue marks a queue as dirty, so that Flush writes it.
 func (n *Registry) TouchQueue(q *Queue) {
 	if !q.dirty {
 		q.dirty = true
@@ -81,6 +83,7 @@ func (n *Registry) TouchQueue(q *Queue) {
 	}
 }
 
+// TouchKind marks a kind as dirty, so that Flush writes it.
 func (n *Registry) TouchKind(k *Kind) {
 	if !k.dirty {
 		k.dirty = true
@@ -88,7 +91,7 @@ func (n *Registry) TouchKind(k *Kind) {
 	}
 }
 
-// Flush writes the changed queues and kinds.
+// Flush writes the changed queues, kinds and pinned versions.
 func (n *Registry) Flush(t recordWriter) {
 	for _, q := range n.dirtyQueues {
 		q.dirty = false

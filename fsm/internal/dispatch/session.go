@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	MaxSlots = 10_000 // of a session, in all its queues
+	MaxSlots = 10_000 // the most slots of a session, over all its queues
 )
 
 // Session is a worker's registration. All sessions and leases are in memory; slots limit their
@@ -23,26 +23,26 @@ type Session struct {
 	Labels    map[string]string
 	OpenedMS  int64
 	TtlMS     int64
-	Draining  bool
-	Away      bool // its connection has ended: SetConnected
-	Nonce     []byte
-	Version   string // of its tasks; "": it has not said
+	Draining  bool   // the session gets no more tasks
+	Away      bool   // the worker is disconnected; see SetConnected
+	Nonce     []byte // identifies a repeated OpenSession
+	Version   string // the version of its tasks; "" if it declared none
 
-	Announced      bool  // see Announce
+	Announced      bool  // the worker has sent an Announce command
 	isolate        bool  // if it is lost, its tasks become suspects
-	disconnectedMS int64 // with isolate: when its connection ended
+	disconnectedMS int64 // when it disconnected; set only with isolate
 	host           trialHost
 
 	Shared uint32 // slots that all its queues share; 0 = each queue has its own
-	Strict bool   // shared: the queue of the greatest weight first, always
-	Pass   uint64 // shared, not strict: the virtual time of its queues' turns
+	Strict bool   // with Shared: always serve the queue with the greatest weight first
+	Pass   uint64 // with Shared and not Strict: the virtual time of stride scheduling
 
 	Slots   []*SlotGroup // in the order of the worker's list
-	used    uint32       // leases, revoked ones included
+	used    uint32       // with Shared: its leases, including revoked ones
 	dirty   bool
-	listed  bool // in the list that freeSharedSessions makes
+	listed  bool // temporary mark of freeSharedSessions
 	kindIDs map[uint32]bool
-	pinID   uint32 // the number of its version, while jobs are pinned to it
+	pinID   uint32 // the ID of its version while jobs are pinned to that, or 0
 	leases  map[record.Fence]*Lease
 }
 
@@ -74,7 +74,9 @@ func (s *Session) Encode() []byte {
 		e.Str(s.Labels[k])
 	}
 	extended := s.Announced || s.host.reserved
-	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) { // optional fields, in the order of their introduction
+	// Optional fields follow in the order of their introduction. Each is written only if it or a
+	// later one is set.
+	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) {
 		for _, g := range s.Slots {
 			e.Uint(uint64(g.Prefetch))
 		}
@@ -131,6 +133,7 @@ func DecodeSession(id uint64, b []byte) *Session {
 	return s
 }
 
+// Group returns the session's slots in a queue, or nil if it does not serve the queue.
 func (s *Session) Group(queue uint32) *SlotGroup {
 	for _, g := range s.Slots {
 		if g.Queue == queue {
@@ -140,10 +143,10 @@ func (s *Session) Group(queue uint32) *SlotGroup {
 	return nil
 }
 
-// Resting reports whether a session is granted nothing, except in trials.
+// Resting reports whether the session is excluded from ordinary grants.
 func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.reserved }
 
-// OffersKind reports whether the worker has registered a kind of task, at whatever version.
+// OffersKind reports whether the worker has registered a task kind, regardless of version.
 func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
 
 // SetAnnounced records that the worker has announced itself, and whether it wants crash isolation.
@@ -152,7 +155,8 @@ func (s *Session) SetAnnounced(isolate bool) { s.Announced, s.isolate = true, is
 // Isolates reports whether the tasks of the session become suspects if it is lost.
 func (s *Session) Isolates() bool { return s.isolate }
 
-// LostAtMS estimates when the worker of a lost session died: when its connection ended, or else now.
+// LostAtMS estimates when the worker of a lost session died: when its connection ended, or else
+// now.
 func (s *Session) LostAtMS(now int64) int64 {
 	if s.Away && s.disconnectedMS > 0 {
 		return s.disconnectedMS
@@ -160,19 +164,19 @@ func (s *Session) LostAtMS(now int64) int64 {
 	return now
 }
 
-// SlotGroup is the slots that a session has in one queue.
+// SlotGroup is a session's capacity in one queue.
 type SlotGroup struct {
 	Session *Session
 	Queue   uint32
-	Slots   uint32 // shared: the weight
+	Slots   uint32 // the number of slots or, with Session.Shared, the queue's weight
 	// Prefetch is how many leases the session may hold beyond its slots, for tasks that are shorter
 	// than a round trip to the leader. It is 0 with shared slots.
 	Prefetch uint32
-	Pass     uint64 // shared, not strict: when it is its turn
-	used     uint32 // leases, revoked ones included: the worker is still busy with them
+	Pass     uint64 // the queue's virtual time in stride scheduling; the lowest is served next
+	used     uint32 // leases, including revoked ones, which still occupy the worker
 }
 
-// Free is how many more leases the session may get.
+// Free returns how many more leases the slot group may get, including prefetched ones.
 func (g *SlotGroup) Free() uint32 {
 	if g.Session.Resting() || g.used >= g.Slots+g.Prefetch {
 		return 0
@@ -180,7 +184,7 @@ func (g *SlotGroup) Free() uint32 {
 	return g.Slots + g.Prefetch - g.used
 }
 
-// idle is how many of those would start at once.
+// idle returns the number of unused slots, in which a task would start at once.
 func (g *SlotGroup) idle() uint32 { return g.Slots - min(g.Slots, g.used) }
 
 // Session returns a live session, or nil.
@@ -230,7 +234,7 @@ func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
 	return s
 }
 
-// attach puts a session into memory: its kinds, its slots.
+// attach adds a new or loaded session to the in-memory indexes, and marks its queues.
 func (d *Dispatcher) attach(s *Session) {
 	s.kindIDs = make(map[uint32]bool, len(s.Kinds))
 	s.leases = make(map[record.Fence]*Lease)
@@ -242,11 +246,11 @@ func (d *Dispatcher) attach(s *Session) {
 	}
 	for _, g := range s.Slots {
 		q := d.names.Queues[g.Queue]
-		q.slotGroups = append(q.slotGroups, g) // ids only grow
+		q.slotGroups = append(q.slotGroups, g) // stays sorted, because session IDs only grow
 		d.Look(q)
 	}
 	if s.Shared > 0 {
-		d.sharedSessions = append(d.sharedSessions, s) // ids only grow
+		d.sharedSessions = append(d.sharedSessions, s) // stays sorted, as above
 	}
 	if s.host.reserved {
 		d.addHost(s)
@@ -309,7 +313,7 @@ func (d *Dispatcher) SetPrefetch(g *SlotGroup, tasks uint32) {
 // SaveSession writes the record of a session.
 func (d *Dispatcher) SaveSession(s *Session) { d.records.Set(record.KeySession(s.ID), s.Encode()) }
 
-// touchSession marks a session's record for the end of the entry.
+// touchSession marks a session as dirty, so that it is written at the end of the entry.
 func (d *Dispatcher) touchSession(s *Session) {
 	if !s.dirty {
 		s.dirty = true

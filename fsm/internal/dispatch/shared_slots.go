@@ -7,11 +7,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
-// A session's queues may share its slots. They are then served in proportion to their weights (stride
-// scheduling), or strictly, by descending weight.
+// A session's queues may share its slots. They are then served in proportion to their weights
+// (stride scheduling), or strictly, by descending weight.
 
-// matchShared fills shared slots, starting with the session that has the most free, then the
-// oldest. It returns false at the entry's grant limit.
+// matchShared fills shared slots. Each grant goes to the session with the most free slots, and
+// among equals to the oldest. It returns false at the entry's grant limit.
 func (d *Dispatcher) matchShared() bool {
 	open := d.freeSharedSessions()
 	for len(open) > 0 {
@@ -37,9 +37,9 @@ func (d *Dispatcher) matchShared() bool {
 	return true
 }
 
-// oldestWithShared returns the next task of a session with shared slots if it is ahead of best in
-// line, and best otherwise. Without it, the queues' own slots would use up a limit that queues
-// share before any shared slot is considered.
+// oldestWithShared returns the earliest by place among best and the next tasks of the sessions with
+// shared slots. Without it, dedicated slots would use up a limit that spans queues before any
+// shared slot is considered.
 func (d *Dispatcher) oldestWithShared(best *pick) *pick {
 	for _, s := range d.freeSharedSessions() {
 		if g, l, i := d.nextForShared(s); g != nil {
@@ -51,8 +51,9 @@ func (d *Dispatcher) oldestWithShared(best *pick) *pick {
 	return best
 }
 
-// freeSharedSessions returns the sessions with a free shared slot that serve a marked queue, by ID. Going
-// through all sessions instead would cost 10,000 visits per entry with 40 workers of 250 queues.
+// freeSharedSessions returns the sessions with a free shared slot that serve a marked queue, by ID.
+// Going through all sessions instead would cost 10,000 visits per entry with 40 workers of 250
+// queues.
 func (d *Dispatcher) freeSharedSessions() []*Session {
 	if len(d.sharedSessions) == 0 {
 		return nil
@@ -74,7 +75,8 @@ func (d *Dispatcher) freeSharedSessions() []*Session {
 	return open
 }
 
-// nextForShared chooses what a session with shared slots takes next.
+// nextForShared chooses the next queue and task for a session with shared slots. The slot group is
+// nil if there is none.
 func (d *Dispatcher) nextForShared(s *Session) (*SlotGroup, *Lane, window.Item) {
 	d.work.Visits += len(s.Slots)
 	groups := d.groups[:0]
@@ -98,7 +100,8 @@ func (d *Dispatcher) nextForShared(s *Session) (*SlotGroup, *Lane, window.Item) 
 	return nil, nil, window.Item{}
 }
 
-// useSlot takes a slot for a lease.
+// useSlot takes a slot for a lease. For weighted shared slots it also advances the stride
+// scheduler.
 func (d *Dispatcher) useSlot(g *SlotGroup) {
 	g.used++
 	s := g.Session
@@ -130,6 +133,8 @@ func (d *Dispatcher) FreeSlot(g *SlotGroup) {
 	}
 }
 
+// freeShared returns how many more shared slots may be filled. It is 0 for a session with dedicated
+// slots.
 func (s *Session) freeShared() uint32 {
 	if s.Resting() || s.used >= s.Shared {
 		return 0

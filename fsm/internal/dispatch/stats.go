@@ -9,17 +9,19 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
-// Throttle is what holds back the waiting tasks of a route and partition, as memory has it.
+// Throttle describes what is delaying the waiting tasks of one route and fairness key. Held is true
+// if a limit or a handler's pause is.
 type Throttle struct {
 	Held    bool
 	Limit   *fsmpb.Limit // nil: a handler has reported a rate limit
-	UntilMS int64        // when there is room, unix ms; 0: when a lease ends
+	UntilMS int64        // wall time at which it ends, unix ms; 0: when a lease ends
 	// PerPartition is false if the answer is the same for every partition.
 	PerPartition bool
 	QueuePaused  bool
 }
 
-// ThrottleOf reports which limit holds back a task. Of several, it is the one that lasts longest.
+// ThrottleOf reports which limit throttles the tasks of a route and a fairness key. If several do,
+// it reports the one that lasts longest.
 func (d *Dispatcher) ThrottleOf(r meter.Route, partition string) (t Throttle) {
 	queue, kind := d.names.QueueIDs[[2]string{r.Namespace, r.Queue}], d.names.KindIDs[[2]string{r.Namespace, r.Task}]
 	if queue == 0 || kind == 0 {
@@ -75,7 +77,8 @@ func (n *Registry) RestoreGrantCounts(counts []uint64) {
 	}
 }
 
-// OldestSeq is the smallest place of the tasks that wait, as far as memory has them; 0: there is none.
+// OldestSeq returns the lowest sequence number among the queue's waiting tasks, or 0 if there is
+// none. It considers only tasks in memory, and no parked lanes.
 func (q *Queue) OldestSeq() (seq uint64) {
 	older := func(i window.Item, ok bool) {
 		if ok && (seq == 0 || i.Minor < seq) {
@@ -93,10 +96,11 @@ func (q *Queue) OldestSeq() (seq uint64) {
 	return seq
 }
 
-// maxParkedSeen is how many parked lanes of a queue Lines looks at while it holds up Apply.
+// maxParkedSeen limits the parked lanes that OldestThrottledSeq inspects, because it blocks Apply.
 const maxParkedSeen = 1 << 15
 
-// OldestThrottledSeq is the smallest place of the tasks that a limit holds back; 0: there is none.
+// OldestThrottledSeq returns the lowest sequence number among the queue's throttled tasks, or 0 if
+// there is none.
 func (d *Dispatcher) OldestThrottledSeq(q *Queue) (seq uint64) {
 	older := func(i window.Item, ok bool) {
 		if ok && (seq == 0 || i.Minor < seq) {
@@ -108,15 +112,15 @@ func (d *Dispatcher) OldestThrottledSeq(q *Queue) (seq uint64) {
 	}
 	for _, c := range q.classes {
 		k := d.names.kindOfLane(c.kind)
-		whole := d.overallLimits(q, k).blocked
-		if whole || d.partitionLimits(q, k, "").blocked {
+		overall := d.overallLimits(q, k).blocked
+		if overall || d.partitionLimits(q, k, "").blocked {
 			older(c.plain.window.Tree.Min())
 		}
 		if c.byPlace == nil {
 			continue
 		}
-		// A lane is parked only when a free slot has passed it over.
-		if l, ok := c.byPlace.Min(); ok && (whole || d.partitionLimits(q, k, l.part.Name).blocked) {
+		// A throttled lane stays in the tree until a dispatch skips it and parks it.
+		if l, ok := c.byPlace.Min(); ok && (overall || d.partitionLimits(q, k, l.part.Name).blocked) {
 			older(l.head, true)
 		}
 	}

@@ -2,15 +2,18 @@ package dispatch
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// What jobs there are and what they hold, counted as they come and go, so that admission and retention
-// never have to look. A job belongs to the queue of its first step. Its bytes are those of its input and of
-// its results; a graph is shared, and errors are small and bounded.
+// Usage is updated whenever a job is created, ends or is deleted, so admission and retention never
+// have to scan jobs. A job counts in the queue of its first step. Its bytes are those of its input
+// and results. Graphs do not count because they are shared, and errors do not because their size is
+// limited.
 
 // Usage counts jobs and their bytes.
 type Usage struct{ Jobs, Bytes uint64 }
 
+// Add counts one job of a given size.
 func (a *Usage) Add(bytes uint64) { a.Jobs++; a.Bytes += bytes }
 
+// Sub is the inverse of Add.
 func (a *Usage) Sub(bytes uint64) { a.Jobs--; a.Bytes -= bytes }
 
 func (a *Usage) change(jobs, bytes int64) {
@@ -18,12 +21,13 @@ func (a *Usage) change(jobs, bytes int64) {
 	a.Bytes += uint64(bytes)
 }
 
-// EndedStates are the states that a queue counts ended jobs by, in the stored order.
+// EndedStates lists the terminal job states in the order of Queue.Ended, which is stored.
 var EndedStates = [...]record.JobState{record.JobSuccess, record.JobFailure, record.JobCanceled}
 
+// EndedTally returns the usage of the queue's jobs that ended in state s.
 func (q *Queue) EndedTally(s record.JobState) *Usage { return &q.Ended[s-record.JobSuccess] }
 
-// Stored is the bytes of all jobs of a queue.
+// Stored returns the bytes of all jobs of the queue, unfinished or ended.
 func (q *Queue) Stored() uint64 {
 	n := q.Live.Bytes
 	for i := range q.Ended {
@@ -32,17 +36,17 @@ func (q *Queue) Stored() uint64 {
 	return n
 }
 
-// NamespaceUsage is a namespace: what its queues have together. There is one for each that a queue was ever in.
+// NamespaceUsage holds the totals of a namespace's queues. It is never deleted.
 type NamespaceUsage struct {
-	Queues     []uint32 // by id, ascending
-	Total      Usage    // unfinished jobs, and the bytes of all: the sum over the queues
-	leaseLimit *Limit   // bounds them all together; nil: nothing does
+	Queues     []uint32 // queue IDs, ascending
+	Total      Usage    // unfinished jobs and the bytes of all jobs
+	leaseLimit *Limit   // the concurrency limit of the whole namespace, or nil
 }
 
 // FindNamespace returns the usage of a namespace, or nil if it never had a queue.
 func (n *Registry) FindNamespace(name string) *NamespaceUsage { return n.namespaces[name] }
 
-// ensureNamespace finds a namespace or makes it.
+// ensureNamespace returns the usage of a namespace, which it creates if necessary.
 func (n *Registry) ensureNamespace(name string) *NamespaceUsage {
 	s := n.namespaces[name]
 	if s == nil {
@@ -52,13 +56,14 @@ func (n *Registry) ensureNamespace(name string) *NamespaceUsage {
 	return s
 }
 
-// atLeaseLimit reports whether no task of the namespace may begin.
+// atLeaseLimit reports whether the namespace has reached its concurrency limit.
 func (s *NamespaceUsage) atLeaseLimit() bool {
 	return s.leaseLimit != nil && s.leaseLimit.States[""] != nil && s.leaseLimit.States[""].Held >= s.leaseLimit.N
 }
 
-// AddUsage changes the jobs and bytes that a queue counts under a state, and the totals of its
-// namespace and of the cluster. Those count the bytes of all jobs, but only unfinished jobs.
+// AddUsage changes the jobs and bytes that a queue counts under a state. It also updates the totals
+// of the namespace and the cluster, which count the bytes of all jobs but the number of unfinished
+// jobs only.
 func (n *Registry) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
 	if s.Ended() {
 		q.EndedTally(s).change(jobs, bytes)

@@ -6,15 +6,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
 )
 
-// wakeup says when to reconsider a throttled lane or queue. Wakes are not stored: a restarted machine
-// examines every lane and derives the same ones.
+// wakeup says when to reconsider a throttled lane or queue. Wakeups are not stored: a restarted
+// machine examines every lane and derives the same ones.
 type wakeup struct {
-	at           int64    // 0: when a lease under on ends
-	limiter      *Limiter // at 0
+	at           int64    // when to wake; 0 if limiter is set
+	limiter      *Limiter // if set, wake when one of its leases ends
 	queue        uint32
-	lane         *Lane // nil: the queue
-	queueIndex   int   // in queue.parked
-	limiterIndex int   // in on.parked
+	lane         *Lane // nil: wake the whole queue
+	queueIndex   int   // position in Queue.parked
+	limiterIndex int   // position in Limiter.parked
 }
 
 func newWakeups() ordered.Set[*wakeup] {
@@ -30,8 +30,8 @@ func newWakeups() ordered.Set[*wakeup] {
 	})
 }
 
-// park removes a throttled keyed lane from its trees until its limits may have room. It keeps its
-// place in line.
+// park removes a throttled keyed lane from its class's trees until its limits may allow a grant.
+// Its tasks keep their sequence numbers.
 func (d *Dispatcher) park(l *Lane, f blockage) {
 	l.removeFromTrees()
 	q := d.names.Queues[l.queue]
@@ -46,7 +46,8 @@ func (d *Dispatcher) park(l *Lane, f blockage) {
 	l.parked = w
 }
 
-// unpark clears a lane's wake. settle returns it to the trees.
+// unpark cancels a lane's wakeup, if it has one. The caller returns the lane to the trees with
+// reposition.
 func (d *Dispatcher) unpark(l *Lane) {
 	w := l.parked
 	if w == nil {
@@ -71,7 +72,7 @@ func (d *Dispatcher) unpark(l *Lane) {
 // unparkAll reconsiders the parked lanes of a queue after a limit has changed. Lanes that are
 // throttled as before stay parked, which costs a tenth of moving them.
 func (d *Dispatcher) unparkAll(q *Queue) {
-	for i := len(q.parked) - 1; i >= 0; i-- { // unpark puts the last one, which was looked at, in its place
+	for i := len(q.parked) - 1; i >= 0; i-- { // backward, because unpark moves the last element to i
 		w := q.parked[i]
 		l := w.lane
 		if f := d.partitionLimits(q, d.names.kindOfLane(l.kind), l.part.Name); f.blocked && f.limiter == w.limiter && (f.limiter != nil || f.until == w.at) {
@@ -102,7 +103,8 @@ func (d *Dispatcher) wakeDue() {
 	}
 }
 
-// setWake schedules a look at a queue even if nothing changes in it. 0 cancels it.
+// setWake schedules a queue to be examined at a time, and replaces any earlier wakeup. A time of 0
+// only cancels.
 func (d *Dispatcher) setWake(q *Queue, at int64) {
 	if q.wake != nil {
 		d.wakeups.Delete(q.wake)

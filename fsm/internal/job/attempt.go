@@ -5,18 +5,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// AttemptEnd says why an attempt is over. The numbers are on disk: append only.
+// AttemptEnd is the reason why an attempt ended. The numbers are on disk: append only.
 type AttemptEnd uint8
 
 const (
 	EndSuccess     AttemptEnd = 1
-	EndError       AttemptEnd = 2 // the function returned an error, or panicked
-	EndTimeout     AttemptEnd = 3 // it ran longer than its limit
-	EndNoHeartbeat AttemptEnd = 4 // it gave no sign of life for its heartbeat limit, while its worker lived
-	EndWorkerLost  AttemptEnd = 5 // its worker fell silent
-	EndReleased    AttemptEnd = 6 // its worker handed it back unfinished: nothing was charged
-	EndCanceled    AttemptEnd = 7 // its job ended meanwhile
-	EndDiscarded   AttemptEnd = 8 // the function said that the task is not wanted any more
+	EndError       AttemptEnd = 2 // the handler returned an error or panicked
+	EndTimeout     AttemptEnd = 3 // it exceeded its timeout
+	EndNoHeartbeat AttemptEnd = 4 // it missed its heartbeat timeout while its worker was alive
+	EndWorkerLost  AttemptEnd = 5 // its worker was lost
+	EndReleased    AttemptEnd = 6 // its worker released it unfinished; it does not count as an attempt
+	EndCanceled    AttemptEnd = 7 // its job ended while it ran
+	EndDiscarded   AttemptEnd = 8 // the handler discarded the task
 )
 
 var endNames = map[AttemptEnd]string{
@@ -24,21 +24,21 @@ var endNames = map[AttemptEnd]string{
 	EndReleased: "RELEASED", EndCanceled: "CANCELED", EndDiscarded: "DISCARDED",
 }
 
-// String returns the name that users see; "" for an attempt that runs.
+// String returns the name that users see, or "" for an attempt that is still running.
 func (e AttemptEnd) String() string { return endNames[e] }
 
-// Run is what is known of an attempt beside its fence and its outcome.
+// Run records who ran an attempt and when.
 type Run struct {
-	Number  uint32 // from 1 in each round; a handed back or crashed attempt's number is used again
-	Round   uint32 // how often RetryJob had run before it
+	Number  uint32 // from 1 in each round; reused after a release or a crash
+	Round   uint32 // Job.Round at the time of the attempt
 	Session uint64
 	Worker  string
-	Began   int64 // unix ms, the log's time of the lease
+	Began   int64 // when the lease was granted, in elapsed time
 	Ended   int64
 }
 
 func encodeRun(e *record.Encoder, r Run) {
-	e.Uint(uint64(r.Number) | uint64(r.Round)<<32) // the round came later: records without one are of round 0
+	e.Uint(uint64(r.Number) | uint64(r.Round)<<32) // older records have no round, and decode as round 0
 	e.Uint(r.Session)
 	e.Str(r.Worker)
 	e.Int(r.Began)
@@ -52,13 +52,13 @@ func decodeRun(d *record.Decoder) Run {
 	return r
 }
 
-// Attempt is the record of an attempt that did not succeed. One that did is part of its task's result,
-// so that a task which works at once costs no key more.
+// Attempt is the record of an unsuccessful attempt. A successful one is stored in its TaskResult,
+// so a task that succeeds on its first attempt needs no extra key.
 type Attempt struct {
 	Run
 	Fence record.Fence
 	Why   AttemptEnd
-	Err   *fsmpb.Error // nil: there is nothing to say beyond why
+	Err   *fsmpb.Error // nil if Why says everything
 }
 
 func (a *Attempt) Encode() []byte {
@@ -86,22 +86,25 @@ func DecodeAttempt(b []byte) *Attempt {
 }
 
 const (
-	// AttemptsKept is how many attempts of a task are kept: the first, and the last 31. A task may have
-	// 10,000 attempts with 20 KiB of error each; what began the trouble and what it is now says enough.
+	// AttemptsKept is how many attempt records a task keeps: the first and the last 31. A task may
+	// have 10,000 attempts with 20 KiB of error each, and the original and the recent errors are
+	// enough for a diagnosis.
 	AttemptsKept = 32
-	// StepErrorNumber is the place of an error that no attempt has: the list of a map is damaged, or the
-	// job was out of time. It comes after all attempts.
+	// StepErrorNumber is the attempt number under which an error is stored that belongs to no
+	// attempt, such as an invalid input list of a map or a job timeout. It sorts after all
+	// attempts.
 	StepErrorNumber = ^uint32(0)
 )
 
-// AttemptKept reports whether attempt n of so many is kept.
+// AttemptKept reports whether the record of attempt n is kept when a task has had tries attempts.
 func AttemptKept(n, tries uint32) bool {
 	return n >= 1 && n <= tries && (n == 1 || n > tries-min(tries, AttemptsKept-1))
 }
 
-// LastError is that of the last attempt before a key, as far as it is kept; nil: there is none.
+// LastError returns the most recent error among a task's attempt records with keys below end, or
+// nil if there is none.
 func (k Committed) LastError(ref record.TaskRef, end []byte) (last *fsmpb.Error) {
-	k.Scan(record.KeyAttempts(ref), end, func(_, b []byte) bool { // at most AttemptsKept
+	k.Scan(record.KeyAttempts(ref), end, func(_, b []byte) bool { // at most AttemptsKept records
 		if a := DecodeAttempt(b); a.Err != nil {
 			last = a.Err
 		}

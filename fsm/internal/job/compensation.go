@@ -10,45 +10,48 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// What a job has done is undone by another job, which the feature of that name makes. The kernel knows what the next run of the steps needs:
-// that they were undone, and how often.
+// A job's effects are compensated by a separate job, which package undo creates. The kernel keeps
+// only what it needs to run the steps again: whether they were compensated, and how often.
 
-// CompensationState is how far the undoing of a job is. The numbers are on disk: append only.
+// CompensationState is the progress of a job's compensation. The numbers are on disk: append only.
 type CompensationState uint8
 
 const (
 	CompensationRunning CompensationState = 1
 	CompensationDone    CompensationState = 2
-	CompensationStuck   CompensationState = 3 // the job that undoes has failed, or was canceled: a person has to see to it
+	CompensationStuck   CompensationState = 3 // the compensation job failed or was canceled; an operator must act
 )
 
 var compensationStateNames = [...]string{"", "UNDOING", "UNDONE", "STUCK"}
 
-// String is the name that users see; "" for a job that was not undone since it last ran.
+// String returns the name that users see, or "" for a job that has not been compensated since it
+// last ran.
 func (s CompensationState) String() string { return compensationStateNames[s] }
 
-// CompensationSuffix ends the name of each workflow that undoes another; a user's may end so too.
+// CompensationSuffix ends the name of every compensation workflow. A user's workflow name may also
+// end with it.
 const CompensationSuffix = ".undo"
 
 // Compensation is the record of a job's compensation.
 type Compensation struct {
 	By    record.JobID        // the compensation job; zero: it could not be created
-	State CompensationState   // 0: nothing is compensated that the job would miss
-	Why   string              // STUCK
-	Times []CompensationCount // by step, ascending; only counted below VersionRerun, see StepHistory.Epoch
+	State CompensationState   // 0: nothing that the job still needs is compensated
+	Why   string              // the reason for CompensationStuck
+	Times []CompensationCount // by step, ascending; from VersionRerun, StepHistory.Epoch counts instead
 
-	// The rest is stored from VersionNestedSagas, when Marked is set.
+	// The remaining fields are stored only if Marked is set, which it is from VersionNestedSagas
+	// on.
 
 	Marked    bool           // compensated steps are marked in their own records
 	Partial   bool           // By compensates the losers of races, not the whole job
 	Requested bool           // the job has succeeded, and its parent wants it compensated
 	Reverted  bool           // compensating the whole job has compensated at least one step
-	Unsettled bool           // the job has ended, and JobSettled is still to be called
-	Count     uint32         // compensation jobs created so far; it makes their ids differ
+	Unsettled bool           // the job has ended, and the JobSettled hook has not run yet
+	Count     uint32         // compensation jobs created so far; makes their IDs unique
 	Waiter    record.TaskRef // the step of the parent's compensation job that waits for this one
 }
 
-// CompensationCount is how often a step was undone.
+// CompensationCount records how often a step was compensated.
 type CompensationCount struct{ Step, Times uint32 }
 
 func (u *Compensation) flags() []*bool {
@@ -98,7 +101,7 @@ func DecodeCompensation(b []byte) *Compensation {
 	return u
 }
 
-// ReadCompensation reads how a job was undone; nil: it never was.
+// ReadCompensation returns a job's compensation record, or nil if it has none.
 func ReadCompensation(r Reader, id record.JobID) *Compensation {
 	if b := r.Get(record.KeyData(id, record.PartUndo)); b != nil {
 		return DecodeCompensation(bytes.Clone(b))
@@ -106,17 +109,19 @@ func ReadCompensation(r Reader, id record.JobID) *Compensation {
 	return nil
 }
 
+// Find returns the position of a step in Times, or where to insert it, and whether it is present.
 func (u *Compensation) Find(step uint32) (i int, ok bool) {
 	return slices.BinarySearchFunc(u.Times, step, func(n CompensationCount, s uint32) int { return cmp.Compare(n.Step, s) })
 }
 
-// TimesUndone is how often a step was undone: its effect of then is gone, so that it has to have another name in the world. It goes on counting
-// where a job starts itself anew.
+// TimesUndone returns the generation of a step's side effects, which is part of its idempotency
+// key. It grows when the step is compensated or reset, and when the job continues as new, so that
+// external systems do not mistake the next execution for a duplicate.
 func (j *Job) TimesUndone(r Reader, step uint32, s *dag.Step) uint32 {
 	if j.Round == 0 {
 		return 0
 	}
-	before := ReadRunInfo(r, j.ID).Round // and the next run of a job has other effects than the last one
+	before := ReadRunInfo(r, j.ID).Round // each continue-as-new run has its own side effects
 	before += j.Steps[step].Epoch
 	if s.Undo == nil {
 		return before
@@ -129,8 +134,9 @@ func (j *Job) TimesUndone(r Reader, step uint32, s *dag.Step) uint32 {
 	return before
 }
 
-// compensatedUnmarked reports whether a compensation that finished below VersionRerun covered a
-// step. It errs towards true for a step that had no effect this time, which is harmless.
+// compensatedUnmarked reports whether a step was covered by a finished compensation that did not
+// mark its steps (see Compensation.Marked). It may wrongly report true for a step that had no
+// effect in the latest run, which is harmless.
 func (u *Compensation) compensatedUnmarked(j *Job, step uint32) bool {
 	if u == nil || u.Marked || u.State != CompensationDone || j.Steps[step].State == record.TaskSuccess {
 		return false
@@ -139,14 +145,16 @@ func (u *Compensation) compensatedUnmarked(j *Job, step uint32) bool {
 	return ok
 }
 
-// Unsettled reports whether a job has ended and JobSettled still waits for its compensation.
+// Unsettled reports whether a job has ended but the JobSettled hook is waiting for its
+// compensation.
 func Unsettled(r Reader, id record.JobID) bool {
 	u := ReadCompensation(r, id)
 	return u != nil && u.Unsettled
 }
 
-// MayRetry rejects the retry of a job whose compensation has not finished. u may be nil. The texts
-// reach the state when a parent retries a child job, so they cannot change without a version.
+// MayRetry rejects the retry of a job whose compensation has not finished. u may be nil. The
+// messages are stored when a parent retries a child job, so changing them needs a new cluster
+// version.
 func (u *Compensation) MayRetry(id record.JobID) *refusal.Refusal {
 	switch {
 	case u == nil || u.State == 0 || u.State == CompensationDone:

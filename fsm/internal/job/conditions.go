@@ -8,15 +8,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Every step of a branch has the branch's condition, and evaluates it when its turn comes. If the
-// job's input changed in between, half of each branch would run. So a change of input first freezes
-// the values that have decided something, and later steps decide by those.
+// Every step of a branch carries the branch's condition, and evaluates it when the step becomes
+// ready. If the job's input changed between two of those steps, part of each branch would run. A
+// change of input therefore first freezes the values that conditions have already used, and later
+// steps evaluate their conditions against the frozen values.
 
-// Decision is a value that conditions compare, with the steps that have such a condition.
+// Decision is an expression that conditions test, with the steps that have such a condition.
 type Decision struct {
 	Of    *dag.Expr
 	Steps []dag.StepID
-	Value []byte // what the job decided by; nil: no step has looked at it yet
+	Value []byte // the value that the job used; nil if no step has evaluated it yet
 }
 
 // DecisionKey identifies the decision that a condition belongs to.
@@ -26,7 +27,8 @@ func DecisionKey(c *dag.Condition) record.KeyHash {
 	return record.KeyHashOf(string(text))
 }
 
-// KeyFrozen holds a frozen value. No step has the number that it starts with.
+// KeyFrozen returns the key of a decision's frozen value. It lies among the input overrides, under
+// dag.NoStep, which no real step uses.
 func KeyFrozen(id record.JobID, decision record.KeyHash) []byte {
 	return append(KeyInputOverride(id, uint32(dag.NoStep)), decision[:]...)
 }
@@ -39,7 +41,7 @@ func (j *Job) Decisions(r Reader, g *dag.Graph, history []dag.StepHistory) (all 
 	for i := range j.Steps {
 		s, when := &j.Steps[i], g.Step(dag.StepID(i)).When
 		_, evaluated := s.Decided()
-		// Steps that were decided below VersionRerun have no mark.
+		// Steps that evaluated their conditions before VersionRerun have no mark.
 		evaluated = evaluated || history[i].Began || !j.State.Ended() && s.State != record.TaskBlocked && s.State != record.TaskScheduled
 		for n := range when {
 			c, key := &when[n], DecisionKey(&when[n])
@@ -53,7 +55,7 @@ func (j *Job) Decisions(r Reader, g *dag.Graph, history []dag.StepHistory) (all 
 			if evaluated && d.Value == nil {
 				d.Value = decidingValue(c, src)
 			}
-			if evaluated && d.Value != nil { // conditions after one that does not hold are not evaluated
+			if evaluated && d.Value != nil { // evaluation stops at the first false condition
 				evaluated, _ = WithValue(c, d.Value).Holds(src)
 			}
 		}
@@ -61,7 +63,8 @@ func (j *Job) Decisions(r Reader, g *dag.Graph, history []dag.StepHistory) (all 
 	return all
 }
 
-// decidingValue renders the value of a condition; nil if it cannot decide.
+// decidingValue renders the value that a condition tests. It returns nil if the condition cannot be
+// evaluated.
 func decidingValue(c *dag.Condition, src Source) []byte {
 	var value bytes.Buffer
 	if _, err := c.Holds(src); err != nil || dag.Render(&value, &c.Of, src) != nil {
@@ -70,10 +73,12 @@ func decidingValue(c *dag.Condition, src Source) []byte {
 	return bytes.TrimSpace(value.Bytes())
 }
 
+// WithValue returns a copy of a condition that tests a constant instead of its expression.
 func WithValue(c *dag.Condition, value []byte) *dag.Condition {
 	return &dag.Condition{Of: dag.Const(value), Is: c.Is, Not: c.Not}
 }
 
+// FrozenValue returns the frozen value of a decision, or nil if it has none.
 func (j *Job) FrozenValue(r Reader, decision record.KeyHash) []byte {
 	if !j.InputChanged {
 		return nil
@@ -81,7 +86,7 @@ func (j *Job) FrozenValue(r Reader, decision record.KeyHash) []byte {
 	return bytes.Clone(r.Get(KeyFrozen(j.ID, decision)))
 }
 
-// Reopened reports whether all steps of a decision start clean, so that it is made again.
+// Reopened reports whether a retry resets all steps of a decision, so that it is evaluated afresh.
 func (d *Decision) Reopened(actions []dag.RerunAction) bool {
 	for _, i := range d.Steps {
 		if actions[i] != dag.RerunReset {
@@ -91,7 +96,9 @@ func (d *Decision) Reopened(actions []dag.RerunAction) bool {
 	return true
 }
 
-// HasConditionOrDate reports whether a step has a condition, or a date, to be read. That costs, so it may be left to the next entry (Tx.DeferToNextEntry).
+// HasConditionOrDate reports whether step i must read values before it starts, for a condition or
+// for the date that it waits until. Reading is costly, so such a step may be deferred
+// (txn.Tx.DeferToNextEntry).
 func (j *Job) HasConditionOrDate(i uint32) bool {
 	s := j.Plan.Steps[i].Step
 	return len(s.When) > 0 || s.Until != nil

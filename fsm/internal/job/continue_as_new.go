@@ -4,13 +4,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RunInfo is how often a job has started itself anew.
+// RunInfo describes the current run of a job that has continued as new.
 type RunInfo struct {
-	Number  uint64 // from 1; the first has no record
-	SinceMS int64  // elapsed time
-	Round   uint32 // Job.Round at its beginning
+	Number  uint64 // how often the job has continued; the first run has no record
+	SinceMS int64  // the start time of the run, in elapsed time
+	Round   uint32 // Job.Round when the run started
 
-	FirstInput [16]byte // inputSum of the first run; zero if that ended before VersionRepeats
+	FirstInput [16]byte // hash of the first run's input; zero if that run ended before VersionRepeats
 }
 
 func (r *RunInfo) Encode() []byte {
@@ -24,7 +24,7 @@ func (r *RunInfo) Encode() []byte {
 	return e
 }
 
-// ReadRunInfo reads it; zero: it is the first.
+// ReadRunInfo returns a job's RunInfo, which is zero during its first run.
 func ReadRunInfo(r Reader, id record.JobID) (run RunInfo) {
 	if b := r.Get(record.KeyData(id, record.PartRun)); b != nil {
 		d := record.NewDecoder("run", b)

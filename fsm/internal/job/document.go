@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 )
 
+// Value opens a stored value as a document.
 func (s Source) Value(v Value) dag.Document {
 	if v.Blob == nil {
 		return &inlineDoc{Reader: bytes.NewReader(v.Inline), doc: v.Inline, work: s.Work}
@@ -15,7 +16,7 @@ func (s Source) Value(v Value) dag.Document {
 	return &blobDoc{r: s.R, ref: *v.Blob, last: -1, work: s.Work, cache: s.Values}
 }
 
-// inlineDoc is a value that is there as a whole.
+// inlineDoc is a document that is entirely in memory.
 type inlineDoc struct {
 	*bytes.Reader
 	doc  []byte
@@ -27,7 +28,7 @@ func (d *inlineDoc) ReadAt(p []byte, off int64) (int, error) {
 	return d.Reader.ReadAt(p, off)
 }
 
-// blobDoc reads a blob chunk by chunk; it keeps the last one.
+// blobDoc is a document that reads a blob one chunk at a time, and keeps the latest chunk.
 type blobDoc struct {
 	r     Reader
 	ref   BlobRef
@@ -55,7 +56,8 @@ func (d *blobDoc) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// ReadAll reads a document whole: a value has at most MaxBlob bytes.
+// ReadAll reads a whole document into memory. A value has at most MaxBlob bytes. The result must
+// not be modified.
 func ReadAll(d dag.Document) ([]byte, error) {
 	if b, ok := d.(*inlineDoc); ok {
 		return b.doc, nil
@@ -68,7 +70,7 @@ func ReadAll(d dag.Document) ([]byte, error) {
 	return b, err
 }
 
-// CappedBuffer collects at most max bytes.
+// CappedBuffer is an io.Writer that collects at most Max bytes, and fails on a write beyond that.
 type CappedBuffer struct {
 	Buf        []byte
 	Max        int
@@ -84,6 +86,8 @@ func (l *CappedBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Result returns the collected bytes and whether the buffer overflowed. err is the error of the
+// code that wrote to the buffer; it is passed on unless there was an overflow.
 func (l *CappedBuffer) Result(err error) ([]byte, bool, error) {
 	if l.Overflowed {
 		return nil, true, nil

@@ -7,24 +7,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Fingerprint is the same for errors that differ only in what changes from one case to the next: numbers,
-// ids, addresses, quoted words. It is part of the state, so what it does must not change within a format.
+// Fingerprint returns a hash that groups similar errors: it ignores numbers, IDs, addresses and
+// quoted text. Fingerprints are stored, so the algorithm must not change within a storage format.
 //
-// It is the FNV-1a hash of the error's type, its message without those parts, and the first function of
-// its stack. Never 0, which in filters means any.
+// It is the FNV-1a hash of the error's type, its normalized message, and the first function of its
+// stack. It is never 0, which in a filter matches any error.
 func Fingerprint(e *fsmpb.Error) uint64 {
 	h := uint64(14695981039346656037)
 	for _, part := range []string{e.GetType(), normalizeMessage(e.GetMessage()), firstFrame(e.GetStack())} {
 		for i := range len(part) {
 			h = (h ^ uint64(part[i])) * 1099511628211
 		}
-		h = (h ^ 0xff) * 1099511628211 // no byte of UTF-8: the parts do not run together
+		h = (h ^ 0xff) * 1099511628211 // separates the parts; 0xff never occurs in UTF-8
 	}
 	return max(h, 1)
 }
 
-// normalizeMessage is a message with # for each quoted text and for each word that has a digit in it: numbers, hex,
-// ULIDs, UUIDs, addresses.
+// normalizeMessage replaces each quoted text and each word that contains a digit with #. That
+// covers numbers, hex strings, ULIDs, UUIDs and addresses.
 func normalizeMessage(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
@@ -52,7 +52,8 @@ func normalizeMessage(s string) string {
 	return b.String()
 }
 
-// wordLength is how many bytes of s are a word: letters, digits, and what ids have within.
+// wordLength returns the length in bytes of the word at the start of s. A word consists of letters
+// and digits, and may contain '-' and '_' between them.
 func wordLength(s string) (n int) {
 	for n < len(s) && (wordByte(s, n) || n > 0 && (s[n] == '-' || s[n] == '_') && wordByte(s, n+1)) {
 		n++
@@ -68,8 +69,8 @@ func wordByte(s string, i int) bool {
 	return '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || c >= utf8.RuneSelf
 }
 
-// firstFrame is the function that a Go stack begins with, past the runtime's own: what panicked. Other
-// stacks give their first line, without numbers.
+// firstFrame returns the function that panicked in a Go stack trace: the first one after the panic
+// call that is not in the runtime. For any other stack trace it returns the normalized first line.
 func firstFrame(stack string) string {
 	if stack == "" {
 		return ""

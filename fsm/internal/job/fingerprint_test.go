@@ -6,8 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// TestFingerprint_WhatChangesFromCaseToCaseDoesNotCount: errors that differ only in numbers, hex, ids and quoted
-// words are one group; other words, types and places of a panic are other groups.
+// Errors that differ only in numbers, hex strings, IDs or quoted text have the same fingerprint.
+// Errors with different words or types do not.
 func TestFingerprint_WhatChangesFromCaseToCaseDoesNotCount(t *testing.T) {
 	of := func(message string) uint64 { return Fingerprint(&fsmpb.Error{Type: "T", Message: message}) }
 	for _, same := range [][2]string{
@@ -45,7 +45,8 @@ func TestFingerprint_WhatChangesFromCaseToCaseDoesNotCount(t *testing.T) {
 	}
 }
 
-// TestFingerprint_FirstFrameIsWhatPanicked: not the runtime, not who recovered, and without arguments.
+// The first frame is the function that panicked, without its arguments. It is neither a runtime
+// function nor the function that recovered.
 func TestFingerprint_FirstFrameIsWhatPanicked(t *testing.T) {
 	const recovered = "goroutine 41 [running]:\nruntime/debug.Stack()\n\t/go/src/runtime/debug/stack.go:26 +0x5e\n" +
 		"example.com/sdk.run.func1()\n\t/x/sdk/run.go:80 +0x65\npanic({0x104f20, 0x140001})\n\t/go/src/runtime/panic.go:783 +0x120\n"

@@ -7,68 +7,69 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Group is a map or fold step as one object. A fan-out to a million items costs one record: shards
-// get records of their own only while they are leased, wait for a retry, or are dead, and never more
-// than MaxParallel at once.
+// Group is the state of a map or fold step. Its tasks, called shards, are created one by one at a
+// cursor, so a fan-out to a million items starts as a single record. A shard has its own record
+// only while it is live (at most MaxParallel at a time), or after it has ended without a result.
 //
-// The naive way, a task record for each item, makes a large fan-out as dear as its every item.
-// A bitmap of finished shards is not needed either (docs/decisions/0004-maps-without-bitmap.md): a
-// shard below next is done exactly when its result key exists, and that key is written anyway.
+// A task record for every item would make starting a fan-out cost time in proportion to its size. A
+// bitmap of finished shards is not needed either (docs/decisions/0004-maps-without-bitmap.md): a
+// shard below Next is done exactly when its result key exists, and that key is written anyway.
 type Group struct {
-	Total  uint64   // shards of a map; leaves of a fold
-	Next   uint64   // the first shard (map) or leaf node (fold over a stored list) not made yet
-	Limit  uint64   // how many the cursor goes over: total of a map, leaf nodes of a fold, 0 when it streams
-	Cursor []uint64 // position of next in the input list
+	Total  uint64   // items of a map; leaves of a fold
+	Next   uint64   // the next item, or leaf node of a fold over a stored list, to create
+	Limit  uint64   // where Next stops: items of a map, leaf nodes of a fold, 0 for a streaming fold
+	Cursor []uint64 // position of Next in the input list
 	Ok     uint64   // tasks that succeeded
-	Dead   uint64   // shards that are dead, or discarded
-	Live   uint32   // tasks PENDING, STARTED or RETRY that have records
-	Held   uint32   // of these, STARTED
-	Retry  uint32   // of these, RETRY
-	Crash  uint32
-	Queued bool   // the group itself is in its lane
-	Seq    uint64 // its place there
-	Part   uint64 // queued: its partition; 0 = ""
+	Dead   uint64   // shards that are dead or discarded
+	Live   uint32   // task records that are PENDING, STARTED or RETRY
+	Held   uint32   // the live tasks that are STARTED
+	Retry  uint32   // the live tasks that are RETRY
+	Crash  uint32   // attempts that lost their worker
+	Queued bool     // the group has an entry in its lane (meta.GroupShard)
+	Seq    uint64   // the sequence number of that entry
+	Part   uint64   // the partition ID of that entry; 0: no fairness key
 	Dirty  bool
 
-	Discarded uint64 // of the dead
+	Discarded uint64 // the dead shards that were discarded
 
-	ItemRetries // of a map that runs all (workflow/map_run_all.go)
-	speculation // of a map that has slow items copied
-	Overrides   // of a map that was changed since it began
+	ItemRetries // for a map with RunAll (workflow/map_run_all.go)
+	speculation // for a map with speculative execution
+	Overrides   // for a map that an operator has changed
 	EarlyEnd
 }
 
-// EarlyEnd says why a group ended early, from VersionRerun.
+// EarlyEnd records why a group ended early. It is set from VersionRerun on.
 type EarlyEnd struct {
-	Fatal   uint64 // 1 + the shard whose death failed the step; 0: none did
+	Fatal   uint64 // 1 + the shard whose failure failed the step; 0: none did
 	Skipped bool   // the job continued without the step
 }
 
-// speculation is what is known of how long items take (worker/speculative.go).
+// speculation is the timing that speculative execution needs (worker/speculative.go).
 type speculation struct {
-	SpeculateAtMS int64  // when slow ones are looked for, unix ms; 0: not yet, or no more
-	SuccessMS     uint64 // by the attempts that succeeded
+	SpeculateAtMS int64  // when to look for slow items next, unix ms; 0: no timer is set
+	SuccessMS     uint64 // total duration of the successful attempts
 }
 
-// Overrides is what was changed of a map since it began.
+// Overrides holds the options that were changed on a map after it started.
 type Overrides struct {
-	Parallel        uint32 // in place of its MaxParallel; 0: that counts
-	ToleratePlusOne uint64 // in place of its Tolerate, plus one; 0: that counts
+	Parallel        uint32 // replaces MaxParallel; 0: no override
+	ToleratePlusOne uint64 // replaces Tolerate, plus one; 0: no override
 }
 
-// ItemRetries is what the group of such a map has beside the others'.
+// ItemRetries tracks the failed items of a map with RunAll, and their rerun after a retry of the
+// job.
 type ItemRetries struct {
-	Left     uint64      // items that ended without a result, and run again
-	From     uint64      // the first shard that may be one, 0 if left is. All records from here on are of these items
-	Failures []ItemError // of the dead ones, in the order of their first
+	Left     uint64      // items that ended without a result and have yet to run again
+	From     uint64      // all task records from this shard on are such items; 0 if Left is 0
+	Failures []ItemError // errors of the dead items, in order of first occurrence
 
-	Page []uint64 // the next of them, not stored
+	Page []uint64 // the next shards to run again; a cache, not stored
 }
 
-// ItemError counts the items that died of one error.
+// ItemError counts the items that failed with errors of one fingerprint.
 type ItemError struct {
-	Fingerprint uint64 // fingerprint
-	Shard       uint64 // the first
+	Fingerprint uint64
+	Shard       uint64 // the first item that failed this way
 	N           uint64
 }
 
@@ -138,7 +139,8 @@ func DecodeGroup(b []byte) *Group {
 	return g
 }
 
-// encode writes nothing for all other groups, whose records stay as they have always been, unless something follows.
+// encode omits empty ItemRetries, which keeps the records of other groups unchanged, unless further
+// optional fields follow.
 func (a *ItemRetries) encode(e *record.Encoder, follows bool) {
 	if a.Left == 0 && len(a.Failures) == 0 && !follows {
 		return
@@ -163,18 +165,19 @@ func (a *ItemRetries) decode(d *record.Decoder) {
 	}
 }
 
-// Tree is the shape of a fold over the group's leaves.
+// Tree returns the shape of a fold over the group's leaves.
 func (g *Group) Tree(o *dag.Options) dag.Tree {
-	return dag.Tree{Leaves: g.Total, FanIn: o.FanIn} // 0 is the default
+	return dag.Tree{Leaves: g.Total, FanIn: o.FanIn} // FanIn 0 means the default
 }
 
-// Waiting is how many shards the cursor has still to make, and how many a retry has still to run again.
+// Waiting returns the number of shards that the group has yet to create, or to run again after a
+// retry.
 func (g *Group) Waiting() uint64 { return g.Limit - g.Next + g.Left }
 
-// MaxParallel is how many tasks of the group may be live.
+// MaxParallel returns how many tasks of the group may be live at a time.
 func (g *Group) MaxParallel(sp *StepPlan) uint32 { return cmp.Or(g.Parallel, sp.Opts.MaxParallel) }
 
-// Tolerate is how many items may die without failing the job.
+// Tolerate returns how many items may fail without failing the job.
 func (g *Group) Tolerate(sp *StepPlan) uint64 {
 	if g.ToleratePlusOne > 0 {
 		return g.ToleratePlusOne - 1
@@ -182,16 +185,18 @@ func (g *Group) Tolerate(sp *StepPlan) uint64 {
 	return sp.Opts.TolerateOf(g.Total)
 }
 
-// A map may be done before all of its items are (dag.Options.Need, NeedMilli). What runs then is withdrawn, as steps are that nobody needs any
-// more (race.go), and keeps its record, CANCELED, by which it is undone if the job fails later. What has not begun has no record to remove.
-// Folds over such a map begin when it is done: their trees need to know how many leaves there are.
+// A map may finish before all of its items have (dag.Options.Need and NeedMilli). Items that are
+// still running are then revoked, like the losers of a race. They keep their records, as CANCELED,
+// so that they can be compensated if the job fails later. Items that never started have no records.
+// A fold over such a map starts only when the map has finished, because the shape of its tree
+// depends on the number of leaves.
 
-// HasEnough reports whether a map that may end early has the results that end it.
+// HasEnough reports whether a map that may finish early has enough results to do so.
 func (sp *StepPlan) HasEnough(g *Group) bool {
 	return sp.Step.Kind == dag.StepMap && sp.Opts.Partial() && g.Ok >= sp.Opts.EnoughOf(g.Total)
 }
 
-// ToleratesDeadItem reports whether a map can do without one more item.
+// ToleratesDeadItem reports whether a map can still succeed if one more item fails.
 func (sp *StepPlan) ToleratesDeadItem(g *Group) bool {
 	if sp.Opts.Partial() {
 		return g.Dead+sp.Opts.EnoughOf(g.Total) < g.Total

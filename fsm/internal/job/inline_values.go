@@ -7,33 +7,35 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Most jobs are one small task. The naive way, its input and its result under keys of their own as those of
-// all other jobs, made two of the ten keys that such a job costs, and a key costs more than its bytes: a place in Pebble's
-// memtable, in every flush and in every merge, on each replica. So a job of one plain step carries them in its
-// own record, which is written anyway when they come.
+// Most jobs are one small task. Separate keys for the input and the result would be two of the ten
+// keys that such a job writes, and each key has a fixed cost on every replica: in Pebble's
+// memtable, in each flush and in each compaction. A job of one plain step therefore stores both
+// values in its own record, which is written at those moments anyway.
 //
-// The price: the record is written again with every turn of the task, and the input with it. Hence the bounds
-// (docs/decisions/0038-what-the-state-writes.md). They bound the machine's cache of jobs, too: 5 MiB more at most.
+// The price is that the input is rewritten at every state change of the task, so the sizes are
+// limited (docs/decisions/0038-what-the-state-writes.md). The limits also keep the values in the
+// job cache below 5 MiB.
 
 const (
-	// MaxInlineInput is the largest input that a job carries, in bytes. It is written three times: when the job comes, when
-	// its task is leased, and when that ends.
+	// MaxInlineInput is the largest input stored in a job's record, in bytes. It is written three
+	// times: at submission, when the task is leased, and when the task ends.
 	MaxInlineInput = 256
-	// MaxInlineResult is the largest result. It is written once: what has succeeded changes no more.
+	// MaxInlineResult is the largest result stored in a job's record, in bytes. It is written once,
+	// because a job that has succeeded does not change.
 	MaxInlineResult = 1 << 10
 )
 
-// InlineValues is what lies in a job's own record: the records of its input and of its result, as they would be
-// under KeyInput and KeyResult. Nil: it is there, if at all. So is what is large or a blob, what belongs to
-// a job of several steps, and what was written before there was this.
+// InlineValues holds the encoded input and result that are stored in a job's own record. A nil
+// field means that the value, if it exists, is under record.KeyInput or record.KeyResult. That is
+// the case for large values, blobs, jobs of several steps, and records of older releases.
 //
-// Nobody else knows where a value lies.
+// Read values through InputOf, ResultOf and Job.EachResult, which hide where they are stored.
 type InlineValues struct{ Input, Result []byte }
 
 func (c *InlineValues) size() int { return len(c.Input) + len(c.Result) }
 
 func (c *InlineValues) encode(e *record.Encoder) {
-	if c.size() > 0 { // later than the rest of a job
+	if c.size() > 0 { // optional: older job records end before it
 		e.Bytes(c.Input)
 		e.Bytes(c.Result)
 	}
@@ -53,7 +55,7 @@ func (c *InlineValues) InputOf(r Reader, id record.JobID) Value {
 	return DecodeValue(r.MustGet(record.KeyInput(id)))
 }
 
-// ResultOf reads the record of a task's result; nil: it has none.
+// ResultOf returns the encoded TaskResult of a task, or nil if it has none.
 func (c *InlineValues) ResultOf(r Reader, ref record.TaskRef) []byte {
 	if c.Result != nil && ref.Step == 0 && ref.Shard == 0 {
 		return c.Result
@@ -61,7 +63,8 @@ func (c *InlineValues) ResultOf(r Reader, ref record.TaskRef) []byte {
 	return r.Get(record.KeyResult(ref))
 }
 
-// EachResult calls f for the results of a job whose keys are in [low, high), in order, until f returns false.
+// EachResult calls f for the results of a job whose keys are in [low, high), in order, until f
+// returns false.
 func (j *Job) EachResult(d Committed, low, high []byte, f func(key, record []byte) bool) {
 	if j.Result == nil {
 		d.Scan(low, high, f)
@@ -75,7 +78,7 @@ func (j *Job) EachResult(d Committed, low, high []byte, f func(key, record []byt
 // IsSingleTask reports whether a graph is one plain step.
 func IsSingleTask(g *dag.Graph) bool { return g.Len() == 1 && g.Step(0).Kind == dag.StepTask }
 
-// CanInline reports whether a job carries such a value of at most max bytes.
+// CanInline reports whether v can be stored in the job's record, given a size limit of max bytes.
 func (j *Job) CanInline(v Value, max int) bool {
 	return v.Blob == nil && len(v.Inline) <= max && IsSingleTask(j.Plan.Graph)
 }

@@ -9,67 +9,71 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Job is a run of a workflow.
+// Job is one execution of a workflow. Times are elapsed times in unix milliseconds unless noted.
+//
+// A retry of the job starts a new Round, in which steps that could already start do not wait for
+// their delay again.
 type Job struct {
 	ID             record.JobID
 	Namespace      string
 	Graph          record.GraphHash
 	State          record.JobState
-	ByWall         bool // NotBefore is a wall time, and has not come (start_time.go)
+	ByWall         bool // NotBefore is a wall time that has not come yet (workflow/start_time.go)
 	Failed         bool // FailedAt says which task ended the job
-	Logged         bool // its tasks have written to its log
-	HasPauseRecord bool // it has a Halt
-	HasViews       bool // it has Shown something
-	InputChanged   bool // it has another input than it was submitted with, or a task has one of its own
+	Logged         bool // the job's task log has entries
+	HasPauseRecord bool // the job has a PauseState
+	HasViews       bool // a task has published a view (worker/publish.go)
+	InputChanged   bool // the input of the job or of a task was changed after submission
 	NoPrefetch     bool // its steps with a crash limit of 1 are not prefetched; from VersionAnnounce
 	CreatedMS      int64
-	NotBefore      int64 // unix ms; 0 = at once. An elapsed time, unless ByWall
+	NotBefore      int64 // the earliest start; 0 = at once. A wall time if ByWall is set
 	FinishedMS     int64
 	RetainMS       int64
-	PurgeMS        int64  // when it will be purged, once it has ended
+	PurgeMS        int64  // when the ended job will be purged
 	Key            string // the user's idempotency key
-	Reason         string // of the cancel
+	Reason         string // why the job was canceled or stopped
 	FailedAt       record.TaskRef
 	Left           uint32 // steps that are not done
-	Round          uint32 // how often RetryJob ran: part of the jitter's seed; what could begin then does not wait for its delay again
+	Round          uint32 // counts retries and continue-as-new runs; part of the jitter seed
 
-	Blobs uint32 // uploads that it owns
-	Bytes uint64 // of its input and results
+	Blobs uint32 // number of blobs that the job owns
+	Bytes uint64 // size of its input and results
 
-	DeadlineMS int64 // when it is out of time, unix ms; 0 = never
+	DeadlineMS int64 // when the job times out; 0 = never
 
-	Raw  []byte            // opts as they were submitted; nil = none
+	Raw  []byte            // Opts in encoded form; nil = none
 	Opts *fsmpb.JobOptions // never nil
 
 	Steps []Step
 	InlineValues
 
-	// What follows is not stored.
+	// The remaining fields are not stored.
 
-	PinID        uint32 // number of the version that it is bound to; 0: any worker runs its tasks
-	Dirty        bool   // the header or the first block has to be written
-	Listed       bool   // in Tx.Jobs
-	Begun        bool   // its unique key knows that it has started
-	Purged       bool
-	Plan         *Plan           // derived from graph and namespace
+	PinID        uint32          // ID of the pinned version; 0: any worker may run its tasks
+	Dirty        bool            // the header or the first block has to be written
+	Listed       bool            // the job is in txn.Tx.Jobs
+	Begun        bool            // package unique has recorded the job's start
+	Purged       bool            // the job was deleted, but is still in the cache
+	Plan         *Plan           // derived from Graph and Namespace
 	Groups       []*Group        // by step; nil until read
-	DirtyBlocks  map[uint32]bool // further blocks that have to be written
-	ChangedIndex uint64          // the last entry whose result says that the job has changed
+	DirtyBlocks  map[uint32]bool // the other step blocks that have to be written
+	ChangedIndex uint64          // the last entry that listed the job in txn.Result.Touched
 	Memo         *EntryMemo
 	LRU          lruLinks
 }
 
-// Step is a step of a job. For a map or fold step the task's state is the step's, and its group
-// record holds the rest.
+// Step is the state of one step of a job. For a map or fold, Task holds the state of the step as a
+// whole, and a Group holds the rest.
 type Step struct {
 	Task
 	Waiting uint32 // dependencies that are not done
 	StepHistory
 }
 
+// Ref returns the reference to a step, which for a plain step is also that to its task.
 func (j *Job) Ref(step uint32) record.TaskRef { return record.TaskRef{Job: j.ID, Step: step} }
 
-// Touch marks the record of a step for writing.
+// Touch marks the record that contains a step as dirty.
 func (j *Job) Touch(step uint32) {
 	if step < blockSteps {
 		j.Dirty = true
@@ -84,7 +88,8 @@ func (j *Job) Touch(step uint32) {
 // Altered reports whether the input of the job or of one of its tasks was changed.
 func (j *Job) Altered() bool { return j.InputChanged }
 
-// Priority of a job's task: 1 (first) to 10.
+// Priority returns the priority of a step's tasks, from 1 (highest) to 10. The job's priority
+// overrides the step's.
 func (j *Job) Priority(sp *StepPlan) uint8 {
 	if p := j.Opts.Priority; p > 0 {
 		return uint8(p)
@@ -99,15 +104,15 @@ func (j *Job) PlaceInParent() (at record.TaskRef, ok bool) {
 	return at, ok
 }
 
-// IsDone reports whether a step of a job that runs holds nothing up any more. In such a job
-// only the loser of a race can be UNDONE.
+// IsDone reports whether a step of a running job in state s has stopped blocking its dependents. In
+// a running job, only the loser of a race can be UNDONE.
 func IsDone(s record.TaskState) bool {
 	return s == record.TaskSuccess || s == record.TaskSkipped || s == record.TaskUndone
 }
 
-// DerivedID is the id of a job that the machine makes by itself: the time in front, as in every ULID, so
-// that it is listed among its contemporaries, and behind it a hash of its cause, so that it is the same
-// on every replica and never made twice.
+// DerivedID returns the ID of a job that the cluster creates itself. Like every ULID it starts with
+// the time, so the job is listed in order of creation. The rest is a hash of the cause, so every
+// replica derives the same ID and the job is never created twice.
 func DerivedID(wallMS int64, cause ...string) (id record.JobID) {
 	h := record.KeyHashOf(cause...)
 	copy(id[:], record.BigEndian.AppendUint64(nil, uint64(wallMS))[2:])
@@ -115,17 +120,17 @@ func DerivedID(wallMS int64, cause ...string) (id record.JobID) {
 	return id
 }
 
-// KeyStepPart is the prefix of a step's keys in one part of its job's data.
+// KeyStepPart returns the prefix of a step's keys in one part of its job's data.
 func KeyStepPart(id record.JobID, part byte, step uint32) []byte {
 	return record.BigEndian.AppendUint32(record.KeyData(id, part), step)
 }
 
-// KeyInputOverride holds the input that an operator has set for one task.
+// KeyInputOverride returns the key of the input that an operator has set for one task.
 func KeyInputOverride(id record.JobID, step uint32) []byte {
 	return record.BigEndian.AppendUint32(record.KeyData(id, record.PartOther), step)
 }
 
-// Causes of a revoke, as workers hear them.
+// Causes for revoking a lease, as they are reported to workers.
 const (
 	CauseCanceled = "JOB_CANCELED"
 	CauseFailed   = "JOB_FAILED"
@@ -133,14 +138,17 @@ const (
 	CauseTimeout  = "TIMEOUT"
 )
 
-// CausePurged is the reason of a job that was canceled by PurgeQueue, and the cause at its tasks.
+// CausePurged is the cancel reason of a job that PurgeQueue canceled, and the cause for revoking
+// its leases.
 const CausePurged = "QUEUE_PURGED"
 
-// CauseNotNeeded is the cause of a revoke: others were enough.
+// CauseNotNeeded is the cause for revoking an attempt whose result is not needed because other
+// attempts or tasks have succeeded.
 const CauseNotNeeded = "NOT_NEEDED"
 
-// StateAfterJobEnd is the state of a task that its job's end leaves without work. On a cancel all are CANCELED. When
-// the job failed or expired, those that never became runnable are SKIPPED: nobody stopped them.
+// StateAfterJobEnd returns the final state of an unfinished task in state s when its job ends. If
+// the job was canceled or purged, that is CANCELED. Otherwise tasks that never became runnable are
+// SKIPPED, queued tasks of an expired job are EXPIRED, and the rest are CANCELED.
 func StateAfterJobEnd(s record.TaskState, cause string) record.TaskState {
 	switch {
 	case cause == CauseCanceled || cause == CausePurged:
@@ -153,7 +161,8 @@ func StateAfterJobEnd(s record.TaskState, cause string) record.TaskState {
 	return record.TaskCanceled
 }
 
-// CancelReason is what a canceler wrote. A job that failed has an error instead.
+// CancelReason returns the reason given for canceling the job. It is empty for a failed job, which
+// has an error instead.
 func (j *Job) CancelReason() string {
 	if j.State == record.JobFailure {
 		return ""
@@ -161,7 +170,7 @@ func (j *Job) CancelReason() string {
 	return j.Reason
 }
 
-// EndReason is why a job is not to go on, for the workers that run parts of it.
+// EndReason explains why the job ended, for the workers whose attempts are revoked.
 func (j *Job) EndReason(g *dag.Graph) string {
 	if j.Failed && j.Reason == "" {
 		return "step " + g.Step(dag.StepID(j.FailedAt.Step)).Name + " has failed"
@@ -169,6 +178,8 @@ func (j *Job) EndReason(g *dag.Graph) string {
 	return j.Reason
 }
 
+// Prefixes of Job.Reason for a quarantined job. They are stored and matched, so they must not
+// change.
 const (
 	ReasonQuarantined = "internal error: the job was quarantined; the log of any node has the details"
 	ReasonDamaged     = ReasonQuarantined + ". Its records are damaged, so it cannot be retried"
@@ -179,7 +190,8 @@ func (j *Job) Quarantined() bool {
 	return j.State == record.JobFailure && strings.HasPrefix(j.Reason, ReasonQuarantined)
 }
 
-// RefuseDamaged refuses to run a job again that was quarantined with damaged records.
+// RefuseDamaged rejects running a job again if it was quarantined with damaged records. Otherwise
+// it returns nil.
 func RefuseDamaged(j *Job) *refusal.Refusal {
 	if j.State != record.JobFailure || !strings.HasPrefix(j.Reason, ReasonDamaged) {
 		return nil
@@ -187,7 +199,7 @@ func RefuseDamaged(j *Job) *refusal.Refusal {
 	return refusal.New(refusal.CodeConflict, "job %s was quarantined with damaged records and cannot be retried or forked from a step: submit it again", j.ID)
 }
 
-// MayRetry rejects the retry of a job that has not failed and was not canceled, or is damaged.
+// MayRetry rejects the retry of a job that is running, has succeeded, or has damaged records.
 func (j *Job) MayRetry() *refusal.Refusal {
 	switch {
 	case !j.State.Ended():

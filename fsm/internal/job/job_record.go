@@ -2,12 +2,12 @@ package job
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// blockSteps is how many steps share one record. A job of up to 32 steps is one record, overwritten
-// in place as it goes on; a larger graph rewrites only the block of the step that moved, so that a
-// completion costs the same in a graph of 10 and of 10,000 steps.
+// blockSteps is how many steps share one record. A job of up to 32 steps is a single record, which
+// is overwritten as the job progresses. A larger job rewrites only the block of the step that
+// changed, so a completion costs the same in a graph of 10 steps as in one of 10,000.
 const blockSteps = 32
 
-// ReadJob loads a job's header and all of its blocks.
+// ReadJob loads a job's header and all of its blocks. It returns nil if there is no such job.
 func ReadJob(r Reader, id record.JobID) *Job {
 	b := r.Get(record.KeyJob(id))
 	if b == nil {
@@ -20,6 +20,8 @@ func ReadJob(r Reader, id record.JobID) *Job {
 	return j
 }
 
+// Encode returns the job's main record: the header, the first block of steps, and the inline
+// values.
 func (j *Job) Encode() []byte {
 	n := min(len(j.Steps), blockSteps)
 	e := record.NewEncoder(80 + len(j.Key) + len(j.Reason) + len(j.Raw) + n*(taskBytes+2) + j.InlineValues.size())
@@ -51,6 +53,8 @@ func (j *Job) Encode() []byte {
 	return e
 }
 
+// DecodeJob decodes a job's main record. Steps beyond the first block stay zero; ReadJob loads them
+// too.
 func DecodeJob(id record.JobID, b []byte) *Job {
 	d := record.NewDecoder("job", b)
 	j := &Job{ID: id}
@@ -90,7 +94,7 @@ func DecodeJob(id record.JobID, b []byte) *Job {
 	return j
 }
 
-// GraphOf reads no more of a job's record than its graph.
+// GraphOf decodes only the graph hash from a job's record.
 func GraphOf(b []byte) (h record.GraphHash) {
 	d := record.NewDecoder("job", b)
 	d.Bytes()
@@ -136,10 +140,12 @@ func (j *Job) setFlags(f byte) {
 	j.InputChanged, j.NoPrefetch = f&jobInputChanged != 0, f&jobNoPrefetch != 0
 }
 
+// Block returns the steps of block n. Block 0 is stored in the job's main record.
 func (j *Job) Block(n uint32) []Step {
 	return j.Steps[n*blockSteps : min(len(j.Steps), int(n+1)*blockSteps)]
 }
 
+// Blocks returns the number of step blocks, including block 0.
 func (j *Job) Blocks() uint32 { return uint32((len(j.Steps) + blockSteps - 1) / blockSteps) }
 
 func EncodeBlock(steps []Step) []byte {

@@ -1,18 +1,19 @@
 package job
 
-// LRU lists the large cached jobs by their last use. The links are in the jobs, so caching a job
-// allocates nothing.
+// LRU orders the large cached jobs by their last use. The links are embedded in the jobs, so
+// caching a job allocates nothing. Steps is the total number of steps of the listed jobs.
 type LRU struct {
 	Oldest, newest *Job
 	Steps          int
 }
 
-// lruLinks is a job's place in LRU.
+// lruLinks is a job's node in the LRU list.
 type lruLinks struct {
 	older, Newer *Job
-	Steps        int // 0: not listed
+	Steps        int // the job's number of steps; 0: it is not in the list
 }
 
+// Remove takes a job out of the list, if it is listed.
 func (o *LRU) Remove(j *Job) {
 	l := j.LRU
 	if l.Steps == 0 {
@@ -32,6 +33,7 @@ func (o *LRU) Remove(j *Job) {
 	j.LRU = lruLinks{}
 }
 
+// MarkUsed makes a job the most recently used one, and adds it if necessary.
 func (o *LRU) MarkUsed(j *Job) {
 	o.Remove(j)
 	j.LRU = lruLinks{older: o.newest, Steps: len(j.Steps)}

@@ -8,9 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// NoOptions are those of most jobs. Read only.
+// NoOptions is the empty JobOptions that all jobs without options share. It must not be modified.
 var NoOptions = new(fsmpb.JobOptions)
 
+// ParseOptions decodes job options. For empty input it returns NoOptions.
 func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) {
 	if len(raw) == 0 {
 		return NoOptions, nil
@@ -19,7 +20,7 @@ func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) {
 	return o, proto.Unmarshal(raw, o)
 }
 
-// Fields of JobOptions that change while a job lives.
+// Numbers of the JobOptions fields that can change after submission.
 const (
 	OptionVersion    protowire.Number = 100
 	OptionAttributes protowire.Number = 101
@@ -30,11 +31,12 @@ const (
 // SetUnique replaces a job's unique key with an encoded one.
 func (j *Job) SetUnique(encoded []byte) { j.SetOption(optionUnique, string(encoded)) }
 
-// SetOtherBatches replaces the IDs of the further batches that wait for a job.
+// SetOtherBatches replaces the IDs of the additional batches that wait for the job.
 func (j *Job) SetOtherBatches(ids []string) { j.SetOption(optionBatches, ids...) }
 
-// SetOption replaces a field of a job's options, which is text or a message. All others stay byte for byte, so that every replica stores the
-// same.
+// SetOption replaces a string or message field of the job's options; without a non-empty value it
+// removes the field. It edits the encoded bytes instead of marshaling again, so that every replica
+// stores the same bytes.
 func (j *Job) SetOption(field protowire.Number, values ...string) {
 	raw := make([]byte, 0, len(j.Raw)+16)
 	for rest := j.Raw; len(rest) > 0; {

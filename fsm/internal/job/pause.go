@@ -6,17 +6,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A paused job goes on in all but one thing: none of its tasks is in a lane. What runs ends, what comes due becomes PENDING, and a
-// signal is taken. The naive way, a state of its own for each task that is held back, needs a way from and to every other state.
+// Pausing a job only keeps its tasks out of their lanes. Running attempts finish, tasks that come
+// due become PENDING, and signals are received. A separate paused state for tasks would need
+// transitions to and from every other state.
 
-// PauseState is what a job has that is paused, or will be before a step.
+// PauseState is the record of a job that is paused, or is set to pause before some steps.
 type PauseState struct {
-	SinceMS int64    // 0: it is not paused
-	Reason  string   // for people
-	At      string   // the step before which it was to stop, and has
-	Before  []uint32 // steps before which it will be paused, ascending
-	Begin   []uint32 // steps that are jobs, and begin when it goes on
-	Late    []uint32 // steps whose time to wait is over, and that hear of it then
+	SinceMS int64    // when the job was paused; 0: it is not paused
+	Reason  string   // free text for users
+	At      string   // the step before which the job paused, if it was set to
+	Before  []uint32 // steps before which the job will pause, ascending
+	Begin   []uint32 // child job steps that start when the job resumes
+	Late    []uint32 // waits that timed out during the pause, and are handled on resume
 }
 
 func (h *PauseState) Encode() []byte {
@@ -45,7 +46,7 @@ func decodePauseState(b []byte) *PauseState {
 	return h
 }
 
-// HaltOf reads how a job is paused, or will be; nil: not at all.
+// HaltOf returns the job's PauseState, or nil if it has none.
 func (j *Job) HaltOf(r Reader) *PauseState {
 	if !j.HasPauseRecord {
 		return nil

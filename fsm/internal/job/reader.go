@@ -10,16 +10,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Reader reads single keys. A value must not be modified, and stays valid.
+// Reader reads single keys. A returned value stays valid, and must not be modified.
 type Reader interface {
-	Get(key []byte) []byte     // nil: there is none
-	MustGet(key []byte) []byte // missing is a fault
+	Get(key []byte) []byte     // returns nil if the key does not exist
+	MustGet(key []byte) []byte // panics with a record.Fault if the key does not exist
 }
 
-// ErrNotFound is returned by a View for an id that the state does not have.
+// ErrNotFound is returned by reads for an ID that does not exist.
 var ErrNotFound = errors.New("fsm: not found")
 
-// Committed reads what Pebble has committed, as of now or as of a snapshot.
+// Committed is a Reader of what Pebble has committed, either currently or in a snapshot. It does
+// not see the write buffer.
 type Committed struct {
 	R store.Reader
 
@@ -50,6 +51,7 @@ func (d Committed) Get(key []byte) []byte {
 
 func (d Committed) MustGet(key []byte) []byte { return MustExist(d.Get(key), key) }
 
+// MustExist returns v, the value read for key. It panics with a record.Fault if v is nil.
 func MustExist(v, key []byte) []byte {
 	if v == nil {
 		panic(record.Fault{Err: fmt.Errorf("fsm: key %x is missing: the state is damaged", key)})
@@ -74,6 +76,7 @@ func (d Committed) ScanTag(tag byte) iter.Seq2[[]byte, []byte] {
 // Iter iterates over the keys in [low, high). The caller closes it.
 func (d Committed) Iter(low, high []byte) store.Iterator { return d.R.Iter(low, high) }
 
+// JobHead decodes only the namespace and the state of a job, or returns ErrNotFound.
 func (k Committed) JobHead(id record.JobID) (namespace string, s record.JobState, err error) {
 	b := k.Get(record.KeyJob(id))
 	if b == nil {
@@ -81,7 +84,7 @@ func (k Committed) JobHead(id record.JobID) (namespace string, s record.JobState
 	}
 	d := record.NewDecoder("job", b)
 	namespace = d.Str()
-	d.Raw(len(record.GraphHash{})) // the graph
+	d.Raw(len(record.GraphHash{})) // skip the graph hash
 	s = record.JobState(d.Byte())
 	d.End()
 	return namespace, s, nil

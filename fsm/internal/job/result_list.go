@@ -11,7 +11,7 @@ import (
 func (s Source) Elements(e *dag.Expr) (dag.Elements, error) {
 	step := uint32(e.StepID())
 	g := s.group(step)
-	all := s.Results(step, 0, min(g.Total, g.Next)) // there is nothing of the items that a map has never begun
+	all := s.Results(step, 0, min(g.Total, g.Next)) // items that never started have no results
 	all.present = g.Ok
 	if all.settled {
 		all.present += g.Dead
@@ -19,29 +19,29 @@ func (s Source) Elements(e *dag.Expr) (dag.Elements, error) {
 	return mapResults{all}, nil
 }
 
-// Results opens count results of a step from the given shard on.
+// Results opens the results of count consecutive shards of a step, starting at first.
 func (s Source) Results(step uint32, first, count uint64) elements {
 	e := elements{s: s, first: record.TaskRef{Job: s.ID, Step: step, Shard: first}, count: count,
 		settled: s.Graph.Step(dag.StepID(step)).Options.Settled}
-	if d, ok := s.R.(Committed); ok { // Apply counts what it reads
+	if d, ok := s.R.(Committed); ok { // only outside Apply, which counts each read
 		e.ahead = &readAhead{Committed: d}
 	}
 	return e
 }
 
-// elements are results of consecutive shards as a list.
+// elements presents the results of consecutive shards as a list.
 type elements struct {
 	s       Source
 	first   record.TaskRef
 	count   uint64
 	settled bool
 	present uint64
-	ahead   *readAhead // nil: each is looked up
+	ahead   *readAhead // nil: each result is a separate lookup
 }
 
 func (e elements) Len() uint64 { return e.count }
 
-// record reads the record of a result; nil: there is none.
+// record returns the encoded result at position i, or nil if there is none.
 func (e elements) record(i uint64) []byte {
 	ref := e.first
 	ref.Shard += i
@@ -66,7 +66,7 @@ func (e elements) At(i uint64) (doc []byte, present bool, err error) {
 	return doc, true, err
 }
 
-// Document opens one result, so that a large one is read window by window.
+// Document opens one result as a document, so that a large one can be read in pieces.
 func (e elements) Document(i uint64) (doc dag.Document, present bool, err error) {
 	if e.settled {
 		b, present, err := e.At(i)
@@ -79,13 +79,14 @@ func (e elements) Document(i uint64) (doc dag.Document, present bool, err error)
 	return e.s.Value(DecodeResult(b).Value), true, nil
 }
 
-// mapResults are the results of a whole map that is done: how many are there is known.
+// mapResults is the list of all results of a finished map, whose number is known without reading
+// them.
 type mapResults struct{ elements }
 
-// Present is the number of results that are there.
+// Present returns the number of items that have a result.
 func (c mapResults) Present() (uint64, error) { return c.present, nil }
 
-// WriteList renders consecutive results as a list, without those that are absent.
+// WriteList writes results as a JSON array, and omits items that have none.
 func WriteList(w io.Writer, e elements) error {
 	sep := []byte("[")
 	for i := range e.count {
@@ -112,12 +113,13 @@ func WriteList(w io.Writer, e elements) error {
 	return err
 }
 
-// readAhead reads the results of consecutive shards. They lie side by side, and to step on by an iterator costs a fraction of a look-up: the
-// inputs of a fold over a million items took a quarter of its time.
+// readAhead reads the results of consecutive shards in batches. Their keys are adjacent, and
+// advancing an iterator costs a fraction of a lookup. With lookups, reading the inputs took a
+// quarter of the time of a fold over a million items.
 type readAhead struct {
 	Committed
-	next        uint64 // the shard after the last one that was asked for
-	loadedUntil uint64 // up to this shard, all that is there and was not asked for yet is in some
+	next        uint64 // the shard after the one last requested
+	loadedUntil uint64 // loaded has every result from next up to, but not including, this shard
 	loaded      []loadedResult
 }
 
@@ -127,11 +129,12 @@ type loadedResult struct {
 }
 
 const (
-	maxReadAhead      = 512       // results
-	maxReadAheadBytes = 256 << 10 // after which no more are read
+	maxReadAhead      = 512       // results per batch
+	maxReadAheadBytes = 256 << 10 // bytes per batch, unless its first result is larger
 )
 
-// get reads the record of a result, nil if there is none. Whoever asks for the next one has those up to end read ahead.
+// get returns the encoded result of ref, or nil if there is none. When shards are requested in
+// order, it reads ahead, but not beyond end.
 func (a *readAhead) get(ref, end record.TaskRef) []byte {
 	inOrder := ref.Shard == a.next && ref.Shard > 0
 	a.next = ref.Shard + 1
@@ -160,7 +163,7 @@ func (a *readAhead) load(ref, end record.TaskRef) {
 			return false
 		}
 		from := len(buf)
-		buf = append(buf, v...) // a new piece of memory leaves those before it as they are
+		buf = append(buf, v...) // if buf is reallocated, earlier records keep the old array
 		a.loaded = append(a.loaded, loadedResult{shard, buf[from:len(buf):len(buf)]})
 		return true
 	})

@@ -9,9 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Source gives a job's expressions their values: it is what dag's lists and Render read from.
+// Source resolves a job's expressions to its stored input and results. dag.List and dag.Render read
+// from it.
 type Source struct {
-	InlineValues // by the job's record
+	InlineValues // from the job's record
 	R            Reader
 	ID           record.JobID
 	Graph        *dag.Graph
@@ -30,7 +31,7 @@ func (s Source) IsList(e *dag.Expr) bool {
 	return e.Op == dag.OpStep && s.Graph.Step(e.StepID()).Kind == dag.StepMap
 }
 
-// Skipped reports whether a step has left nothing. Precondition: it is done.
+// Skipped reports whether a step finished without a result. Precondition: the step is done.
 func (s Source) Skipped(d dag.StepID) bool {
 	if !s.Graph.Chooses() {
 		return false
@@ -59,7 +60,7 @@ func (s Source) Document(e *dag.Expr) (dag.Document, error) {
 		return nil, fmt.Errorf("step %q has no result (yet)", s.Graph.Step(e.StepID()).Name)
 	}
 	r := DecodeResult(b)
-	// The result of a jobs step is a list whose items are wrapped already.
+	// The items in the result of a dag.StepJobs step are already wrapped in {"value":...}.
 	if st := s.Graph.Step(e.StepID()); st.Options.Settled && st.Kind != dag.StepJobs && !r.Dead {
 		doc, err := ReadAll(s.Value(r.Value))
 		return dag.Bytes(append(append([]byte(`{"value":`), doc...), '}')), err
@@ -67,8 +68,8 @@ func (s Source) Document(e *dag.Expr) (dag.Document, error) {
 	return s.Value(r.Value), nil
 }
 
-// Stored returns an expression that is one small stored value as a whole: nearly every input of a
-// plain task is. ok is false for everything else.
+// Stored returns the value of an expression that refers to one whole inline value, as the input of
+// nearly every plain task does. ok is false for any other expression.
 func (s Source) Stored(e *dag.Expr) (doc []byte, ok bool) {
 	switch {
 	case e.Op == dag.OpInput:
@@ -90,10 +91,11 @@ func (s Source) group(step uint32) *Group {
 	return &Group{}
 }
 
-// InputList is the list that a map or fold step goes over by its cursor.
+// InputList opens the list that the cursor of a map or fold step iterates over.
 func (s Source) InputList(step uint32) (*dag.List, error) { return dag.NewList(s.ListOf(step), s) }
 
-// ListOf is the expression of that list.
+// ListOf returns the expression of a step's InputList. For a fold, the input is split into chunks
+// of FanIn items.
 func (s Source) ListOf(step uint32) *dag.Expr {
 	st := s.Graph.Step(dag.StepID(step))
 	if st.Kind == dag.StepFold {
@@ -102,11 +104,12 @@ func (s Source) ListOf(step uint32) *dag.Expr {
 	return &st.Input
 }
 
-// WriteTaskInput renders the input of a task. tk is its record (map and fold tasks).
+// WriteTaskInput renders the input of a task. tk is the task's record, which only map and fold
+// tasks need.
 func (src Source) WriteTaskInput(w io.Writer, ref record.TaskRef, tk *Task) error {
 	s := src.Graph.Step(dag.StepID(ref.Step))
 	if s.Single() {
-		if b := src.R.Get(KeyInputOverride(src.ID, ref.Step)); b != nil { // a person has changed it
+		if b := src.R.Get(KeyInputOverride(src.ID, ref.Step)); b != nil { // an operator has replaced the input
 			_, err := w.Write(DecodeValue(b).Inline)
 			return err
 		}
@@ -139,8 +142,9 @@ func (src Source) WriteTaskInput(w io.Writer, ref record.TaskRef, tk *Task) erro
 	return WriteList(w, src.Results(step, first, uint64(count)))
 }
 
-// SizedSource estimates the memory of a list from the document that it has opened last. A list
-// over a blob or over a map's results holds about one chunk and a window.
+// SizedSource is a Source that estimates the memory of a list from the document that it opened
+// last. It leaves Bytes unchanged for a blob or a map's results, because such a list holds only
+// about one chunk and a read buffer.
 type SizedSource struct {
 	Source
 	Bytes int
@@ -158,6 +162,9 @@ func (s *SizedSource) Document(e *dag.Expr) (dag.Document, error) {
 // VersionQueueRules for a task's partition. A larger input yields "".
 const MaxPartitionInput = 1 << 20
 
+// ScalarOf returns the scalar at a JSON pointer in the input of a plain task, and the number of
+// bytes that it rendered. The text is "" if there is no such scalar or the input has more than most
+// bytes.
 func ScalarOf(s Source, ref record.TaskRef, pointer string, most int) (text string, read int) {
 	w := &CappedBuffer{Max: most}
 	if s.WriteTaskInput(w, ref, nil) == nil {
@@ -166,15 +173,17 @@ func ScalarOf(s Source, ref record.TaskRef, pointer string, most int) (text stri
 	return text, len(w.Buf)
 }
 
-// EntryMemo is what an entry has found out about a job's values, for the next of its steps that asks. It goes with the entry: what is read
-// anew counts anew, on every replica alike.
+// EntryMemo caches facts about a job's values, so that other steps in the same entry need not read
+// them again. It is valid for one entry only: reads are charged to the entry's budget, so a cache
+// that lasted longer would make the cost differ between replicas.
 type EntryMemo struct {
-	Index      uint64 // of the entry
+	Index      uint64 // the entry for which it is valid
 	Lists      dag.Counts
 	Partitions map[PartitionKey]string
 }
 
-// PartitionKey is a place in a value that steps have as their input.
+// PartitionKey identifies the location of a fairness key: a JSON pointer into the job's input or a
+// step's result.
 type PartitionKey struct {
 	Op      dag.Op
 	Step    dag.StepID

@@ -9,34 +9,36 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// StepHistory is what a step remembers across retries. Its state alone is not enough: SKIPPED
-// covers a branch that was not taken, the loser of a race and a step that was never reached.
+// StepHistory records what has happened to a step, across retries. The step's state alone is not
+// enough: SKIPPED can mean a branch that was not taken, the loser of a race, or a step that was
+// never reached.
 //
-// It is zero below VersionRerun, and for a plain task in its first run, where it takes no space.
+// It is zero before VersionRerun, and for a plain task in its first run. A zero history takes no
+// space.
 type StepHistory struct {
 	Marks    StepMarks
-	Epoch    uint32 // how often the step has started clean; part of its idempotency key
+	Epoch    uint32 // how often a retry has reset the step; part of its idempotency key
 	DelayDue int64  // when its delay ends or ended, in elapsed time; 0: the delay has not started
 }
 
-// StepMarks are stored: append only.
+// StepMarks is a set of facts about a step. The bits are on disk: append only.
 type StepMarks uint16
 
 const (
-	MarkBegan         StepMarks = 1 << iota // for steps that no lease or group shows to have begun
+	MarkBegan         StepMarks = 1 << iota // it has started, and has no lease or group to show that
 	MarkTaken                               // its conditions held
-	MarkNotTaken                            // one of them did not
-	MarkCompensated                         // see dag.StepHistory
-	MarkLosersHandled                       // of a race, and of each of its losers: handed to compensation
-	MarkMissedItems                         // of a streaming fold: its map continued without it
-	markDelay                               // only in the record: DelayDue follows
-	MarkPassedOver                          // it failed, and a race went on without it
+	MarkNotTaken                            // one of its conditions did not hold
+	MarkCompensated                         // its effects were compensated, and it has not run since
+	MarkLosersHandled                       // on a race and its losers: passed to compensation
+	MarkMissedItems                         // on a streaming fold: its map continued without it
+	markDelay                               // only in the encoding: DelayDue follows
+	MarkPassedOver                          // it failed, and a race continued without it
 	MarkLeftRunning                         // see dag.Graph.LeftRunning
 )
 
 // The history shares a varint with Step.Waiting, which has the low 31 bits.
 const (
-	leftRunningBit = 1 << 31 // MarkLeftRunning, which does not fit into the byte of the other marks
+	leftRunningBit = 1 << 31 // encodes MarkLeftRunning, which does not fit in the byte of marks
 	marksShift     = 32
 	epochShift     = 40
 	MaxEpoch       = 1<<(64-epochShift) - 1
@@ -69,6 +71,7 @@ func (s *Step) decodeWaiting(d *record.Decoder) {
 	}
 }
 
+// Marked reports whether the step has any of the marks in m.
 func (s *Step) Marked(m StepMarks) bool { return s.Marks&m != 0 }
 
 // Compensated reports whether the step's effects were compensated and it has not run since.
@@ -100,7 +103,8 @@ func (j *Job) History(r Reader, g *dag.Graph) []dag.StepHistory {
 	return history
 }
 
-// succeeded reports whether a step has its result. UNDONE may follow SUCCESS or CANCELED.
+// succeeded reports whether step i produced its result. The state UNDONE does not tell, because it
+// can follow either SUCCESS or CANCELED.
 func (j *Job) succeeded(src Source, i uint32) bool {
 	state, step := j.Steps[i].State, src.Graph.Step(dag.StepID(i))
 	switch {
@@ -111,13 +115,13 @@ func (j *Job) succeeded(src Source, i uint32) bool {
 	}
 	g := src.group(i)
 	missing := g.Dead
-	if step.Options.RunAll { // it tolerates no dead items
+	if step.Options.RunAll { // with RunAll, only discarded items may be missing
 		missing = g.Discarded
 	}
 	return g.Ok >= step.Options.EnoughOf(g.Total) || g.Ok+missing == g.Total
 }
 
-// Began reports whether a step was started since it last started clean.
+// Began reports whether step i has started since it was last reset.
 func (j *Job) Began(src Source, i uint32) bool {
 	s := &j.Steps[i]
 	if s.Marked(MarkBegan) || s.Fence != (record.Fence{}) {
@@ -126,13 +130,14 @@ func (j *Job) Began(src Source, i uint32) bool {
 	switch step := src.Graph.Step(dag.StepID(i)); {
 	case !step.Single():
 		return src.R.Get(record.KeyGroup(j.ID, i)) != nil
-	case step.Child(): // it may have begun before there were marks
+	case step.Child(): // it may have started before VersionRerun, without a mark
 		return src.R.Get(record.KeyChild(j.Ref(i))) != nil || src.R.Get(record.KeyChild(record.TaskRef{Job: j.ID, Step: i, Shard: 1})) != nil
 	}
 	return false
 }
 
-// Winners reads which values a race took from the end of its result, {"values":[...],"of":[...]}.
+// Winners returns the positions of the values that won a race. It reads them from the end of the
+// race's result, which has the form {"values":[...],"of":[...]}.
 func Winners(src Source, race record.TaskRef) (positions []int) {
 	const member = `"of":`
 	doc := src.Value(DecodeResult(src.ResultOf(src.R, race)).Value)

@@ -6,30 +6,32 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Task is the state of one task. A plain step's task lives in its job's record; a shard's or fold
-// node's has a record of its own only while it is live, dead or canceled: a shard that has not been
-// leased yet is part of its group's cursor, and one that succeeded is its result.
+// Task is the state of one task. The task of a plain step is stored in its job's record. A map item
+// or fold node has its own record only while it is live, dead or canceled. Before that it is
+// represented by its group's cursor, and after it succeeds by its result.
+//
+// A field comment that starts with states says in which states the field is meaningful.
 type Task struct {
 	State        record.TaskState
 	Dirty        bool
-	Attempts     uint32       // attempts charged: they ended in success or failure
+	Attempts     uint32       // attempts that count toward the retry limit: successes and failures
 	Crashes      uint32       // attempts that lost their worker
-	Tries        uint32       // attempts recorded (lease.RecordAttempt)
-	Saves        uint32       // slots that it has saved in; only the first may be empty
+	Tries        uint32       // attempts of any outcome that lease.RecordAttempt has counted
+	Saves        uint32       // checkpoint slots in use; only slot 0 may be empty
 	Suspicion    Suspicion    // RETRY, PENDING: how it runs after a lost worker
-	SavedBytes   uint64       // in them, names included
-	Session      uint64       // STARTED: the holder
-	Fence        record.Fence // of the last attempt; kept after it, to recognise its late reports
-	Seq          uint64       // PENDING: its place in the lane
-	Part         uint64       // PENDING, STARTED: its partition; 0 = ""
-	Due          int64        // SCHEDULED, RETRY: unix ms
-	ListCursor   []uint64
-	FirstLeaseMS int64  // first lease, unix ms: only when the retries have a deadline
-	Speculative  Holder // of an item, STARTED: who runs it, too; its fence stays until the next lease
+	SavedBytes   uint64       // size of the checkpoints, including their names
+	Session      uint64       // STARTED: the session that holds the lease
+	Fence        record.Fence // of the latest attempt; kept afterwards to recognize late reports
+	Seq          uint64       // PENDING: its sequence number in the lane
+	Part         uint64       // PENDING, STARTED: its partition ID; 0: no fairness key
+	Due          int64        // SCHEDULED, RETRY, WAITING: when its timer fires, unix ms
+	ListCursor   []uint64     // the position of a shard's input in its step's list
+	FirstLeaseMS int64        // time of the first lease, unix ms; set only with a retry deadline
+	Speculative  Holder       // STARTED map item: a second attempt, whose fence stays until the next lease
 }
 
-// SetState moves the task. Precondition: the move is legal (Moves); otherwise it is a bug, and both
-// states are in the panic.
+// SetState changes the task's state. It panics, naming both states, if record.LegalMove does not
+// allow the transition.
 func (t *Task) SetState(ref record.TaskRef, to record.TaskState) {
 	if !record.LegalMove(t.State, to) {
 		panic(fmt.Sprintf("fsm: task %s cannot go from %s to %s", ref, t.State, to))
@@ -44,10 +46,11 @@ func (t *Task) SetState(ref record.TaskRef, to record.TaskState) {
 	t.Dirty = true
 }
 
-// Runs reports whether an attempt is the task's last one, or a copy of it.
+// Runs reports whether f is the fencing token of the task's latest attempt or of its speculative
+// attempt.
 func (t *Task) Runs(f record.Fence) bool { return f == t.Fence || f == t.Speculative.Fence }
 
-// Abandon ends a task from any state.
+// Abandon ends a task as if its job had failed, without checking that the transition is legal.
 func (tk *Task) Abandon() {
 	if !tk.State.Ended() {
 		tk.State = StateAfterJobEnd(tk.State, CauseFailed)
@@ -56,13 +59,13 @@ func (tk *Task) Abandon() {
 	tk.Session, tk.Speculative.Session, tk.Part, tk.Due, tk.Dirty = 0, 0, 0, 0, true
 }
 
-// taskBytes is a good guess of an encoded task's size.
+// taskBytes is the typical size of an encoded task, for sizing buffers.
 const taskBytes = 26
 
 func EncodeTask(t *Task) []byte {
 	e := record.NewEncoder(1 + taskBytes)
 	t.encode(&e)
-	if t.Speculative.Fence != (record.Fence{}) { // only items have it, and only from version 3 of the cluster on
+	if t.Speculative.Fence != (record.Fence{}) { // optional: only map items, from cluster version 3 on
 		e.Uint(t.Speculative.Session)
 		e.Fence(t.Speculative.Fence)
 	}
@@ -80,7 +83,7 @@ func DecodeTask(b []byte) *Task {
 	return t
 }
 
-// StateOf reads no more of a task's record than its state.
+// StateOf decodes only the state from a task's record.
 func StateOf(b []byte) record.TaskState {
 	d := record.NewDecoder("task", b)
 	s := record.TaskState(d.Byte())
@@ -125,26 +128,29 @@ func (t *Task) decode(d *record.Decoder) {
 	}
 }
 
-// The last items of a map that take much longer than the others may have a second copy each (dag.Options.CopySlow): another attempt beside
-// the one that runs. The first result of the two is the item's, and the other attempt is withdrawn. If one of them ends without a result, the
-// item goes on with the other. So an item is one task, STARTED once, whoever works on it.
+// With speculative execution (dag.Options.CopySlow), each of the last items of a map may get a
+// second, concurrent attempt if it takes much longer than the others did. The first result wins,
+// and the other attempt is revoked. If one attempt ends without a result, the item continues with
+// the other. The item remains one task in state STARTED throughout.
 //
-// Copies take only slots that nothing else can use, and count in all limits.
+// Speculative attempts use only slots that no other task can use, and count toward all limits.
 
-// Holder is who has an attempt.
+// Holder identifies an attempt by its session and its fencing token.
 type Holder struct {
-	Session uint64 // 0: it is over
+	Session uint64 // 0: the attempt has ended
 	Fence   record.Fence
 }
 
-// Checkpoint is what a task keeps for its next attempt.
+// Checkpoint is data that a task saves for its later attempts: its progress, or the result of a
+// named sub-step.
 type Checkpoint struct {
 	Fence record.Fence // of the attempt that saved it
-	Seq   uint64
-	Name  string
+	Seq   uint64       // orders the checkpoints of one attempt
+	Name  string       // the sub-step; "" for the checkpoint in slot 0
 	Data  []byte
 }
 
+// Size returns what the checkpoint adds to Task.SavedBytes.
 func (s Checkpoint) Size() uint64 { return uint64(len(s.Name) + len(s.Data)) }
 
 func (s Checkpoint) Encode() []byte {
@@ -163,8 +169,9 @@ func DecodeCheckpoint(b []byte) Checkpoint {
 	return s
 }
 
-// Suspicion says how a task in RETRY or PENDING is to run after a lost worker. The low two bits are
-// its level, and the others the length of its trial in milliseconds.
+// Suspicion says how a task in RETRY or PENDING runs after its worker was lost, since the task may
+// have caused the crash. A trial is a run in isolation from other tasks (dispatch/isolation.go).
+// The low two bits are the level, and the others are the length of the trial in milliseconds.
 type Suspicion uint32
 
 const (
@@ -173,13 +180,15 @@ const (
 	RequiresTrial Suspicion = 3 // it runs only in a trial
 )
 
+// Level returns Suspected, AwaitsTrial, RequiresTrial or 0.
 func (s Suspicion) Level() Suspicion { return s & 3 }
 
 func (s Suspicion) TrialMS() int64 { return int64(s >> 2) }
 
+// WithTrial adds a trial length to a Suspicion that has none.
 func (s Suspicion) WithTrial(ms int64) Suspicion { return s | Suspicion(min(ms, 1<<30-1))<<2 }
 
-// LaneBit is the part of a lane's number that the suspicion adds.
+// LaneBit returns the bit that puts a task into a trial lane, or 0 if it needs no trial.
 func (s Suspicion) LaneBit() uint32 { return uint32(s&2) << 30 }
 
 // Suspect reports whether the task is waiting to run again after its worker was lost.
@@ -188,4 +197,5 @@ func (t *Task) Suspect() bool { return t.Suspicion != 0 }
 // AwaitsTrial reports whether the task's next run is to be isolated from other tasks.
 func (t *Task) AwaitsTrial() bool { return t.Suspicion.LaneBit() != 0 }
 
+// CrashLimit returns the number of lost workers at which a task is given up.
 func (j *Job) CrashLimit(ref record.TaskRef) uint32 { return j.Plan.Steps[ref.Step].Retry.CrashLimit }

@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Waits reports whether a job's start time has not come.
+// Waits reports whether the job is waiting for its start time.
 func (j *Job) Waits(s *meta.State) bool {
 	switch {
 	case j.State.Ended():
@@ -17,7 +17,7 @@ func (j *Job) Waits(s *meta.State) bool {
 	return j.NotBefore > s.NowMS
 }
 
-// StartsMS is when a job that waits begins, as people read it; 0: it does not wait.
+// StartsMS returns the wall time at which a waiting job starts, or 0 if it is not waiting.
 func (j *Job) StartsMS(s *meta.State) int64 {
 	switch {
 	case !j.Waits(s):
@@ -28,13 +28,13 @@ func (j *Job) StartsMS(s *meta.State) int64 {
 	return s.Shown(j.NotBefore)
 }
 
-// Delayed reports whether a step of a job that has begun waits for its time.
+// Delayed reports whether step i of a started job is waiting for its delay or its date.
 func (j *Job) Delayed(i uint32) bool {
 	s, sp := &j.Steps[i], &j.Plan.Steps[i]
 	return s.State == record.TaskScheduled && s.Due > 0 && (sp.Opts.DelayMS > 0 || sp.Step.Until != nil)
 }
 
-// DelayKey is the timer of a step that is delayed.
+// DelayKey returns the key of a delayed step's timer.
 func (j *Job) DelayKey(i uint32) []byte {
 	if j.Plan.Steps[i].Step.Until != nil {
 		return record.KeyWallTimer(j.Steps[i].Due, record.DutyStep, j.Ref(i))
@@ -42,15 +42,15 @@ func (j *Job) DelayKey(i uint32) []byte {
 	return record.KeyTimer(j.Steps[i].Due, record.DutyStep, j.Ref(i))
 }
 
-// The time limits that the state itself keeps, each by a timer: how long an attempt may run, how long a
-// task may wait for its first one, by when a job must have started, and when it must have ended. They
-// hold whatever the workers and the leader do.
+// The state machine enforces four timeouts, each with a timer: the duration of an attempt, a task's
+// wait for its first attempt, a job's start deadline, and its end deadline. They apply regardless
+// of what the workers and the leader do.
 
-// hardGraceMS is how much longer than its soft limit an attempt's lease lasts. A worker gives a function up
-// 10 s after the soft limit, and has then as long again to say so.
+// hardGraceMS is how long a lease outlasts the attempt's soft timeout. A worker abandons the
+// handler 10 s after the soft timeout, and has another 10 s to report that.
 const hardGraceMS = 20_000
 
-// AttemptTimeoutMS is how long an attempt's lease lasts, in milliseconds; 0 = without bound.
+// AttemptTimeoutMS returns how long an attempt's lease lasts, in milliseconds; 0 means no limit.
 func AttemptTimeoutMS(o *dag.Options) int64 {
 	switch {
 	case o.HardTimeoutMS > 0:
@@ -61,22 +61,23 @@ func AttemptTimeoutMS(o *dag.Options) int64 {
 	return 0
 }
 
-// StartBy is when a job must have started, in unix milliseconds; 0 = it may start at any time. It is a wall time when a
-// person has said it as a date. A job that is retried by hand is wanted whatever its age.
+// StartBy returns the job's start deadline in unix milliseconds, or 0 if it has none. byWall
+// reports that the deadline was given as a date, and so is a wall time. The deadline applies only
+// to the first round: not after a retry or continue-as-new.
 func (j *Job) StartBy() (ms int64, byWall bool) {
 	switch {
 	case j.Round > 0:
 	case j.Opts.StartByMs > 0:
 		return j.Opts.StartByMs, true
-	case j.Opts.StartWithinMs > 0 && !j.ByWall: // else it counts from a time that has not come
+	case j.Opts.StartWithinMs > 0 && !j.ByWall: // with ByWall, the period has not begun yet
 		return max(j.CreatedMS, j.NotBefore) + j.Opts.StartWithinMs, false
 	}
 	return 0, false
 }
 
-// A failure or a snooze checks the retry deadline against the delay that it asks for. After that
-// delay the task may still wait for a worker, a limit or a paused queue, so its wait in the queue
-// ends at the deadline too.
+// When a task fails or snoozes, the retry deadline is checked against the requested delay. After
+// that delay the task may still wait for a worker, a limit or a paused queue, so its wait in the
+// queue also ends at the deadline.
 
 // RetryExpiry returns the first time at which no attempt of a task may start; 0 means never.
 func (sp *StepPlan) RetryExpiry(tk *Task) int64 {

@@ -9,29 +9,31 @@ import (
 )
 
 const (
-	// MaxInline is the largest payload, in bytes, that a command carries itself.
+	// MaxInline is the largest payload, in bytes, that a command can contain. A larger one is
+	// uploaded as a blob.
 	MaxInline = 256 << 10
 	// ChunkBytes is the size of every chunk of a blob but the last.
 	ChunkBytes = 256 << 10
 	// MaxBlob is the largest payload in bytes.
 	MaxBlob = 64 << 20
-	// BlobUnclaimedMS is how long an upload may stay unused: 1 h.
+	// BlobUnclaimedMS is how long an uploaded blob is kept if no job claims it: one hour.
 	BlobUnclaimedMS = 3_600_000
 )
 
-// Value is a stored payload: bytes, or a blob.
+// Value is a stored payload: either inline bytes or a reference to a blob.
 type Value struct {
 	Inline []byte
 	Blob   *BlobRef
 }
 
+// BlobRef refers to a blob. Sum is its content hash (Blob.Sum).
 type BlobRef struct {
 	ID   record.BlobID
 	Size uint64
 	Sum  [32]byte
 }
 
-// Size is how many bytes a value has.
+// Size returns the length of the payload in bytes.
 func (v Value) Size() uint64 {
 	if v.Blob != nil {
 		return v.Blob.Size
@@ -39,6 +41,7 @@ func (v Value) Size() uint64 {
 	return uint64(len(v.Inline))
 }
 
+// Equal reports whether two values have the same content. An inline value never equals a blob.
 func (v Value) Equal(w Value) bool {
 	if v.Blob == nil || w.Blob == nil {
 		return v.Blob == nil && w.Blob == nil && bytes.Equal(v.Inline, w.Inline)
@@ -46,7 +49,8 @@ func (v Value) Equal(w Value) bool {
 	return v.Blob.Size == w.Blob.Size && v.Blob.Sum == w.Blob.Sum
 }
 
-// Matches reports whether a message names this value. A blob need not be uploaded again for that.
+// Matches reports whether a value in a command has the same content as v. Blobs are compared by
+// size and hash, so the blob need not have been uploaded again.
 func (v Value) Matches(p *fsmpb.Value) bool {
 	if b := p.GetBlob(); b != nil {
 		return v.Blob != nil && v.Blob.Size == b.Size && bytes.Equal(v.Blob.Sum[:], b.Sha256)
@@ -55,7 +59,7 @@ func (v Value) Matches(p *fsmpb.Value) bool {
 }
 
 func EncodeValue(v Value) []byte {
-	e := record.NewEncoder(max(len(v.Inline)+8, 64)) // a job may keep it: no room to spare
+	e := record.NewEncoder(max(len(v.Inline)+8, 64)) // sized tightly, because a cached job may keep it
 	encodeValue(&e, v)
 	return e
 }
@@ -90,12 +94,12 @@ func decodeValue(d *record.Decoder) Value {
 	return Value{Blob: r}
 }
 
-// TaskResult is what a task left: its value, or, in a settled map, its error.
+// TaskResult is the stored result of a task: its value or, with dag.Options.Settled, its error.
 type TaskResult struct {
 	Fence record.Fence // of the attempt whose result was accepted
-	Dead  bool         // value is {"error":{...}} of a dead item
+	Dead  bool         // the task failed, and Value is {"error":{...}}
 	Value Value
-	By    Run // the attempt
+	By    Run // the attempt that produced it
 }
 
 func EncodeResult(r TaskResult) []byte {
@@ -114,7 +118,7 @@ func DecodeResult(b []byte) TaskResult {
 	return r
 }
 
-// StoredValue reads the value at the key of an input or a result.
+// StoredValue decodes the value in record b, whose key is that of an input or of a result.
 func StoredValue(key, b []byte) Value {
 	if key[17] == record.PartInput {
 		return DecodeValue(b)
@@ -122,13 +126,13 @@ func StoredValue(key, b []byte) Value {
 	return DecodeResult(b).Value
 }
 
-// Blob is an upload.
+// Blob is the record of a large payload that is uploaded in chunks.
 type Blob struct {
 	Size    uint64
 	Chunks  uint32
 	Owner   record.JobID // zero: not claimed yet
-	Expires int64        // unix ms, while not claimed
-	Sums    []byte
+	Expires int64        // when it is deleted if still unclaimed, unix ms
+	Sums    []byte       // the SHA-256 sum of each chunk, concatenated
 }
 
 func (b *Blob) Encode() []byte {
@@ -151,7 +155,8 @@ func DecodeBlob(raw []byte) *Blob {
 	return b
 }
 
-// Sum is the content hash: SHA-256 of the chunks' SHA-256 sums, one after another.
+// Sum returns the content hash: the SHA-256 of the concatenated SHA-256 sums of the chunks.
 func (b *Blob) Sum() [32]byte { return sha256.Sum256(b.Sums) }
 
+// BlobTimer returns the reference under which the expiry timer of a blob is set.
 func BlobTimer(id record.BlobID) record.TaskRef { return record.TaskRef{Job: record.JobID(id)} }

@@ -10,18 +10,20 @@ import (
 )
 
 const (
-	// ValueCacheBytes limits the cached chunks and records, and again the indexes.
+	// ValueCacheBytes limits the cached chunks and records. The indexes have a separate limit of
+	// the same size.
 	ValueCacheBytes = 32 << 20
 	// largeValue is the size in bytes from which a value is worth caching or indexing.
 	largeValue = 4 << 10
 )
 
-// ValueCache serves tasks whose input is a small part of a large value: a retried item of a map, or
-// a Pick. Each would otherwise copy a whole chunk or record, and a Pick would scan the whole value.
+// ValueCache speeds up tasks whose input is a small part of a large value, such as a retried item
+// of a map or a Pick. Without it, each would copy a whole chunk or record, and a Pick would scan
+// the whole value.
 //
-// Nothing has to invalidate it, and readers of any snapshot can share it with Apply: a blob is
-// cached under its content hash, and an inline value is compared with the stored bytes at each use.
-// It is safe for concurrent use.
+// It needs no invalidation, and readers of any snapshot can share it with Apply: a blob is cached
+// under its content hash, and an inline value is compared with the stored bytes at each use. It is
+// safe for concurrent use.
 type ValueCache struct {
 	mu      sync.Mutex // guards what follows
 	values  *lru.Cache[valueKey, []byte]
@@ -40,6 +42,7 @@ type cachedIndex struct {
 	inline []byte // the document, unless it is a blob
 }
 
+// NewValueCache returns a cache that holds up to bytes of values, and as many bytes of indexes.
 func NewValueCache(bytes int) *ValueCache {
 	return &ValueCache{values: lru.New[valueKey, []byte](bytes), indexes: lru.New[valueKey, *cachedIndex](bytes)}
 }
@@ -66,14 +69,15 @@ func (c *ValueCache) chunk(r Reader, blob *BlobRef, n int64) []byte {
 	if b == nil {
 		b = r.MustGet(record.KeyChunk(blob.ID, uint32(n)))
 		if _, committed := r.(Committed); !committed {
-			b = bytes.Clone(b) // it may be part of a log entry
+			b = bytes.Clone(b) // do not keep a whole log entry alive
 		}
 		c.put(key, b)
 	}
 	return b
 }
 
-// share returns a copy of a record that Pebble has lent, and reports whether it had to make one.
+// share returns a lasting copy of a value that is borrowed from Pebble. It reuses the cached copy
+// if that is still equal, and reports whether it had to make a new one.
 func (c *ValueCache) share(key, stored []byte) (value []byte, copied bool) {
 	k := valueKey{record: string(key)}
 	value = c.get(k)
@@ -85,7 +89,8 @@ func (c *ValueCache) share(key, stored []byte) (value []byte, copied bool) {
 	return value, true
 }
 
-// Indexed lends the index of the job's input or of a step's result.
+// Indexed calls use with the cached index of doc, which is the job's input or a step's result. use
+// may extend the index. It is not called for a small document, or without a cache.
 func (s Source) Indexed(e *dag.Expr, doc dag.Document, use func(*dag.Index)) {
 	c := s.Values
 	if c == nil || doc.Size() < largeValue {
@@ -107,7 +112,7 @@ func (s Source) Indexed(e *dag.Expr, doc dag.Document, use func(*dag.Index)) {
 	x := c.indexes.Get(key)
 	c.mu.Unlock()
 	if x == nil || !bytes.Equal(x.inline, inline) {
-		x = &cachedIndex{inline: bytes.Clone(inline)} // the original may be part of a log entry
+		x = &cachedIndex{inline: bytes.Clone(inline)} // do not keep a whole log entry alive
 	}
 	before := x.Size()
 	use(&x.Index)

@@ -1,3 +1,9 @@
+// Package meta holds State, the state machine's own record, and the cluster versions that gate
+// changes of behavior.
+//
+// The applied index, the elapsed time and the sequence numbers in State never decrease. The effect
+// of a log entry under a given cluster version never changes. The package imports no other package
+// of the kernel.
 package meta
 
 import (
@@ -5,19 +11,21 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// GroupShard is the shard of a runnable key that stands for a whole group: the next shard of a map,
-// or the next leaf node of a fold, whichever its cursor names.
+// GroupShard is the shard number of a queue entry that represents a whole map or fold instead of
+// one task. Granting that entry creates the task at the group's cursor: the next item of a map, or
+// the next leaf node of a fold.
 const GroupShard = ^uint64(0)
 
-// State is the machine's own record: how far it is, its clock, and numbers that only grow.
+// State is the state machine's own record: the last applied entry, the clocks, the ID sequences,
+// the cluster version and the counters.
 type State struct {
 	Index, Term uint64
-	NowMS       int64 // the elapsed time: it never goes back
-	AheadMS     int64 // by how much the wall time is ahead of it: see txn/timers.go
+	NowMS       int64 // elapsed time, unix ms; it never decreases
+	AheadMS     int64 // wall time minus elapsed time; see txn/timers.go
 	NextSeq     uint64
 	NextSession uint64
 	Cluster     [16]byte
-	Version     uint32 // of what entries do: see version.go
+	Version     uint32 // the cluster version; see version.go
 	Counters
 }
 
@@ -87,7 +95,9 @@ func DecodeState(b []byte) State {
 	return s
 }
 
-// Counters are replicated and exact: what the cluster has done since it began.
+// Counters are the cluster's event totals since its creation. They are replicated and exact.
+// A tick is a scheduled run, a save is a checkpoint, and Stale counts reports for leases that had
+// already ended.
 type Counters struct {
 	Deduplicated, Replaced, BatchesCreated, BatchCallbacks uint64
 
@@ -104,21 +114,25 @@ type Counters struct {
 	Discards, JobsExpired, JobsDiscarded                   uint64
 }
 
+// seqBits is the number of low bits in a sequence number that count within one millisecond.
 const seqBits = 12
 
+// AdvanceSeq returns a new sequence number, greater than all earlier ones. Its upper bits are the
+// elapsed time in milliseconds.
 func (s *State) AdvanceSeq() uint64 {
 	now := uint64(min(max(s.NowMS, 0), 1<<50))
 	s.NextSeq = max(s.NextSeq+1, now<<seqBits)
 	return s.NextSeq
 }
 
-// SeqTimeMS returns when a place was assigned. Beyond 4,096 in a millisecond it is slightly late.
+// SeqTimeMS returns the elapsed time at which a sequence number was assigned. The result is
+// slightly late if more than 4,096 numbers were assigned in one millisecond.
 func SeqTimeMS(seq uint64) int64 { return int64(seq >> seqBits) }
 
-// Wall is the wall time, in unix milliseconds.
+// Wall returns the wall time, in unix milliseconds.
 func (s *State) Wall() int64 { return s.NowMS + s.AheadMS }
 
-// Shown is an elapsed time as people read it; 0 is none.
+// Shown converts an elapsed time to wall time, for display. 0 means unset and stays 0.
 func (s *State) Shown(ms int64) int64 {
 	if ms == 0 {
 		return 0
@@ -126,7 +140,7 @@ func (s *State) Shown(ms int64) int64 {
 	return ms + s.AheadMS
 }
 
-// Elapsed undoes shown.
+// Elapsed converts a wall time to elapsed time. It is the inverse of Shown.
 func (s *State) Elapsed(wallMS int64) int64 {
 	if wallMS == 0 {
 		return 0
@@ -134,7 +148,8 @@ func (s *State) Elapsed(wallMS int64) int64 {
 	return wallMS - s.AheadMS
 }
 
-// Filter is a filter of dead jobs by elapsed times.
+// Filter returns a dead-letter filter with the time range of f converted from wall time to elapsed
+// time. It does not modify f.
 func (s *State) Filter(f *fsmpb.DeadFilter) *fsmpb.DeadFilter {
 	if s.AheadMS == 0 || f == nil {
 		return f
@@ -143,7 +158,7 @@ func (s *State) Filter(f *fsmpb.DeadFilter) *fsmpb.DeadFilter {
 		SinceMs: max(0, s.Elapsed(f.SinceMs)), UntilMs: s.Elapsed(f.UntilMs)}
 }
 
-// Earliest is the earlier of two times, of which 0 is none.
+// Earliest returns the earlier of two times, ignoring one that is 0 (unset).
 func Earliest(a, b int64) int64 {
 	if a == 0 || b != 0 && b < a {
 		return b

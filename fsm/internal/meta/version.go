@@ -17,25 +17,26 @@ const (
 	Version5 = 5
 )
 
-// Version gates, named for what they enable. Code passes one of them to Tx.Since, never a number,
-// and keeps the old behavior beside the new. A command or field must not be proposed before its gate.
+// Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
+// number, and keeps the old behavior beside the new. A command or field must not be proposed before
+// its gate.
 const (
 	VersionByValue         = Version2 // Unique.by_value compares submissions by their decoded input
-	VersionConnected       = Version2 // SetConnected
+	VersionConnected       = Version2 // the SetConnected command
 	VersionEntryCost       = Version2 // an entry defers work beyond its cost limit to the next
 	VersionEvolvingTypes   = Version2 // the worker's decoder replaces the check of type fingerprints
 	VersionRetentionGrace  = Version2 // retention by count spares jobs that have just ended
 	VersionScheduleBlocker = Version2 // a skipped run names the job that blocked it
-	VersionScheduleEdits   = Version2 // setting a schedule again keeps its phase and its due run
-	VersionStartJob        = Version2 // StartJob
-	VersionTokens          = Version2 // SetToken
+	VersionScheduleEdits   = Version2 // updating a schedule keeps its phase and a run that is due
+	VersionStartJob        = Version2 // the StartJob command
+	VersionTokens          = Version2 // the SetToken command
 	VersionTwoClocks       = Version2 // entries carry elapsed time and wall time separately
 	VersionWebhookHeadroom = Version2 // a webhook's job may exceed the quotas
 	VersionZones           = Version2 // SetZones and SetSchedule.zone_release
 
 	VersionAudit        = Version3 // commands name their caller for the audit log
 	VersionBounds       = Version3 // token scopes and the backup role
-	VersionExactCounts  = Version3 // a job that its last step ends is counted once
+	VersionExactCounts  = Version3 // a job that ends with its last step is counted only once
 	VersionNamespaces   = Version3 // SetNamespace and DeleteNamespace
 	VersionSignals      = Version3 // signals and approval links
 	VersionSteer        = Version3 // pausing and changing running jobs
@@ -47,10 +48,10 @@ const (
 	VersionEndOnce       = Version5 // a job cannot end twice, and wrong job counters are repaired
 	VersionEventPatterns = Version5 // wildcards and GitHub actions in a webhook source's event filter
 	VersionFamily        = Version5 // a child job follows its parent's pause, version and retention
-	VersionGraphSize     = Version5 // the error of an oversized graph also blames its steps
+	VersionGraphSize     = Version5 // the error for an oversized graph also names its steps as a cause
 	VersionNamespaceIDs  = Version5 // every namespace has an ID of its own
 	VersionNestedSagas   = Version5 // compensation covers child jobs, losers of races and finally steps
-	VersionPromptAgain   = Version5 // a job continues as new in the entry that ends its run
+	VersionPromptAgain   = Version5 // continue-as-new happens in the entry that ends the run
 	VersionQueueRules    = Version5 // keys, purges and quotas account for children and changed inputs
 	VersionRangeHash     = Version5 // HashState may ask for a key range
 	VersionRemovedNodes  = Version5 // the state records removed nodes
@@ -63,9 +64,11 @@ const (
 	VersionWording       = Version5 // stored messages use the terms of the manual
 )
 
-// Version is the newest that this binary supports. A later state or log is rejected with ErrFormat.
+// Version is the newest cluster version that this binary supports. A state or log of a later
+// version is rejected with record.ErrFormat.
 const Version = Version5
 
+// CheckVersion panics with a record.Fault if this binary does not support cluster version v.
 func CheckVersion(v uint32) {
 	if v > Version {
 		panic(record.Fault{Err: fmt.Errorf("%w (the cluster is at version %d, and this program knows %d)", record.ErrFormat, v, Version)})

@@ -1,32 +1,36 @@
+// Package meter collects a node's statistics about the state machine. Meters counts attempts and
+// their durations by queue and task, for the node's metrics history. Work counts what applying an
+// entry cost.
+//
+// The statistics are not replicated and may differ between nodes, so the effect of an entry must
+// never depend on them. The types are not safe for concurrent use. The package imports only the
+// standard library.
 package meter
 
 import "math/bits"
 
-// Meters count attempts and their durations for each queue and task, for the history that a node
-// keeps. They are not part of the state, and no entry reads them. Plans point to their meters, so
-// counting needs no lookup.
-
 const (
-	// SampleMS is the interval of the log's wall time that one Sample covers.
+	// SampleMS is the length of the interval that one Sample covers, in the log's wall time.
 	SampleMS = 5000
 	// maxMeters and maxSamples limit memory. Beyond them, attempts count under the zero Route.
 	maxMeters  = 100_000
 	maxSamples = 16_384
 )
 
-// Route names a task in a queue.
+// Route identifies a task type in a queue.
 type Route struct{ Namespace, Queue, Task string }
 
 // Histogram counts durations of up to 49 days in four buckets for each power of two.
 type Histogram [124]uint32
 
+// Add counts n durations of ms milliseconds.
 func (h *Histogram) Add(ms int64, n uint32) {
 	v := uint32(min(max(ms, 0), 1<<32-1))
 	shift := max(bits.Len32(v), 3) - 3
 	h[4*shift+int(v>>shift)] += n
 }
 
-// Merge adds the counts of another histogram.
+// Merge adds the counts of another histogram. Buckets saturate instead of overflowing.
 func (h *Histogram) Merge(other *Histogram) {
 	for i, n := range other {
 		h[i] += min(n, ^h[i])
@@ -49,32 +53,39 @@ func (h *Histogram) Quantile(q float64) (ms int64) {
 	return 0
 }
 
-// Sample is what happened on a route in the SampleMS from WallMS. One interval may have several.
+// Sample counts the attempts on one route in the interval that starts at WallMS and lasts SampleMS.
+// A route can have several samples for one interval, because Take ends the current sample.
 type Sample struct {
 	Route
 	WallMS                     int64
 	Started, Succeeded, Failed uint64
-	Wait, Run                  Histogram
+	Wait, Run                  Histogram // time in the queue, and duration of the attempt
 }
 
+// Meter holds the statistics of one route. Each job.StepPlan points to its meters, so counting
+// needs no lookup.
 type Meter struct {
 	route   Route
 	Waiting int64 // change in runnable tasks since the machine was opened
 	sample  *Sample
-	round   uint64 // of sample
+	round   uint64 // Meters.round when sample was created
 }
 
+// Meters is the set of all meters of a node, with the samples that have not been taken yet. The
+// zero value produces no samples until Start is called.
 type Meters struct {
 	byRoute       map[Route]*Meter
 	all           []*Meter
 	overflow      Meter
 	enabled       bool
-	countedIndex  uint64 // entries up to this index have been counted before
+	countedIndex  uint64 // entries up to this index were already counted
 	samples       []*Sample
-	round         uint64 // ends with each interval, and when the samples are taken
+	round         uint64 // advances with each interval and each Take
 	intervalEndMS int64
 }
 
+// Of returns the meter of a route, which it creates if necessary. Beyond maxMeters, new routes
+// share one overflow meter.
 func (ms *Meters) Of(r Route) *Meter {
 	m := ms.byRoute[r]
 	if m == nil {
@@ -90,6 +101,7 @@ func (ms *Meters) Of(r Route) *Meter {
 	return m
 }
 
+// Waiting returns Meter.Waiting for each route where it is not zero.
 func (ms *Meters) Waiting() map[Route]int64 {
 	all := map[Route]int64{}
 	for _, m := range ms.all {
@@ -100,16 +112,17 @@ func (ms *Meters) Waiting() map[Route]int64 {
 	return all
 }
 
-// Start makes the entries after an index produce samples.
+// Start enables sampling for the entries after an index.
 func (ms *Meters) Start(after uint64) { ms.enabled, ms.countedIndex = true, after }
 
-// SkipThrough keeps the entries up to an index from being counted again when they are replayed.
+// SkipThrough excludes the entries up to an index from sampling, so that a replay does not count
+// them twice.
 func (ms *Meters) SkipThrough(index uint64) { ms.countedIndex = max(ms.countedIndex, index) }
 
 // Counts reports whether the entry at an index produces samples.
 func (ms *Meters) Counts(index uint64) bool { return ms.enabled && index > ms.countedIndex }
 
-// SampleAt returns the sample in which a meter counts at a wall time.
+// SampleAt returns m's sample for the interval that contains wallMS, which it creates if necessary.
 func (ms *Meters) SampleAt(m *Meter, wallMS int64) *Sample {
 	if wallMS >= ms.intervalEndMS || wallMS < ms.intervalEndMS-SampleMS {
 		ms.round, ms.intervalEndMS = ms.round+1, wallMS-wallMS%SampleMS+SampleMS
@@ -128,8 +141,8 @@ func (ms *Meters) SampleAt(m *Meter, wallMS int64) *Sample {
 	return m.sample
 }
 
-// Take returns the samples since its previous call, oldest first, and the last entry that they
-// include, given the last one that was applied.
+// Take removes and returns the samples since its previous call, oldest first. Given the index of
+// the last applied entry, it also returns the index of the last entry that has been counted.
 func (ms *Meters) Take(applied uint64) (samples []*Sample, index uint64) {
 	samples = ms.samples
 	ms.samples, ms.round = nil, ms.round+1

@@ -1,31 +1,34 @@
 package meter
 
-// Work counts what applying an entry did. Time says nothing in a test, and little on a busy machine; these numbers say
-// which entry would hold up everybody else, on whatever machine.
+// Work counts the operations that applying an entry performed. Unlike a time measurement, the
+// counts do not depend on the hardware or its load, so tests can use them to find entries that
+// would stall the cluster.
 //
-// Unlike the rest of a Result it may differ between replicas: what one has in memory, another reads from Pebble. So
-// nothing that changes the state may depend on it.
+// Unlike the rest of a txn.Result, Work may differ between replicas, because one may have cached
+// what another reads from Pebble. No change of the state may depend on it.
 type Work struct {
-	KeysRead     int // looked up or passed in a scan, this call's own changes included
-	KeysWritten  int // or removed; when the call ends with a write to Pebble, its last entry has that too
-	Skipped      int // tombstones and overwritten values that scans stepped over; not in Micros
-	BytesRead    int // of values that were copied from the store
-	BytesWritten int // of values that were written
-	BytesScanned int // of documents that were looked through for items or members
-	Steps        int // steps of jobs and graphs that were decoded, or visited one after another
-	Visits       int // everything else that a loop goes over: timers, queues, lanes, sessions, changes
+	KeysRead     int // by lookups and scans, including keys in the write buffer
+	KeysWritten  int // sets and deletes; a commit's writes count toward its last entry
+	Skipped      int // tombstones and old versions that scans skipped; not in Micros
+	BytesRead    int // value bytes copied from the store
+	BytesWritten int // value bytes written
+	BytesScanned int // document bytes searched for items or members
+	Steps        int // steps of jobs and graphs that were decoded or iterated over
+	Visits       int // other loop iterations: timers, queues, lanes, sessions, changes
 
-	// Charged is what the entry spent of its budget (budget.go). It alone is the same on every replica.
+	// Charged is how much of its budget the entry spent (txn/budget.go). It is the only field that
+	// is the same on every replica.
 	Charged int
 }
 
-// Micros is about how many microseconds of one processor the work takes, within a factor of three. An entry of
-// ordinary commands has a few thousand.
+// Micros estimates the CPU time of the work in microseconds, within a factor of three. An entry of
+// ordinary commands takes a few thousand.
 func (w Work) Micros() int {
 	return 2*w.KeysRead + 2*w.KeysWritten + w.Steps/4 + w.Visits/8 +
 		w.BytesRead/2000 + w.BytesWritten/1000 + w.BytesScanned/200
 }
 
+// Add adds all counts of o except Charged.
 func (w *Work) Add(o Work) {
 	w.KeysRead += o.KeysRead
 	w.KeysWritten += o.KeysWritten
@@ -37,7 +40,8 @@ func (w *Work) Add(o Work) {
 	w.Visits += o.Visits
 }
 
-// Scanned counts a part of a document that is read; nothing outside of Apply.
+// Scanned counts bytes read from a document. It does nothing on a nil Work, which readers outside
+// Apply have.
 func (w *Work) Scanned(bytes int) {
 	if w != nil {
 		w.BytesScanned += bytes

@@ -1,3 +1,8 @@
+// Package refusal defines Refusal, the state machine's rejection of a command, with its codes and
+// the helpers that validate names and build messages.
+//
+// A rejection is a normal, replicated outcome, unlike a storage fault or a bug. It must depend only
+// on the command and the state. The package imports only the standard library.
 package refusal
 
 import (
@@ -6,11 +11,13 @@ import (
 	"unicode/utf8"
 )
 
+// New returns a Refusal with a formatted message.
 func New(code Code, format string, args ...any) *Refusal {
 	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// Truncate cuts a string to n bytes at most, between two characters: what is no UTF-8 cannot be sent.
+// Truncate shortens s to at most n bytes. It cuts at a character boundary, because invalid UTF-8
+// cannot be sent in a protobuf string.
 func Truncate(s string, n int) string {
 	if len(s) <= n {
 		return s
@@ -21,6 +28,7 @@ func Truncate(s string, n int) string {
 	return s[:n]
 }
 
+// ReasonSuffix returns ": " and the reason, for appending to a message, or "" if reason is empty.
 func ReasonSuffix(reason string) string {
 	if reason == "" {
 		return ""
@@ -28,16 +36,16 @@ func ReasonSuffix(reason string) string {
 	return ": " + reason
 }
 
-// ValidName reports whether s can name a namespace, queue, task, worker or key: 1 to 255 bytes without
-// control characters.
+// ValidName reports whether s can name a namespace, queue, task, worker or key: 1 to 255 bytes
+// without control characters.
 func ValidName(s string) bool {
 	return len(s) > 0 && len(s) <= 255 && !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f })
 }
 
-// ValidPartition reports whether s can name a partition: "" is one like any other.
+// ValidPartition reports whether s is a valid fairness key: a valid name, or the empty string.
 func ValidPartition(s string) bool { return s == "" || ValidName(s) }
 
-// Code names a refusal. The codes are part of the API: append only.
+// Code classifies a Refusal. The codes are part of the API: append only.
 type Code string
 
 const (
@@ -48,24 +56,27 @@ const (
 	CodeConflict     Code = "CONFLICT"
 	CodeTooLarge     Code = "TOO_LARGE"
 	CodeTypeMismatch Code = "TYPE_MISMATCH"
-	CodeStale        Code = "STALE"     // the attempt's lease is over
+	CodeStale        Code = "STALE"     // the attempt's lease has ended
 	CodeNotEnded     Code = "NOT_ENDED" // the job is still running
-	CodeCanceled     Code = "CANCELED"  // the job had ended; the lease is over now
+	CodeCanceled     Code = "CANCELED"  // the job has ended, which revoked the lease
 	CodeOverloaded   Code = "OVERLOADED"
-	CodeInternal     Code = "INTERNAL" // the command ran into a bug and was not applied
+	CodeInternal     Code = "INTERNAL" // the command hit a bug and was not applied
 
-	CodeWebhookPaused Code = "WEBHOOK_PAUSED" // the source takes no messages at the moment
-	CodeQueueDraining Code = "QUEUE_DRAINING" // the queue takes no new jobs
-	CodeOverBudget    Code = "OVER_BUDGET"    // the queue or the cluster holds as many jobs or bytes as it may
+	CodeWebhookPaused Code = "WEBHOOK_PAUSED" // the webhook source is paused
+	CodeQueueDraining Code = "QUEUE_DRAINING" // the queue accepts no new jobs
+	CodeOverBudget    Code = "OVER_BUDGET"    // a quota of jobs or bytes is exhausted
 )
 
-// Refusal is a deterministic "no": replicated truth, the same on every node. Nothing was changed.
+// Refusal is the rejection of a command. It is deterministic, so every replica returns the same
+// one. A rejected command has had no effect.
 type Refusal struct {
 	Code    Code
 	Message string // what is wrong and what to do next
-	// RetryAfterMS is when trying again makes sense, in milliseconds; 0: not by itself.
+	// RetryAfterMS is how long the caller should wait before it retries, in milliseconds. 0 means
+	// that waiting alone will not help.
 	RetryAfterMS int64
-	// Rate is how many submissions may come in PeriodMS, where that is why; 0: it is not.
+	// Rate is the number of submissions allowed per PeriodMS if a rate limit caused the rejection,
+	// and 0 otherwise.
 	Rate     uint64
 	PeriodMS int64
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Features use these methods instead of the fields of Machine, which stay exported only because
-// they were released. TestFeatures_DoNotUseMachineFields checks that.
+// Feature packages use these methods instead of the fields of kernel.Machine, which stay exported
+// only because they were released. TestFeatures_DoNotUseMachineFields enforces that.
 
 // Counters returns the cluster's counters for reading and incrementing.
 func (t *Tx) Counters() *meta.Counters { return &t.M.State.Counters }
@@ -45,9 +45,11 @@ func (t *Tx) AllLimits() []*dispatch.Limit { return t.M.Limits }
 // DropExpiry cancels the expiry of a limiter whose limit is removed.
 func (t *Tx) DropExpiry(s *dispatch.Limiter) { t.M.DropExpiry(s) }
 
-// Control returns what is set for a queue, for changing it; the caller ends with SaveControl.
+// Control returns a queue's settings for modification, and creates them if necessary. The caller
+// then calls SaveControl.
 func (t *Tx) Control(q *dispatch.Queue) *dispatch.QueueSettings { return t.M.Names.EnsureSettings(q) }
 
+// SaveControl writes a queue's settings.
 func (t *Tx) SaveControl(q *dispatch.Queue) { t.Set(record.KeyControl(q.ID), q.Control.Encode()) }
 
 // CountHeld counts the existing leases in a new concurrency limit. Lease ranges are split first.
@@ -56,8 +58,8 @@ func (t *Tx) CountHeld(l *dispatch.Limit) {
 	t.M.CountHeld(l)
 }
 
-// LimitChanged makes dispatch reconsider everything that a limit applies to.
+// LimitChanged makes the dispatcher reconsider the queues that a limit applies to.
 func (t *Tx) LimitChanged(l *dispatch.Limit) { t.M.LimitChanged(l) }
 
-// BringForward applies a raised rate to the tasks that already wait for it.
+// BringForward applies a raised rate limit at once to the tasks that are already waiting for it.
 func (t *Tx) BringForward(s *dispatch.Limiter) { t.M.ApplyRaisedRate(s) }

@@ -5,17 +5,21 @@ import (
 	"sync"
 )
 
-// ApplyStatus is where Apply is, for whoever finds that it does not come back.
+// ApplyStatus reports what Apply is processing. The watchdog reads it to diagnose a stuck Apply.
 type ApplyStatus struct {
-	Index uint64 // the entry that it applies, or has applied last
-	// Timer is the one that the entry has fired last, "" for none.
+	Index uint64 // the entry being applied, or the last one applied
+	// Timer is the key, in hex, of the timer that the entry fired last, or "" if it has fired none.
 	Timer string
-	// Firing: that timer is at work. Writing: the entries are applied, and what they have changed is written.
+	// Firing means that Timer is still running. Writing means that the entries are applied and
+	// their changes are being written to the store.
 	Firing, Writing bool
-	// Progress grows during long work within one entry that is certain to end.
+	// Progress increases during long but finite work within one entry, which distinguishes that
+	// from a hang.
 	Progress uint64
 }
 
+// progressTracker holds the current ApplyStatus. Apply updates it, and other goroutines read it; mu
+// guards all fields.
 type progressTracker struct {
 	mu              sync.Mutex
 	index           uint64
@@ -43,6 +47,7 @@ func (d *progressTracker) EndTimers() {
 	d.mu.Unlock()
 }
 
+// Advance increments ApplyStatus.Progress.
 func (d *progressTracker) Advance() {
 	d.mu.Lock()
 	d.progress++
@@ -55,7 +60,7 @@ func (d *progressTracker) BeginWrite() {
 	d.mu.Unlock()
 }
 
-// Status reports where Apply is. It is safe for concurrent use.
+// Status reports what Apply is processing. It is safe for concurrent use.
 func (d *progressTracker) Status() ApplyStatus {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -5,47 +5,55 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 )
 
-// An entry has a budget of work. Whoever waits for an answer waits for the entry before it, and a node that restarts goes through them
-// all again; so what an entry causes, at once or by timers, stops when the budget is used up and goes on in the next one, with other
-// callers' commands between.
+// EntryBudget limits the work of one log entry to about a tenth of a second. Every client waits for
+// the entries before its own, and a restarting node replays them. So the work that an entry causes,
+// directly or through timers, stops when the budget is spent, and continues in the next entry,
+// which lets other commands run in between. The piece of work that exceeds the budget is still
+// completed.
 //
-// Replicas have to stop at the same place. So what counts is what the work takes by the state alone, about in microseconds of one
-// processor: no clock, and not what one of them happens to have in memory (for that see Work).
+// All replicas must stop at the same point. Costs are therefore estimated from the state alone,
+// roughly in microseconds of CPU time, and never depend on a clock or a cache (unlike meter.Work).
 //
-// EntryBudget is the budget, about a tenth of a second. The piece of work that passes it is the last. These numbers are part of what a
-// log entry does: a change of one needs a new version (version.go).
+// The budget and the costs below are part of an entry's effect: changing one needs a new cluster
+// version (meta/version.go).
 var EntryBudget = new(100_000) // a variable for tests
 
 const (
-	// StepCost is what a step takes that is made, started, canceled or purged with its job: a record, and its place in a queue.
+	// StepCost is the cost of creating, starting, canceling or purging one step of a job: its
+	// record and its queue entry.
 	StepCost = 4
-	// KeyCost is what a key takes.
+	// KeyCost is the cost of reading or writing one key.
 	KeyCost = 2
-	// ReadBytesPerCost and PickBytesPerCost are bytes: so many of a document are gone through for its items, or for one member.
+	// ReadBytesPerCost and PickBytesPerCost are how many bytes of a document one unit of cost
+	// scans, when listing its items and when looking for one member.
 	ReadBytesPerCost, PickBytesPerCost = 500, 200
-	// WriteBytesPerCost is bytes that are written and were not in the entry itself: the input of a schedule's job.
+	// WriteBytesPerCost is how many bytes one unit of cost writes. It applies to bytes that are not
+	// in the entry itself, such as the input of a scheduled job.
 	WriteBytesPerCost = 1000
-	// GrantCost is what a lease takes: its own record, its task's, its queue's.
+	// GrantCost is the cost of a grant, which writes the records of the lease, the task and the
+	// queue.
 	GrantCost = 3 * KeyCost
 )
 
-// Spend counts work.
+// Spend charges a cost to the entry's budget. It panics if the current operation exceeds
+// maxOperationCost.
 func (t *Tx) Spend(cost int) {
 	t.Cost += cost
 	t.Op.spend(cost)
 	t.M.Did.Charged += cost
 }
 
-// SpendJob counts a turn of a job that takes all of its steps.
+// SpendJob charges for an operation that affects every step of a job.
 func (t *Tx) SpendJob(j *job.Job) { t.Spend(KeyCost + StepCost*len(j.Steps)) }
 
-// SpendSteps is SpendJob for a loop over the job's steps, which it also counts in Work.
+// SpendSteps is SpendJob for a loop over the job's steps, which it also counts in meter.Work.
 func (t *Tx) SpendSteps(j *job.Job) {
 	t.CountSteps(len(j.Steps))
 	t.SpendJob(j)
 }
 
-// Spent reports whether the rest has to wait for the next entry.
+// Spent reports whether the entry's budget is used up, so that remaining work must wait for the
+// next entry.
 func (t *Tx) Spent() bool {
 	t.Op.countLookup(scanWeight)
 	return t.Cost >= *EntryBudget && t.Since(meta.VersionEntryCost)

@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The caches evict their least recently used entries. Replicas have different things cached, so a
-// cache must change neither an entry's effect nor what it spends of its budget.
+// The caches evict their least recently used entries. Their contents differ between replicas, so a
+// cache must change neither an entry's effect nor how much of its budget it spends.
 
 const (
 	// graphCacheBytes limits each of the caches of graphs: submitted graphs, graphs with task
@@ -22,12 +22,12 @@ const (
 	// about 100 bytes.
 	maxCachedJobs  = 4096
 	maxCachedSteps = 200_000
-	// largeJobSteps is the size from which a job is evicted in order of use. Large jobs fill less
-	// than half of the cache.
+	// largeJobSteps is the number of steps from which a job is evicted in LRU order. Large jobs
+	// make up less than half of maxCachedJobs.
 	largeJobSteps = 100
 )
 
-// Caches are those of Apply, except for the jobs.
+// Caches holds the caches that Apply uses, except for that of jobs.
 type Caches struct {
 	Plans   *lru.Cache[job.PlanKey, *job.Plan]
 	decoded *lru.Cache[record.GraphHash, *dag.Graph]
@@ -38,6 +38,7 @@ type Caches struct {
 	LastDefaults *ResolvedDefaults
 }
 
+// NewCaches returns empty caches, sized for the memory limit in o.
 func NewCaches(o *Options) Caches {
 	graphs := o.Scaled(graphCacheBytes)
 	return Caches{
@@ -63,7 +64,8 @@ func (c *GraphCache) Init(o *Options) {
 	c.graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(graphCacheBytes))
 }
 
-// Get returns a stored graph.
+// Get returns a stored graph, which it reads from r unless it is cached. It is safe for concurrent
+// use.
 func (c *GraphCache) Get(r job.Reader, h record.GraphHash) *dag.Graph {
 	c.mu.Lock()
 	g := c.graphs.Get(h)
@@ -83,10 +85,11 @@ func (c *GraphCache) Get(r job.Reader, h record.GraphHash) *dag.Graph {
 	return g
 }
 
-// TrimJobs evicts jobs after a commit, when none has unwritten changes.
+// TrimJobs evicts jobs from the cache. It must be called after a commit, when no job has unwritten
+// changes.
 //
-// Small jobs are dropped all at once: evicting them one by one costs bulk submissions a tenth of
-// their rate. At least half a cache of other jobs passes between two drops, so decoding a small job
+// Small jobs are dropped all at once, because evicting them one by one slows bulk submissions by a
+// tenth. At least half a cache of other jobs is loaded between two drops, so decoding a small job
 // again adds only a constant factor.
 func (m *Env) TrimJobs(t *Tx) {
 	for _, j := range t.Loaded {

@@ -12,17 +12,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Env is what a transaction works on.
+// Env is the part of kernel.Machine that transactions use: the store, the state in memory, the
+// dispatcher and the hooks. It outlives each Tx.
 type Env struct {
 	Store    *store.Store
-	Disk     job.Committed // for Apply
+	Disk     job.Committed // Apply's reader of the committed state
 	Opts     Options
 	Progress progressTracker
 
 	memory
 	dispatch.Dispatcher // replaced together with memory
 	Hooks               hooks
-	Memory              [MemorySlots]any // what features keep in memory; their Load replaces it
+	Memory              [MemorySlots]any // the features' in-memory state; replaced when they load
 
 	Releases     releaseLog
 	Meters       meter.Meters
@@ -30,30 +31,32 @@ type Env struct {
 	Values       *job.ValueCache
 }
 
-// memory is everything that the kernel derives from the store or has not written to it yet. After a
-// panic it is replaced as a whole (rollback.go).
+// memory is everything that the kernel derives from the store or has not yet written to it. After a
+// panic it is replaced as a whole (kernel/rollback.go).
 type memory struct {
 	State        meta.State
-	Names        dispatch.Registry
-	ranges       map[record.TaskRef][]*LeaseRange // by step, in the order of their items
+	Names        dispatch.Registry                // queues, task kinds and pinned versions
+	ranges       map[record.TaskRef][]*LeaseRange // by step, in item order
 	timers       timerQueues
 	Tx           *Tx
-	Writes       store.Buffer                   // of tx, empty without one
-	Did          meter.Work                     // since the present entry began
-	tasks        map[record.TaskRef]*taskRecord // of tx, and without one held
-	runningTasks []*taskRecord                  // records of tasks that run: most are needed again
+	Writes       store.Buffer                   // the write buffer of Tx; empty if Tx is nil
+	Did          meter.Work                     // the work done since the current entry began
+	tasks        map[record.TaskRef]*taskRecord // shared with Tx; between transactions it holds runningTasks
+	runningTasks []*taskRecord                  // records of running tasks, kept between transactions
 
-	// Caches of what the state says.
+	// Caches of stored records.
 
 	Jobs      map[record.JobID]*job.Job
 	LargeJobs job.LRU
 	Caches
 
 	RecentIDs recentJobIDs
-	lastGraph []byte           // of the last submission
-	lastHash  record.GraphHash // its hash
+	lastGraph []byte           // the encoded graph of the latest submission
+	lastHash  record.GraphHash // the hash of lastGraph
 }
 
+// ResetMemory discards all in-memory state, including the dispatcher and uncommitted writes. The
+// caller then loads it from the store.
 func (m *Env) ResetMemory() {
 	m.memory = memory{
 		State: meta.State{Version: meta.Version1}, Names: dispatch.NewRegistry(),
@@ -63,7 +66,7 @@ func (m *Env) ResetMemory() {
 	m.Dispatcher = dispatch.New(&m.State, &m.Names, &m.Did)
 }
 
-// BeginTx makes the zero Tx that t points to the current transaction.
+// BeginTx makes t, which must be zero, the current transaction.
 func (m *Env) BeginTx(t *Tx) {
 	if m.tasks == nil {
 		m.tasks = make(map[record.TaskRef]*taskRecord)
@@ -73,12 +76,12 @@ func (m *Env) BeginTx(t *Tx) {
 	m.Tx = t
 }
 
-// maxHeldTasks limits the running tasks whose records stay in memory: each commit visits them.
+// maxHeldTasks limits the running tasks whose records stay in memory, because each commit visits
+// them.
 const maxHeldTasks = 1 << 12
 
-// EndTx ends the transaction. The records of running tasks stay in memory, since most are needed
-// again.
-// Buffers that have grown beyond maxBuffer entries are released.
+// EndTx ends the current transaction. The records of running tasks stay in memory, since most are
+// needed again. Buffers that have grown beyond maxBuffer entries are released.
 func (m *Env) EndTx(maxBuffer int) {
 	t := m.Tx
 	m.Writes.Reset(maxBuffer)

@@ -13,12 +13,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckTypes refuses, in a cluster at version 1, a use of a task under types that differ from those of
-// unfinished jobs or live workers. When nobody uses the task the new types simply replace the old.
+// CheckTypes rejects a use of a task whose type fingerprint differs from the one that unfinished
+// jobs or live workers use. If the task is unused, the new fingerprint replaces the old one.
 //
-// Types grow: an optional field more, a wider number. A fingerprint says that two types differ, and not
-// whether the one reads what the other has written. From version 2 on the worker's decoder decides, for
-// each task by itself, and what it cannot read is an error of that job alone.
+// The check applies only before VersionEvolvingTypes. Types evolve, for example by gaining an
+// optional field, and a fingerprint cannot tell whether two types are compatible. In later versions
+// the worker's decoder decides for each task, and an input that it cannot decode fails only that
+// job.
 func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 	id, ok := m.Names.KindIDs[[2]string{namespace, name}]
 	if !ok || types == "" || m.State.Version >= meta.VersionEvolvingTypes {
@@ -36,8 +37,9 @@ func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 		name, types, k.Types, k.LiveSteps, k.SessionCount(), name)
 }
 
-// CheckNames refuses queues and kinds that would be more than MaxNames of either: all names are in memory,
-// for ever. (Names may be given twice; near the bound that refuses a little early.)
+// CheckNames rejects new queue or task names that would exceed dispatch.MaxNames, because names
+// stay in memory forever. A new name that is listed twice counts twice, so near the limit it may
+// reject slightly early.
 func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refusal {
 	unknown := func(names []string, ids map[[2]string]uint32) (n int) {
 		for _, name := range names {
@@ -61,7 +63,8 @@ func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refu
 	return nil
 }
 
-// RecordTypes records the types of a task for CheckTypes, which accepted them.
+// RecordTypes stores a task's type fingerprint for later calls of CheckTypes. Precondition:
+// CheckTypes has accepted it.
 func (m *Env) RecordTypes(k *dispatch.Kind, types string) {
 	if types != "" && k.Types != types && m.State.Version < meta.VersionEvolvingTypes {
 		k.Types = types
@@ -69,7 +72,7 @@ func (m *Env) RecordTypes(k *dispatch.Kind, types string) {
 	}
 }
 
-// PlanOf makes the plan of a stored graph.
+// PlanOf returns the plan of a stored graph, from the cache if possible.
 func (m *Env) PlanOf(r job.Reader, h record.GraphHash, namespace string) *job.Plan {
 	key := job.PlanKey{Graph: h, Namespace: namespace}
 	if p := m.Plans.Get(key); p != nil {
@@ -81,8 +84,10 @@ func (m *Env) PlanOf(r job.Reader, h record.GraphHash, namespace string) *job.Pl
 	return m.NewPlan(key, g, encoded)
 }
 
+// NewPlan builds and caches the plan of a graph. It registers the queues and task kinds that do not
+// exist yet.
 func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
-	key.Namespace = strings.Clone(key.Namespace) // it may be a part of a log entry, and names stay for ever
+	key.Namespace = strings.Clone(key.Namespace) // names live forever, and must not keep a log entry alive
 	m.Did.Steps += g.Len()
 	p := &job.Plan{Namespace: key.Namespace, Graph: g, Steps: make([]job.StepPlan, g.Len())}
 	for i := range p.Steps {
@@ -109,19 +114,19 @@ func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 	return p
 }
 
-// GraphHash is GraphHashOf for submissions, of which many in a row have the same graph: to compare is a hundredth of the
-// price of the sum.
+// GraphHash is job.GraphHashOf with a cache of the latest graph. Consecutive submissions often have
+// the same graph, and comparing the bytes costs a hundredth of hashing them.
 func (m *Env) GraphHash(graph []byte) record.GraphHash {
 	if len(graph) == 0 || !bytes.Equal(graph, m.lastGraph) {
 		if r := m.LastDefaults; r != nil && r.Graph != nil && bytes.Equal(graph, r.Encoded) {
-			return r.Hash // features see the graph with its defaults
+			return r.Hash // features pass the graph with task defaults applied
 		}
 		m.lastGraph, m.lastHash = bytes.Clone(graph), job.GraphHashOf(graph)
 	}
 	return m.lastHash
 }
 
-// Graph decodes a submitted graph, or finds it decoded.
+// Graph decodes a submitted graph b whose hash is h, or returns it from the cache.
 func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
 	if g := t.M.decoded.Get(h); g != nil {
 		return g, nil
@@ -138,14 +143,15 @@ func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
 	return g, nil
 }
 
-// graphRefs is how many jobs and sources use a graph. A call counts in memory, and writes once.
+// graphRefs is the reference count of a stored graph: the number of jobs and job sources, such as
+// schedules, that use it. A transaction counts in memory, and writes the count once.
 type graphRefs struct {
 	graph record.GraphHash
 	n     uint64
-	was   uint64 // stored
+	was   uint64 // the count in the store
 }
 
-// Refer counts one more job that uses a graph, and stores the graph with the first.
+// Refer increments the reference count of a graph. The first reference stores its encoding b.
 func (t *Tx) Refer(h record.GraphHash, b []byte) {
 	r := t.refsOf(h)
 	if r.n == 0 {
@@ -154,7 +160,7 @@ func (t *Tx) Refer(h record.GraphHash, b []byte) {
 	r.n++
 }
 
-// Unrefer counts one less; the last one removes the graph.
+// Unrefer decrements the reference count of a graph, and deletes the graph at zero.
 func (t *Tx) Unrefer(h record.GraphHash) {
 	r := t.refsOf(h)
 	r.n--

@@ -13,7 +13,7 @@ type Action uint8
 const (
 	ActionQuarantined Action = iota // a job was failed
 	ActionRejected                  // a command was not applied
-	ActionDropped                   // a timer or queue entry of a job was removed, and nothing else
+	ActionDropped                   // only a timer or queue entry of a job was removed
 	ActionDisabled                  // a timer that belongs to no job was removed
 	ActionPaused                    // a queue was paused
 	ActionRecounted                 // wrong job counters were recomputed
@@ -52,7 +52,7 @@ func (i Incident) String() string {
 	return s
 }
 
-// Incidents are the internal errors of a cluster.
+// Incidents is the stored record of a cluster's internal errors.
 type Incidents struct {
 	Total  [actionCount]uint64 // by Action
 	Recent []Incident          // oldest first, at most maxRecentIncidents
@@ -76,6 +76,7 @@ func (all *Incidents) encode() []byte {
 	return e
 }
 
+// DecodeIncidents decodes the record at KeyIncidents. A nil record means that there are none.
 func DecodeIncidents(b []byte) (all Incidents) {
 	if b == nil {
 		return all
@@ -91,7 +92,8 @@ func DecodeIncidents(b []byte) (all Incidents) {
 	return all
 }
 
-// NoteIncident stores an incident. It is reported when its entry has been applied to the end.
+// NoteIncident stores an incident. It is logged and reported only after its entry has been applied
+// completely. cause may be nil.
 func (t *Tx) NoteIncident(a Action, operation, subject string, cause *Failure) {
 	i := Incident{Index: t.Index, AtMS: t.Wall, Action: a, Operation: operation, Subject: subject}
 	all := DecodeIncidents(t.Get(KeyIncidents()))

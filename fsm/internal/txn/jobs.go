@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Job loads a job for reading and writing, or returns nil.
+// Job loads a job for reading and writing, with its plan. It returns nil if there is no such job.
 func (t *Tx) Job(id record.JobID) *job.Job {
 	t.Op.countLookup(1)
 	j := t.M.Jobs[id]
@@ -36,7 +36,7 @@ func (t *Tx) Job(id record.JobID) *job.Job {
 	return j
 }
 
-// Lookup finds the job that a command names.
+// Lookup is Job for an ID as a command contains it. It also returns nil for a malformed ID.
 func (t *Tx) Lookup(id []byte) *job.Job {
 	if j, ok := record.JobIDOf(id); ok {
 		return t.Job(j)
@@ -44,7 +44,7 @@ func (t *Tx) Lookup(id []byte) *job.Job {
 	return nil
 }
 
-// MarkChanged marks a job's status as changed.
+// MarkChanged lists a job in Result.Touched, to announce that its status has changed.
 func (t *Tx) MarkChanged(j *job.Job) {
 	if j.ChangedIndex != t.Index {
 		j.ChangedIndex = t.Index
@@ -65,7 +65,7 @@ func (t *Tx) Group(j *job.Job, step uint32) *job.Group {
 	return j.Groups[step]
 }
 
-// GroupOf is the group of a task, nil for a plain step's.
+// GroupOf returns the group that a task belongs to, or nil for the task of a plain step.
 func (t *Tx) GroupOf(j *job.Job, ref record.TaskRef) *job.Group {
 	if j.Plan.Steps[ref.Step].Plain() {
 		return nil
@@ -73,7 +73,7 @@ func (t *Tx) GroupOf(j *job.Job, ref record.TaskRef) *job.Group {
 	return t.Group(j, ref.Step)
 }
 
-// FlushGroups puts a job's changed groups where a source reads them.
+// FlushGroups writes a job's changed groups to the write buffer, so that a job.Source sees them.
 func (t *Tx) FlushGroups(j *job.Job) {
 	for i, g := range j.Groups {
 		if g != nil && g.Dirty {
@@ -83,7 +83,7 @@ func (t *Tx) FlushGroups(j *job.Job) {
 	}
 }
 
-// MarkStep records a fact about a step, from the version that stores such facts.
+// MarkStep adds marks to step i. It does nothing before VersionRerun.
 func (t *Tx) MarkStep(j *job.Job, i uint32, m job.StepMarks) {
 	if t.Since(meta.VersionRerun) {
 		j.Steps[i].Marks |= m
@@ -91,23 +91,25 @@ func (t *Tx) MarkStep(j *job.Job, i uint32, m job.StepMarks) {
 	}
 }
 
-// History is Job.History within an entry.
+// History returns job.Job.History including uncommitted changes, and charges the entry's budget for
+// it.
 func (t *Tx) History(j *job.Job) []dag.StepHistory {
 	t.FlushGroups(j)
 	t.SpendSteps(j)
 	return j.History(t, j.Plan.Graph)
 }
 
-// SetUndoing writes it.
+// SetUndoing writes a job's compensation record.
 func (t *Tx) SetUndoing(id record.JobID, u *job.Compensation) {
 	t.Set(record.KeyData(id, record.PartUndo), u.Encode())
 }
 
-// SourceFor reads the values of a job through r. Precondition: the job has its plan.
+// SourceFor returns a Source that reads a job's values through r. Precondition: j.Plan is set.
 func (t *Tx) SourceFor(j *job.Job, r job.Reader) job.Source {
 	return job.Source{InlineValues: j.InlineValues, R: r, ID: j.ID, Graph: j.Plan.Graph, Work: &t.M.Did, Values: t.M.Values}
 }
 
+// Memo returns the job's memo for the current entry, and discards that of an earlier one.
 func (t *Tx) Memo(j *job.Job) *job.EntryMemo {
 	if j.Memo == nil || j.Memo.Index != t.Index {
 		j.Memo = &job.EntryMemo{Index: t.Index, Lists: make(dag.Counts), Partitions: make(map[job.PartitionKey]string)}
@@ -115,14 +117,16 @@ func (t *Tx) Memo(j *job.Job) *job.EntryMemo {
 	return j.Memo
 }
 
-// LiveReader reads through whatever apply is under way.
+// LiveReader is a job.Reader that reads through whichever transaction is current, so it can be kept
+// across commits.
 type LiveReader struct{ M *Env }
 
 func (r LiveReader) Get(key []byte) []byte { return r.M.Tx.Get(key) }
 
 func (r LiveReader) MustGet(key []byte) []byte { return r.M.Tx.MustGet(key) }
 
-// PinIDOf is the number of the version that an unfinished job is bound to.
+// PinIDOf returns the ID of the version that a job is pinned to, or 0 if the job is not pinned or
+// has ended.
 func PinIDOf(n *dispatch.Registry, j *job.Job) uint32 {
 	if v := j.Opts.GetVersion(); v != "" && !j.State.Ended() {
 		return n.PinID(j.Namespace, v)
@@ -130,9 +134,12 @@ func PinIDOf(n *dispatch.Registry, j *job.Job) uint32 {
 	return 0
 }
 
-// LaneKind is the number under which tasks of a kind wait that are the job's.
+// LaneKind returns the lane kind for a job's tasks: the task's kind ID combined with the job's
+// pinned version.
 func LaneKind(j *job.Job, kind uint32) uint32 { return kind | j.PinID<<dispatch.KindBits }
 
+// PlaceOf returns the lane and position of a task or group, given its sequence number and partition
+// ID.
 func PlaceOf(j *job.Job, ref record.TaskRef, seq, part uint64, sus job.Suspicion) dispatch.LanePlace {
 	sp := &j.Plan.Steps[ref.Step]
 	return dispatch.LanePlace{Queue: sp.Queue, Kind: LaneKind(j, sp.KindOf(ref)) | sus.LaneBit(), Part: part, Priority: j.Priority(sp), Seq: seq}

@@ -10,30 +10,34 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A stretch is consecutive items of a map that a session is granted together, to wait in its worker: tasks so short that the way there
-// and back would take longer than they do (SlotGroup.Prefetch). Each is a task with a lease of its own, and stored as such. But as long as
-// nobody asks for one of them alone, they are one object in memory, are one message to the worker, and end by one command.
+// LeaseRange is a run of consecutive map items that are granted to one session together, as
+// prefetched tasks (dispatch.SlotGroup.Prefetch). It serves tasks that are shorter than a round
+// trip to the leader. Each item is stored as a task with its own lease. But until one of them is
+// needed individually, the range is one object in memory and one message to the worker, and one
+// command completes it.
 //
-// The naive way, a task, a lease, a grant and a report for each of a million items, takes three times as long.
+// With a separate task, lease, grant and report for each item, a map of a million items takes three
+// times as long.
 //
-// What an entry does is the same whether a replica has a stretch or, after a restart, only its items. So whoever looks for a task or a
-// lease and does not find it takes the stretch apart first (loosen), and the end of a stretch does what the ends of its items would.
+// A restarted replica has only the individual items, and an entry must have the same effect there.
+// So code that needs one of the tasks or leases first splits the range (SplitRange), and completing
+// a range has the same effect as completing each item.
 type LeaseRange struct {
 	Ref       record.TaskRef // of the first item
-	Fence     record.Fence   // of the first; those of the others follow
-	Cursors   []dag.Cursor   // where each item is in the map's list
+	Fence     record.Fence   // of the first item; the others have consecutive positions
+	Cursors   []dag.Cursor   // each item's position in the map's input list
 	Session   *dispatch.Session
 	Queue     uint32
 	Kind      uint32
 	GrantedMS int64 // unix ms
 	Stored    bool  // Pebble has the records of its items
-	ended     bool  // it has ended, or was taken apart
+	ended     bool  // the range was completed or split
 }
 
 const (
-	// MaxRangeItems bounds the items of a stretch.
+	// MaxRangeItems limits the number of items in a range.
 	MaxRangeItems = 128
-	// MaxRangeBytes ends a stretch whose inputs are larger together.
+	// MaxRangeBytes is the total input size at which a range takes no more items.
 	MaxRangeBytes = 64 << 10
 )
 
@@ -59,10 +63,12 @@ func (x *LeaseRange) lease(i int) *dispatch.Lease {
 	return l
 }
 
+// Task builds the task record of item i.
 func (x *LeaseRange) Task(i int) *job.Task {
 	return &job.Task{State: record.TaskStarted, Session: x.Session.ID, Fence: x.FenceOf(i), ListCursor: x.Cursors[i]}
 }
 
+// AddRange registers a new range, so that RangeOf finds it.
 func (m *Env) AddRange(x *LeaseRange) {
 	step := record.TaskRef{Job: x.Ref.Job, Step: x.Ref.Step}
 	all := m.ranges[step]
@@ -79,7 +85,7 @@ func findRange(all []*LeaseRange, shard uint64) (int, bool) {
 	})
 }
 
-// RangeOf finds the stretch that an item is in; nil: it is in none.
+// RangeOf returns the range that contains an item, or nil.
 func (m *Env) RangeOf(ref record.TaskRef) *LeaseRange {
 	if len(m.ranges) == 0 {
 		return nil
@@ -91,7 +97,8 @@ func (m *Env) RangeOf(ref record.TaskRef) *LeaseRange {
 	return nil
 }
 
-// LeaseAt finds a lease, one in a stretch too, or nil.
+// LeaseAt returns a session's lease on a task under a fencing token, or nil. For an item of a range
+// it returns a temporary Lease, and does not split the range.
 func (m *Env) LeaseAt(session uint64, f record.Fence, ref record.TaskRef) *dispatch.Lease {
 	if x := m.RangeOf(ref); x != nil {
 		if i := int(ref.Shard - x.Ref.Shard); x.Session.ID == session && x.FenceOf(i) == f {
@@ -105,7 +112,7 @@ func (m *Env) LeaseAt(session uint64, f record.Fence, ref record.TaskRef) *dispa
 	return nil
 }
 
-// RemoveRange takes a stretch out of memory.
+// RemoveRange marks a range as ended and unregisters it.
 func (m *Env) RemoveRange(x *LeaseRange) {
 	x.ended = true
 	step := record.TaskRef{Job: x.Ref.Job, Step: x.Ref.Step}
@@ -118,7 +125,8 @@ func (m *Env) RemoveRange(x *LeaseRange) {
 	m.ranges[step] = slices.Delete(all, i, i+1)
 }
 
-// SplitRange makes of a stretch what its items would be if they had been granted one by one.
+// SplitRange replaces a range by individual tasks and leases, as if its items had been granted one
+// by one.
 func (t *Tx) SplitRange(x *LeaseRange) {
 	t.M.RemoveRange(x)
 	t.M.Did.Visits += x.Len()
@@ -133,14 +141,14 @@ func (t *Tx) SplitRange(x *LeaseRange) {
 	}
 }
 
-// splitStepRanges does it for all stretches of a map.
+// splitStepRanges splits all ranges of a map.
 func (t *Tx) splitStepRanges(id record.JobID, step uint32) {
 	for _, x := range slices.Clone(t.M.ranges[record.TaskRef{Job: id, Step: step}]) {
 		t.SplitRange(x)
 	}
 }
 
-// SplitRanges does it for all that f chooses.
+// SplitRanges splits all ranges for which f returns true.
 func (t *Tx) SplitRanges(f func(*LeaseRange) bool) {
 	var all []*LeaseRange
 	// Order-independent: each range becomes its own leases and task records, at no cost to the
@@ -157,7 +165,8 @@ func (t *Tx) SplitRanges(f func(*LeaseRange) bool) {
 	}
 }
 
-// flushRanges writes the items of those that came with this batch and still run.
+// flushRanges writes the task and lease records of the ranges that this transaction granted and
+// that have not ended.
 func (t *Tx) flushRanges() {
 	for _, x := range t.NewRanges {
 		if x.ended {
@@ -174,7 +183,8 @@ func (t *Tx) flushRanges() {
 	t.NewRanges = t.NewRanges[:0]
 }
 
-// RangeLeases counts the leases that a session has in ranges, by queue. It is for checks.
+// RangeLeases counts the leases that a session has in ranges, by queue. The invariant checker uses
+// it.
 func (m *Env) RangeLeases(s *dispatch.Session) map[uint32]uint32 {
 	byQueue := make(map[uint32]uint32)
 	for _, all := range m.ranges { // Order-independent: only counts.

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// sample returns where the current entry counts for a task, or nil if it does not count.
+// sample returns the sample in which to count a task's attempts, or nil if the task has no meter or
+// the current entry is not sampled.
 func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *meter.Sample {
 	if sp.Meter == nil || !t.M.Meters.Counts(t.Index) {
 		return nil
@@ -21,7 +22,8 @@ func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *meter.Sample {
 	return t.M.Meters.SampleAt(sp.Meter, t.Wall)
 }
 
-// MeterStart counts n attempts that begin now. The items of a map wait from the start of their step.
+// MeterStart counts n attempts that start now, and their queue wait. For the items of a map, the
+// wait is measured from the start of their step.
 func (t *Tx) MeterStart(j *job.Job, ref record.TaskRef, n uint32) {
 	if s := t.sample(&j.Plan.Steps[ref.Step], ref); s != nil {
 		seq := j.Steps[ref.Step].Seq
@@ -48,14 +50,15 @@ func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.AttemptEnd, grante
 	}
 }
 
-// MeterReading is what TakeReading returns.
+// MeterReading is the result of kernel.Machine.TakeReading.
 type MeterReading struct {
 	Index   uint64          // of the last entry that the samples include
 	Samples []*meter.Sample // since the previous reading, oldest first
 	// Queues has the waiting tasks of each queue that has any, under a Route without a task.
 	Queues map[meter.Route]int64
-	// Routes has the change in waiting tasks since the machine was opened, where there is one. The
-	// state counts by queue only, so BacklogView is needed to learn what waited before.
+	// Routes has the change in waiting tasks since the machine was opened, for each route where it
+	// is not zero. The state counts only by queue, so the initial numbers must come from
+	// kernel.Machine.BacklogView.
 	Routes  map[meter.Route]int64
 	Workers []VersionedWorker
 }
@@ -69,10 +72,10 @@ type VersionedWorker struct {
 }
 
 // A release does not count as an attempt, so a task that workers always release is granted again
-// without end. Each node notes such tasks for `fanfold doctor`. The notes are not replicated state.
+// forever. Each node records such tasks for `fanfold doctor`. These records are not replicated.
 
 const (
-	// RepeatedReleases is from how many releases in a row a task is noted.
+	// RepeatedReleases is the number of consecutive releases at which a task is recorded.
 	RepeatedReleases = 10
 	maxReleasedJobs  = 5
 )
@@ -84,12 +87,14 @@ type ReleasedTask struct {
 	AtMS int64 // wall time of the latest release, unix ms
 }
 
+// releaseLog holds the latest ReleasedTasks. It is safe for concurrent use.
 type releaseLog struct {
 	mu    sync.Mutex
 	tasks []ReleasedTask // one for each job, oldest first
 }
 
-// Note records a task in place of any other of its job, and forgets the oldest beyond maxReleasedJobs.
+// Note records a task, and replaces any earlier record for its job. Only the latest maxReleasedJobs
+// records are kept.
 func (r *releaseLog) Note(task ReleasedTask) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -97,7 +102,7 @@ func (r *releaseLog) Note(task ReleasedTask) {
 	r.tasks = append(r.tasks[max(0, len(r.tasks)+1-maxReleasedJobs):], task)
 }
 
-// List returns the noted tasks, oldest first. It is safe for concurrent use.
+// List returns the recorded tasks, oldest first.
 func (r *releaseLog) List() []ReleasedTask {
 	r.mu.Lock()
 	defer r.mu.Unlock()

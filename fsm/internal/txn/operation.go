@@ -8,23 +8,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// An entry is a sequence of operations: timers, commands and grants. Apply notes which one it is
-// in, so that a panic can be attributed to it (quarantine/recovery.go), and counts its work, so that an endless
-// loop becomes a panic.
+// An entry is a sequence of operations: timers, commands and grants. Apply tracks the current one,
+// so that a panic can be attributed to it (quarantine/recovery.go). It also counts the operation's
+// work, so that an endless loop becomes a panic.
 
 // Phase is the kind of an operation.
 type Phase uint8
 
+// The phases. N and Ref are the fields of Site.
 const (
 	PhaseEntry     Phase = iota // bookkeeping between operations
-	PhaseTimer                  // n counts the entry's timers
-	PhaseCommand                // n is the command's position in the entry
-	PhaseChoose                 // choosing the next task of queue n
-	PhaseGrant                  // granting ref, which has sequence number n in its lane
-	PhaseSpeculate              // speculative execution for the map ref
+	PhaseTimer                  // the entry's timer number N
+	PhaseCommand                // the command at position N in the entry
+	PhaseChoose                 // choosing the next task of the queue with ID N
+	PhaseGrant                  // granting Ref, which has sequence number N in its lane
+	PhaseSpeculate              // speculative execution for the map Ref
 )
 
-// Site identifies an operation within an entry. It is the same in every run of that entry.
+// Site identifies an operation within an entry. It stays the same when the entry is applied again
+// after a panic.
 type Site struct {
 	Phase Phase
 	N     uint64
@@ -34,37 +36,38 @@ type Site struct {
 // operation is the operation in progress.
 type operation struct {
 	Site
-	TimerKind    record.Duty    // PhaseTimer
-	Lane         *dispatch.Lane // PhaseGrant
-	GrantsBefore int            // PhaseGrant: the leases that the entry had given before
-	Focus        record.JobID   // set by an operation that goes through several jobs
+	TimerKind    record.Duty    // set in PhaseTimer
+	Lane         *dispatch.Lane // set in PhaseGrant
+	GrantsBefore int            // set in PhaseGrant: the entry's GrantCount before this grant
+	Focus        record.JobID   // the current job of an operation that handles several
 	LastJob      record.JobID   // the job that Tx.Job returned last
 
-	Quarantining *job.Job // nil outside a quarantine
-	Part         string   // of that quarantine; "" outside one
+	Quarantining *job.Job // the job being quarantined, or nil
+	Part         string   // the current part of that quarantine, or ""
 
-	cost int // passed to Spend
-	idle int // look-ups since the last Spend, weighted
+	cost int // total passed to Spend
+	idle int // weighted lookups since the last Spend
 }
 
-// The limits that stop an endless loop. They count what an operation does by the state alone, so
-// they do not depend on a clock or on a cache. Lowering one needs a new cluster version.
+// These limits stop an endless loop. The counts depend only on the state, not on a clock or a
+// cache, so all replicas stop at the same point. Lowering a limit needs a new cluster version.
 const (
-	// maxOperationCost is about two minutes of work in the units of Spend. The watchdog ends a
-	// node after one minute, so no entry of an earlier version has reached it.
+	// maxOperationCost is about two minutes of work in the units of Spend. The watchdog stops a
+	// node after one minute, so no entry from before this limit existed can have reached it.
 	maxOperationCost = 1 << 27
 	// maxIdle stops a loop that calls Spent, Ascend or Job and never spends anything. It allows
 	// 131,072 scans in a row, which take less than a second.
 	maxIdle = 1 << 22
-	// scanWeight is what a scan or a budget check counts toward maxIdle. A job counts 1.
+	// scanWeight is what a scan or a budget check counts toward maxIdle. A job lookup counts 1.
 	scanWeight = 32
 )
 
 const errEndless = "fsm: endless loop: the operation exceeded its work limit"
 
+// Enter starts a new operation, and resets the counts that detect an endless loop.
 func (t *Tx) Enter(s Site) { t.Op = operation{Site: s} }
 
-// EnterGrant begins the grant of the head of a lane, and returns its job.
+// EnterGrant starts the operation that grants the head of a lane, and returns that task's job.
 func (t *Tx) EnterGrant(l *dispatch.Lane, head window.Item) *job.Job {
 	t.Enter(Site{PhaseGrant, head.Minor, head.Ref})
 	t.Op.Lane, t.Op.GrantsBefore = l, t.GrantCount()
@@ -75,7 +78,7 @@ func (t *Tx) EnterGrant(l *dispatch.Lane, head window.Item) *job.Job {
 	return j
 }
 
-// LeaveGrant ends it.
+// LeaveGrant ends the operation that EnterGrant started.
 func (t *Tx) LeaveGrant() {
 	if t.M.Opts.AfterOperation != nil {
 		t.AfterOperation("dispatch", t.Op.Ref.Job)
@@ -100,7 +103,7 @@ func (o *operation) countLookup(weight int) {
 	}
 }
 
-// AfterOperation calls Options.AfterOperation.
+// AfterOperation calls Options.AfterOperation, which must be set, and leaves Tx.Op unchanged.
 func (t *Tx) AfterOperation(what string, id record.JobID) {
 	op, workflow := t.Op, ""
 	if j := t.Job(id); j != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Options configure a Machine. The zero value of each field means its default.
+// Options configure a kernel.Machine. The zero value of each field means its default.
 type Options struct {
-	// Logger for the store's events. Default slog.Default().
+	// Logger receives the store's events. The default is slog.Default().
 	Logger *slog.Logger
 	// CacheBytes limits Pebble's block cache and its two or three memtables of 64 MiB together. The
 	// default is 224 MiB; below 160 MiB little is left for blocks.
@@ -20,7 +20,8 @@ type Options struct {
 	// MemoryBytes is the memory limit of the process; 0 means none. Below 2 GiB, the memtables and
 	// the default sizes of all caches shrink in proportion.
 	MemoryBytes int64
-	// Still starts compactions only after writes, for tests under virtual time.
+	// Still disables the store's periodic work, so that compactions start only after writes. It is
+	// for tests under virtual time.
 	Still bool
 	// CheckInvariants reads the whole state after each Apply and panics if it is inconsistent.
 	CheckInvariants bool
@@ -28,9 +29,9 @@ type Options struct {
 	OnFatal func(code int, reason string)
 	// OnCommand, for tests, is called before each command runs, and with nil before a timer fires.
 	OnCommand func(*fsmpb.Command)
-	// AfterOperation lets tests plant a bug. It is called at the end of each command, timer and
-	// grant, and before each part of a quarantine, with the name that an incident would have. job
-	// and workflow are empty for an operation that is about no job.
+	// AfterOperation lets tests inject a bug. It is called at the end of each command, timer and
+	// grant, and before each part of a quarantine, with the operation's name as in Incident. job
+	// and workflow are empty if the operation concerns no job.
 	AfterOperation func(operation string, job record.JobID, workflow string)
 	// OnIncident is called by Apply for each internal error that it has isolated, after it has
 	// logged it. In a test binary Apply isolates errors only if this is set, and panics otherwise.
@@ -40,18 +41,20 @@ type Options struct {
 	// OnRangeHash is OnHash for a command that asks for one key range. next is the key at which the
 	// following range starts, or nil after the last range.
 	OnRangeHash func(r HashResult, next []byte)
-	// OnFull asks another goroutine to call Settle, because the write buffer is full. It must not
-	// block. By default Apply commits before it returns.
+	// OnFull asks another goroutine to call kernel.Machine.Settle, which commits, because the write
+	// buffer is full. It must not block. By default Apply commits before it returns.
 	OnFull func()
 	// Sleep lets flushes and compactions pause in favor of client requests. It requires Uptime.
 	Sleep func(time.Duration)
-	// Uptime is a monotonic clock. It only sizes pauses, and never affects the state.
+	// Uptime is a monotonic clock. It only determines the length of those pauses, and never affects
+	// the state.
 	Uptime func() time.Duration
-	// Background runs hashing beside Apply and Restore. By default it runs inside them.
+	// Background runs a hash computation concurrently with Apply and Restore. By default they
+	// compute hashes synchronously.
 	Background func(func())
 }
 
-// ampleMemory is the limit from which caches and buffers have their full size.
+// ampleMemory is the memory limit from which caches and buffers have their full size.
 const ampleMemory = 2 << 30
 
 // Scaled returns the size of a cache or buffer under MemoryBytes, given its full size.

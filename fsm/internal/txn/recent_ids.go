@@ -6,22 +6,26 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// maxRecentIDs bounds the ids that recent remembers: 0.4 MB, and half a second of submissions at the highest rate.
+// maxRecentIDs limits the IDs in recentJobIDs. That is 0.4 MB, or half a second of submissions at
+// the highest rate.
 const maxRecentIDs = 1 << 14
 
-// recentJobIDs answers most questions whether a job is new without a look-up: it knows all jobs above a floor.
+// recentJobIDs can usually tell that a job ID is new without a lookup in the store, because it
+// knows all job IDs above a floor. Looking up an absent key is expensive, about half the cost of a
+// submission.
 //
-// Ids come in the order of time, but for those of the same millisecond, of calls that overtook each other, and
-// of submitters whose clocks differ. With the greatest id alone half of all submissions had to be looked up, and an
-// absent key is the dearest to look up: it was half the cost of a submission.
+// IDs arrive roughly in ascending order. The exceptions are IDs of the same millisecond, requests
+// that overtake each other, and clients with skewed clocks. They are common enough that remembering
+// only the greatest ID would leave half of all submissions to be looked up.
 //
-// It says nothing that the stored jobs do not say, so replicas need not agree on it.
+// It only summarizes the stored jobs, so it may differ between replicas.
 type recentJobIDs struct {
-	Floor record.JobID // every stored job above it is in ids
+	Floor record.JobID // every stored job with a greater ID is in ids
 	ids   map[record.JobID]struct{}
 }
 
-// Add notes a job that was created.
+// Add records the ID of a new job. When the set is full, it raises Floor to the greatest ID and
+// clears the set.
 func (r *recentJobIDs) Add(id record.JobID) {
 	if bytes.Compare(id[:], r.Floor[:]) <= 0 {
 		return
@@ -40,7 +44,8 @@ func (r *recentJobIDs) Add(id record.JobID) {
 	}
 }
 
-// IsNew reports that there is no such job for certain. (A job that was purged may still be known.)
+// IsNew reports whether it is certain that no job has this ID. If it returns false, the caller must
+// check the store.
 func (r *recentJobIDs) IsNew(id record.JobID) bool {
 	if bytes.Compare(id[:], r.Floor[:]) <= 0 {
 		return false

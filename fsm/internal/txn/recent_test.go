@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestRecent_NeverDeniesAJobThatWasCreated: a wrong "no" would create a job twice.
+// IsNew must never return true for a job that exists, because that job would be created twice.
 func TestRecent_NeverDeniesAJobThatWasCreated(t *testing.T) {
 	id := func(n uint64) (id record.JobID) {
 		binary.BigEndian.PutUint64(id[:], n)

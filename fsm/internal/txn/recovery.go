@@ -8,44 +8,47 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Failure is a panic that was caught.
+// Failure is a recovered panic, with the operation in which it occurred.
 type Failure struct {
 	Op    operation
 	Value any
 	Stack string
 }
 
-// Recovery holds the remedies of one entry, in the order in which they were found.
+// Recovery is the plan for applying an entry again after it has panicked. It has one action for
+// each operation that panicked, in the order of discovery.
 type Recovery struct {
 	Actions   []*RecoveryAction
-	MaxGrants int // valid if limited
+	MaxGrants int // the most leases that the entry may grant, if Limited is set
 	Limited   bool
 }
 
+// RecoveryAction says how to get an entry past one operation that panics. quarantine.Escalate makes
+// it more drastic after each further panic.
 type RecoveryAction struct {
 	Site
 	Cause         *Failure
-	Operation     string             // the operation, as incidents name it
-	Subject       record.JobID       // the job that it is about; zero if there is none
-	FindsSuspects bool               // it must not be lost, so the jobs that it touches are suspects
-	Place         dispatch.LanePlace // PhaseGrant
+	Operation     string             // the operation's name, as in Incident
+	Subject       record.JobID       // the job that the operation concerns, or zero
+	FindsSuspects bool               // the operation should not be skipped, so blame the jobs it touches
+	Place         dispatch.LanePlace // the task's place in PhaseGrant; only the queue in PhaseChoose
 
-	// What the next run does.
+	// What to do when the entry is applied again.
 
-	Jobs  []record.JobID // are quarantined first
-	Omit  []string       // parts that their quarantines leave out
-	Skip  bool           // the operation is left out
-	Pause bool           // the queue is paused
+	Jobs  []record.JobID // quarantine these jobs first
+	Omit  []string       // skip these parts of their quarantines
+	Skip  bool           // skip the operation
+	Pause bool           // pause the queue
 
-	// The state of the search.
+	// The state of the search for an action that works.
 
-	Suspects  []record.JobID // newest first
-	Together  bool
-	BadPart   string // the part of a quarantine that has panicked last
-	Exhausted bool   // no job is quarantined any more
+	Suspects  []record.JobID // jobs that may cause the panic, newest first
+	Together  bool           // quarantine all suspects, not only the newest
+	BadPart   string         // the part of a quarantine that panicked last
+	Exhausted bool           // quarantining did not help, and is not tried again
 }
 
-// Find returns the remedy of an operation, or nil. It may be called on a nil recovery.
+// Find returns the action for an operation, or nil. r may be nil.
 func (r *Recovery) Find(s Site) *RecoveryAction {
 	if r == nil {
 		return nil
@@ -58,18 +61,21 @@ func (r *Recovery) Find(s Site) *RecoveryAction {
 	return nil
 }
 
-// StopsGrants reports whether the entry has given as many leases as it may.
+// StopsGrants reports whether an entry that has granted this many leases must grant no more. r may
+// be nil.
 func (r *Recovery) StopsGrants(granted int) bool {
 	return r != nil && r.Limited && granted >= r.MaxGrants
 }
 
-// Notifies reports whether a feature is told that j has ended. It always is, unless j is being
-// quarantined and the feature has panicked in an earlier run. Users see the name.
+// Notifies reports whether a feature should be told that j has ended. That is always so, unless j
+// is being quarantined and the feature panicked in an earlier try. The feature's name is visible to
+// users.
 func (t *Tx) Notifies(j *job.Job, feature string) bool {
 	return t.Op.Quarantining != j || t.BeginQuarantinePart(j.ID, feature)
 }
 
-// BeginQuarantinePart begins a part of the quarantine of a job, and reports whether it is not omitted.
+// BeginQuarantinePart starts a part of a job's quarantine. It returns false if the recovery action
+// omits that part.
 func (t *Tx) BeginQuarantinePart(id record.JobID, part string) bool {
 	t.Op.Part, t.Op.LastJob = part, id
 	if slices.Contains(t.Recovery.Find(t.Op.Site).Omit, part) {

@@ -10,58 +10,63 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Result is what applying one log entry did: an answer to each command, and what the engine has to
-// pass on. It is the same on every replica, but for Work.
+// Result is the outcome of applying one log entry: an answer to each command, and the events that
+// the engine must pass on. Except for Work, it is the same on every replica.
 type Result struct {
 	Index   uint64
 	Answers []Answer // one for each command, in order
-	// Grants are the leases that this entry gave, in the order of their fences.
+	// Grants are the leases that this entry granted, in the order of their fencing tokens.
 	Grants []Grant
-	// Revokes tell workers that an attempt is pointless now. The slot stays taken until the worker
-	// reports or releases the attempt, or its session ends.
+	// Revokes tell workers to stop attempts. The slot stays in use until the worker reports or
+	// releases the attempt, or its session ends.
 	Revokes []Revoke
 	// Finished are the jobs that reached a terminal state.
 	Finished []Finished
-	// Touched are the jobs whose status changed, Finished included.
+	// Touched are the jobs whose status changed, including those in Finished.
 	Touched []record.JobID
-	// ClosedSessions have ended.
+	// ClosedSessions are the IDs of the sessions that ended.
 	ClosedSessions []uint64
 	// NextDueMS is when the earliest timer is due, in unix milliseconds; 0 = there is none.
 	NextDueMS int64
-	// Webhooks says that a delivery has become due, or may be sent again.
+	// Webhooks reports that a webhook delivery has become due, or may be sent again.
 	Webhooks bool
-	// More says that work within reach was left over by the bound per entry: propose a tick at once.
+	// More reports that the entry's limits left work undone, so the leader should propose another
+	// entry at once.
 	More bool
-	// Work is what the entry has cost here.
+	// Work is what the entry cost on this replica.
 	Work meter.Work
 }
 
 // Answer is what one command returned. Which fields are set depends on the command.
 type Answer struct {
-	// Batch is the state of a batch that was created or changed, afterwards; its id is Job.
+	// Batch is the new state of a batch that was created or changed. Job holds the batch's ID.
 	Batch record.BatchState
 
-	Refusal   *refusal.Refusal // nil: accepted
-	Job       record.JobID     // SubmitJob, TriggerSchedule: the job (the older one when Existing)
-	Existing  bool             // SubmitJob, SetSchedule, TriggerSchedule: it was there before; StopRedrive: it had ended before
-	Duplicate bool             // CompleteTask: this very result had been accepted before
-	Dead      bool             // FailTask: the task will not be retried
-	State     record.JobState  // SubmitJob, CancelJob, RetryJob, StartJob, CompleteTask: the job's state afterwards
-	Session   uint64           // OpenSession
-	Again     bool             // nothing was done: the budget of the entry was used up. Propose the command again
+	Refusal *refusal.Refusal // nil: accepted
+	Job     record.JobID     // SubmitJob, TriggerSchedule: the job, or the earlier one if Existing
+	// SubmitJob, SetSchedule, TriggerSchedule: it already existed; StopRedrive: it had already
+	// ended
+	Existing  bool
+	Duplicate bool            // CompleteTask, SaveTask: the same report was already accepted
+	Dead      bool            // FailTask: the task will not be retried
+	State     record.JobState // SubmitJob, CancelJob, RetryJob, StartJob, CompleteTask: the job's state afterwards
+	Session   uint64          // OpenSession
+	Again     bool            // not applied because the entry's budget was spent; propose the command again
 
-	Created  bool               // SetWebhook: there was none of this name
-	Delivery record.DeliveryRef // ChangeWebhook (a test), ReplayDelivery (one)
-	Count    uint32             // ReplayDelivery, StartJob with retries: how many
-	Made     uint64             // BackfillSchedule: jobs made
-	Present  uint64             // BackfillSchedule: ticks whose job was there before
-	NextMS   int64              // BackfillSchedule: where to go on, unix ms; 0 = done
+	Created  bool               // SetWebhook: the name is new
+	Delivery record.DeliveryRef // ChangeWebhook: the test delivery; ReplayDelivery: the single delivery
+	Count    uint32             // ReplayDelivery, StartJob with retries: how many were affected
+	Made     uint64             // BackfillSchedule: jobs created
+	Present  uint64             // BackfillSchedule: scheduled runs whose job already existed
+	NextMS   int64              // BackfillSchedule: where to continue, unix ms; 0 = done
 }
 
+// Reject returns an Answer that rejects a command with a formatted message.
 func Reject(code refusal.Code, format string, args ...any) Answer {
 	return Answer{Refusal: refusal.New(code, format, args...)}
 }
 
+// UnknownJob returns the rejection for a job ID that Tx.Lookup did not find.
 func UnknownJob(id []byte) Answer {
 	if j, ok := record.JobIDOf(id); ok {
 		return Reject(refusal.CodeNotFound, "there is no job %s: it was never submitted, or was purged when its retention ended", j)
@@ -69,8 +74,8 @@ func UnknownJob(id []byte) Answer {
 	return Reject(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
 }
 
-// RequireVersion rejects a command before a version gate. subject starts the message and ends with
-// its verb, as in "pausing a job needs".
+// RequireVersion rejects a command if the cluster has not reached a version gate. subject starts
+// the message and ends with its verb, as in "pausing a job needs".
 func RequireVersion(t *Tx, gate uint32, subject string) *refusal.Refusal {
 	if t.Since(gate) {
 		return nil
@@ -78,7 +83,7 @@ func RequireVersion(t *Tx, gate uint32, subject string) *refusal.Refusal {
 	return refusal.New(refusal.CodeInvalid, "%s cluster version %d: run `fanfold cluster upgrade finish`", subject, gate)
 }
 
-// Grant is a lease that was given: the right of a session to run one attempt of a task.
+// Grant tells a session about a new lease: the right to run one attempt of a task.
 type Grant struct {
 	Session   uint64
 	Fence     record.Fence
@@ -89,27 +94,30 @@ type Grant struct {
 	Queue     string
 	Attempt   uint32 // from 1
 	Crashes   uint32
-	TimeoutMS int64 // 0 = no bound
-	// HeartbeatMS is how long the function may go without a sign of life; 0 = no bound.
+	TimeoutMS int64 // 0 = no timeout
+	// HeartbeatMS is the heartbeat timeout; 0 = none.
 	HeartbeatMS int64
-	Saved       bool              // an earlier attempt has saved something
+	Saved       bool              // an earlier attempt has saved a checkpoint
 	Headers     map[string]string // of the job; read only
 	Schedule    string
-	TickMS      int64 // the tick of Schedule that the job is for, unix ms
-	// Open: the cluster decides by the result, so that nobody may encode it.
+	TickMS      int64 // the time of the scheduled run, unix ms
+	// Open means that the cluster evaluates conditions on the result, so the worker must not apply
+	// a codec to it.
 	Open bool
-	// Undone is how often the step was undone.
+	// Undone is the generation of the step's side effects (job.Job.TimesUndone).
 	Undone uint32
-	// Input is the task's input when it was at hand; nil: read it by Machine.GrantInput.
+	// Input is the task's input, if Apply had it in memory. If it is nil, kernel.Machine.GrantInput
+	// reads it.
 	Input []byte
-	// Items are the inputs of the items after this one, which were granted with it: Each. Only from version 4 of the cluster on.
+	// Items holds the inputs of the following map items, if the grant is for a LeaseRange (from
+	// VersionItems on). EachGrant expands them.
 	Items [][]byte
 
-	InputKey []byte // the key of the input, when that is a stored value as it is
-	Large    bool   // the input has more than MaxInline bytes
+	InputKey []byte // the input's key, if the input is one whole stored value
+	Large    bool   // the input has more than job.MaxInline bytes
 }
 
-// EachGrant gives every lease a grant of its own.
+// EachGrant returns one grant for each lease, by expanding the grants that have Items.
 func EachGrant(grants []Grant) []Grant {
 	if !slices.ContainsFunc(grants, func(g Grant) bool { return g.Items != nil }) {
 		return grants
@@ -129,13 +137,13 @@ func EachGrant(grants []Grant) []Grant {
 	return all
 }
 
-// Revoke tells a session that an attempt is pointless: its job has ended.
+// Revoke tells a session to stop an attempt, for example because its job has ended.
 type Revoke struct {
 	Session uint64
 	Fence   record.Fence
 	Task    record.TaskRef
-	Cause   string // JOB_CANCELED or JOB_FAILED
-	Reason  string // what the canceler wrote, or which step has failed
+	Cause   string // one of the Cause constants of package job
+	Reason  string // the cancel reason, or which step failed
 }
 
 // Finished is a job that reached a terminal state.
@@ -144,10 +152,10 @@ type Finished struct {
 	State     record.JobState
 	Namespace string
 
-	result []byte // the record of the job's result, when the job carries it
+	result []byte // the encoded result, if it is inline in the job's record
 }
 
-// FinishedOf is what those who wait for the job are told.
+// FinishedOf returns the notification for the clients that wait for an ended job.
 func FinishedOf(j *job.Job) Finished {
 	f := Finished{Job: j.ID, State: j.State, Namespace: j.Namespace}
 	if out := &j.Plan.Graph.Output; j.State == record.JobSuccess && out.Op == dag.OpStep && out.StepID() == 0 && !j.Plan.Steps[0].Opts.Settled {
@@ -156,8 +164,8 @@ func FinishedOf(j *job.Job) Finished {
 	return f
 }
 
-// Result is what the job has returned, when it is at hand: nobody who waits for it has to read the state then. Nearly every
-// small job's is.
+// Result returns the job's result if it was stored inline, as it is for nearly every small job.
+// Waiting clients then need no read from the store.
 func (f Finished) Result() (doc []byte, ok bool) {
 	if f.result == nil {
 		return nil, false
@@ -165,7 +173,7 @@ func (f Finished) Result() (doc []byte, ok bool) {
 	return job.DecodeResult(f.result).Value.Inline, true
 }
 
-// HashResult is the state hash at one index, asked for by a HashState command.
+// HashResult is the hash of the state at one index, as requested by a HashState command.
 type HashResult struct {
 	Index uint64
 	Hash  string // hex SHA-256 over all keys and values in order

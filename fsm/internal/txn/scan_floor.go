@@ -14,11 +14,12 @@ const (
 	maxFloors = 1 << 16
 )
 
-// floors remember, for prefixes whose keys are consumed in order, a key below which the prefix has
-// only tombstones. A scan from the start of such a prefix would step over every key that was
-// deleted since the last compaction, which makes consuming it quadratic.
+// floors speeds up scans of prefixes whose keys are consumed in order. For each such prefix it
+// remembers a floor: a key below which there are only tombstones. A scan from the start of the
+// prefix would step over every key deleted since the last compaction, which makes consuming the
+// prefix quadratic.
 type floors struct {
-	length   [256]uint8 // of the prefixes with this tag; 0: none has a floor
+	length   [256]uint8 // prefix length by key tag; 0: no prefix with this tag has a floor
 	byPrefix *lru.Cache[[floorPrefixBytes]byte, *floor]
 }
 
@@ -29,7 +30,8 @@ func floorKey(prefix []byte) (key [floorPrefixBytes]byte) {
 	return key
 }
 
-// lower keeps the floor at or below a key that is being written.
+// lower moves the floor of a key's prefix down to the key, if it is above it. Every write must call
+// it.
 func (f *floors) lower(key []byte) {
 	if n := int(f.length[key[0]]); len(key) >= n {
 		if at := f.byPrefix.Get(floorKey(key[:n])); at != nil && bytes.Compare(key, at.key) < 0 {
@@ -38,9 +40,9 @@ func (f *floors) lower(key []byte) {
 	}
 }
 
-// Head calls f for the first limit keys with a prefix, as Ascend does, and passes each tombstone
-// before them only once. It is for keys that are written by Set. All prefixes with the same tag
-// must have the same length, of at most 18 bytes.
+// Head calls f for the first limit keys with a prefix, as Ascend does, but starts at the prefix's
+// floor, so that repeated calls do not step over the same tombstones. The keys must be written with
+// Set. All prefixes with the same tag must have the same length, at most floorPrefixBytes.
 func (t *Tx) Head(prefix []byte, limit int, f func(key, val []byte)) {
 	floors, tag := &t.M.floors, prefix[0]
 	if len(prefix) > floorPrefixBytes || floors.length[tag] != 0 && int(floors.length[tag]) != len(prefix) {

@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Declarations are the remembered defaults of all tasks. A value is immutable, so its address
-// identifies its content, and caches can be keyed by it.
+// Declarations holds the default options that workers have declared for their tasks. It is
+// immutable, so caches can compare it by address.
 type Declarations struct {
 	Options map[[2]string]dag.Options // by namespace and task
 }
@@ -18,7 +18,7 @@ type Declarations struct {
 // Any reports whether any task has defaults.
 func (d *Declarations) Any() bool { return len(d.Options) > 0 }
 
-// In returns the look-up for the tasks of one namespace.
+// In returns a function that looks up the defaults of a task in one namespace.
 func (d *Declarations) In(namespace string) func(task string) (dag.Options, bool) {
 	return func(task string) (dag.Options, bool) {
 		o, ok := d.Options[[2]string{namespace, task}]
@@ -29,6 +29,7 @@ func (d *Declarations) In(namespace string) func(task string) (dag.Options, bool
 // Declarations returns the defaults as last applied. It is safe for concurrent use.
 func (m *Env) Declarations() *Declarations { return m.declarations.Load() }
 
+// DefaultsChanged marks kinds whose Defaults have changed as dirty, and publishes the new defaults.
 func (m *Env) DefaultsChanged(kinds []*dispatch.Kind) {
 	if len(kinds) == 0 {
 		return
@@ -39,7 +40,8 @@ func (m *Env) DefaultsChanged(kinds []*dispatch.Kind) {
 	m.PublishDefaults(m.Declarations().Options, kinds)
 }
 
-// PublishDefaults publishes base, updated with the defaults of kinds.
+// PublishDefaults replaces the current Declarations by a copy of base, updated with the defaults of
+// kinds.
 func (m *Env) PublishDefaults(base map[[2]string]dag.Options, kinds []*dispatch.Kind) {
 	next := make(map[[2]string]dag.Options, len(base))
 	maps.Copy(next, base)
@@ -55,16 +57,17 @@ func (m *Env) PublishDefaults(base map[[2]string]dag.Options, kinds []*dispatch.
 	m.declarations.Store(&Declarations{next})
 }
 
+// DefaultsKey identifies a ResolvedDefaults in the cache.
 type DefaultsKey struct {
 	job.PlanKey
 	Unset string // JobOptions.no_defaults
 }
 
-// ResolvedDefaults is the cached effect of the declarations on one submitted graph.
+// ResolvedDefaults is the cached result of applying task defaults to one submitted graph.
 type ResolvedDefaults struct {
 	Key          DefaultsKey
 	Declarations *Declarations
-	Graph        *dag.Graph // nil: the submitted graph stays as it is
+	Graph        *dag.Graph // nil: the defaults do not change the graph
 	Encoded      []byte
 	Hash         record.GraphHash
 	JobTimeoutMS int64

@@ -9,16 +9,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// taskRecord is a task record that this call has read or made.
+// taskRecord is the in-memory record of a map or fold task that was loaded or created.
 type taskRecord struct {
 	*job.Task
 	ref     record.TaskRef
-	fresh   bool // there is no record in Pebble
-	deleted bool // the record is to be removed
+	fresh   bool // Pebble does not have the record
+	deleted bool // the next commit deletes the record
 }
 
-// Task finds a task: in its job's record, or in one of its own. It returns nil when the task has
-// none: it was not made yet, or it is done.
+// Task returns a task, from its job's record or from its own. It returns nil if the task has no
+// record, because it has not been created yet or is done.
 func (t *Tx) Task(j *job.Job, ref record.TaskRef) *job.Task {
 	if int(ref.Step) >= len(j.Steps) {
 		return nil
@@ -35,6 +35,8 @@ func (t *Tx) Task(j *job.Job, ref record.TaskRef) *job.Task {
 	return nil
 }
 
+// loadTask returns the record of a map or fold task, or nil. If the task is in a lease range, it
+// splits the range.
 func (t *Tx) loadTask(ref record.TaskRef) *taskRecord {
 	if x := t.M.RangeOf(ref); x != nil {
 		t.SplitRange(x)
@@ -55,7 +57,7 @@ func (t *Tx) loadTask(ref record.TaskRef) *taskRecord {
 	return h
 }
 
-// NewTask makes a task record. Precondition: there is none.
+// NewTask creates the record of a map or fold task. Precondition: the task has none.
 func (t *Tx) NewTask(ref record.TaskRef, tk *job.Task) *job.Task {
 	if h, ok := t.tasks[ref]; ok {
 		h.Task, h.deleted = tk, false
@@ -67,14 +69,14 @@ func (t *Tx) NewTask(ref record.TaskRef, tk *job.Task) *job.Task {
 	return tk
 }
 
-// DropTask removes a task's record: the task is done.
+// DropTask deletes the record of a task that is done.
 func (t *Tx) DropTask(ref record.TaskRef) {
 	if h := t.loadTask(ref); h != nil {
 		h.deleted = true
 	}
 }
 
-// MarkTask says that a task, and so its step's record, has changed.
+// MarkTask marks the record that holds a task as dirty, and the job's status as changed.
 func (t *Tx) MarkTask(j *job.Job, ref record.TaskRef, tk *job.Task) {
 	tk.Dirty = true
 	if j.Plan.Steps[ref.Step].Plain() {
@@ -92,7 +94,8 @@ func (t *Tx) EachTask(id record.JobID, step uint32, f func(ref record.TaskRef, t
 	}
 }
 
-// EachLive calls f for the task records of a step that have not ended: the dead ones are not even decoded, for there may be many.
+// EachLive calls f for the task records of a step that have not ended. It does not decode the
+// others, because there may be many dead ones.
 func (t *Tx) EachLive(id record.JobID, step uint32, f func(ref record.TaskRef, tk *job.Task)) {
 	t.splitStepRanges(id, step)
 	for _, ref := range t.listTasks(record.TaskRef{Job: id, Step: step}, math.MaxInt, true) {
@@ -106,7 +109,8 @@ func (t *Tx) TaskRefs(id record.JobID, step uint32) []record.TaskRef {
 	return t.listTasks(record.TaskRef{Job: id, Step: step}, math.MaxInt, false)
 }
 
-// TaskPage lists up to limit task records of a step, from a shard on. It splits no lease ranges.
+// TaskPage lists up to limit task records of a step, starting at from. It does not split lease
+// ranges.
 func (t *Tx) TaskPage(from record.TaskRef, limit int) []record.TaskRef {
 	return t.listTasks(from, limit, false)
 }
@@ -137,8 +141,8 @@ type dirtyLease struct {
 	fence   record.Fence
 }
 
-// SaveLease writes a new or changed lease at the next commit, unless it has ended by then, as most
-// have.
+// SaveLease has a new or changed lease written at the next commit. Most leases end before that, and
+// are never written.
 func (t *Tx) SaveLease(session uint64, f record.Fence, l *dispatch.Lease) {
 	t.M.Did.KeysWritten++
 	if l.MarkDirty() {

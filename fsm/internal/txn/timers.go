@@ -8,21 +8,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The machine has two times (engine/clock.go has where they come from). Every record, key and timer goes by the elapsed
-// time, Tx.Now, which only grows: what was set to take half an hour takes half an hour. The wall time is that and
-// State.AheadMS, which changes when the clocks of most members are set. It comes in in three places only:
+// The state machine has two clocks, which engine/clock.go supplies. Records, keys and timers use
+// elapsed time (Tx.Now), which never decreases, so a delay of half an hour always takes half an
+// hour. Wall time is elapsed time plus meta.State.AheadMS, which changes when the system clocks of
+// a majority of nodes are adjusted. Wall time is used in only three places:
 //
-//   - What a person has tied to a date waits for the wall clock: the ticks of schedules, the start of a job, the time by
-//     which it must have started. Their timers have an order of their own, so that a clock that is set moves none of them.
-//   - Views show every time as the wall clock tells it now. What happened an hour ago is an hour old, whatever was set since.
-//   - Filters by date are read the other way.
+//   - Timers for dates that users specify: scheduled runs, a job's start time, and its start
+//     deadline. They are kept in a separate key range, so a clock adjustment rewrites none of them.
+//   - Views convert every time to the current wall clock. An event from an hour ago appears an hour
+//     old, even if the clock was adjusted since.
+//   - Filters by date are converted from wall time to elapsed time.
 //
-// The naive way, a single time that follows the wall clocks, either makes half an hour take no time at all when they are
-// set, or has to move each of a million timers then.
+// With a single clock that follows wall time, an adjustment would either cut delays short or have
+// to rewrite every timer.
 //
-// Before version 2 both times are one, and all timers are in one order. Those that were set then stay there.
+// Before VersionTwoClocks the two clocks are the same, and all timers share one key range. Timers
+// that were set then stay in it.
 
-// SetTimes takes the times of an entry. Whether the wall clock was set back is for the schedules.
+// SetTimes advances both clocks to the times of an entry. If the wall clock went backward, it calls
+// the WallSetBack hook, which schedules need.
 func (m *Env) SetTimes(t *Tx, e *fsmpb.Entry) {
 	before := m.State.Wall()
 	m.State.NowMS = max(m.State.NowMS, e.NowMs)
@@ -37,18 +41,19 @@ func (m *Env) SetTimes(t *Tx, e *fsmpb.Entry) {
 
 const (
 	timerWindow = 4096
-	// MaxTimersPerEntry bounds the timers that one entry fires; what is left fires in the next.
+	// MaxTimersPerEntry limits the timers that one entry fires. The rest fire in the next entry.
 	MaxTimersPerEntry = 1000
-	// MaxTimerWork bounds their work: the ticks that schedules step over, and the steps of the jobs that they make. After an
-	// outage a thousand schedules have hundreds of ticks each to look at. The duty that passes it is the last.
+	// MaxTimerWork limits the work of one entry's timers, counted as the scheduled runs that they
+	// examine and the steps of the jobs that they create. After an outage, a thousand schedules may
+	// have hundreds of missed runs each. The timer that exceeds the limit is the last to fire.
 	MaxTimerWork = 50_000
 )
 
-// Timer is a stored timer. Its key holds all of it.
+// Timer is a stored timer. All its fields are encoded in its key.
 type Timer struct {
 	Due    int64 // unix ms
 	Kind   record.Duty
-	Ref    record.TaskRef // what it is for; the meaning depends on Kind
+	Ref    record.TaskRef // its subject; the meaning depends on Kind
 	ByWall bool           // Due is a wall time, not an elapsed time
 }
 
@@ -58,8 +63,8 @@ func ParseTimer(key []byte) Timer {
 	return Timer{due, kind, ref, key[0] == record.TagWall}
 }
 
-// Key returns the timer's key in the store. It must stay small enough to be inlined, so that the key
-// is not allocated.
+// Key returns the timer's key in the store. It must stay small enough to be inlined, so that the
+// key is not allocated.
 func (x Timer) Key() []byte {
 	key := record.KeyTimer(x.Due, x.Kind, x.Ref)
 	if x.ByWall {
@@ -76,7 +81,7 @@ func timerOf(i window.Item, byWall bool) Timer {
 	return Timer{int64(i.Major), record.Duty(i.Minor), i.Ref, byWall}
 }
 
-// TimerOwner says what the reference of a timer names.
+// TimerOwner says what the Ref of a timer refers to.
 type TimerOwner uint8
 
 const (
@@ -100,12 +105,13 @@ func (q *timerQueues) of(byWall bool) *window.Window {
 	return q.elapsed
 }
 
-// SetTimer arranges for duty d. Times not after the machine's clock fire with the next entry.
+// SetTimer sets a timer of kind d for an elapsed time. If that time has already come, the timer
+// fires in the next entry.
 func (t *Tx) SetTimer(due int64, d record.Duty, ref record.TaskRef) {
 	t.addTimer(Timer{due, d, ref, false})
 }
 
-// SetWallTimer is SetTimer by the wall clock.
+// SetWallTimer is SetTimer for a wall time.
 func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 	t.addTimer(Timer{due, d, ref, t.Since(meta.VersionTwoClocks)})
 }
@@ -115,7 +121,8 @@ func (t *Tx) addTimer(x Timer) {
 	t.M.timers.of(x.ByWall).Push(x.item())
 }
 
-// SetTimerSoon arranges for duty d in 1 ms, once, and returns the due time.
+// SetTimerSoon sets a timer of kind d that is due in 1 ms, unless the same timer exists, and
+// returns the due time.
 func (t *Tx) SetTimerSoon(d record.Duty, ref record.TaskRef) (due int64) {
 	x := Timer{t.Now + 1, d, ref, false}
 	if key := x.Key(); t.Get(key) == nil {
@@ -125,12 +132,13 @@ func (t *Tx) SetTimerSoon(d record.Duty, ref record.TaskRef) (due int64) {
 	return x.Due
 }
 
-// ClearTimer removes a timer that SetTimer has set. It need not exist any more.
+// ClearTimer removes a timer that SetTimer has set, if it still exists.
 func (t *Tx) ClearTimer(due int64, d record.Duty, ref record.TaskRef) {
 	t.DropTimer(Timer{due, d, ref, false})
 }
 
-// ClearWallTimer undoes SetWallTimer, also that of an earlier version.
+// ClearWallTimer removes a timer that SetWallTimer has set, whether before or after
+// VersionTwoClocks.
 func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 	t.ClearTimer(due, d, ref)
 	if t.Since(meta.VersionTwoClocks) {
@@ -138,13 +146,13 @@ func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 	}
 }
 
-// DropTimer removes a timer, which need not be there any more.
+// DropTimer removes a timer, if it still exists.
 func (t *Tx) DropTimer(x Timer) {
 	t.Del(x.Key())
 	t.M.timers.of(x.ByWall).Remove(x.item())
 }
 
-// DueTimer is the timer that is due for longest; ok is false when none is due.
+// DueTimer returns the most overdue timer of both clocks. ok is false if none is due.
 func (t *Tx) DueTimer() (x Timer, ok bool) {
 	x, ok = t.firstTimer(false)
 	ok = ok && x.Due <= t.Now
@@ -154,7 +162,7 @@ func (t *Tx) DueTimer() (x Timer, ok bool) {
 	return x, ok
 }
 
-// NextDue is when the next timer is due, as elapsed time; 0 = none is set.
+// NextDue returns when the next timer is due, in elapsed time, or 0 if there is no timer.
 func (t *Tx) NextDue() (due int64) {
 	if x, ok := t.firstTimer(false); ok {
 		due = x.Due
@@ -175,19 +183,21 @@ func (t *Tx) firstTimer(byWall bool) (Timer, bool) {
 	return timerOf(first, byWall), ok
 }
 
-// Some work cannot be done where its need arises, because the callers on the stack are still
-// looking at the job: starting the next run, or delivering buffered signals in order of arrival. A
-// plain timer costs a log entry and a millisecond each time. A prompt timer fires as soon as the
-// command or timer that set it returns, and as a plain timer only when the entry's budget is spent.
+// Some work cannot be done at the point where it becomes necessary, because callers further up the
+// stack are still using the job. Examples are starting the next run, and delivering buffered
+// signals in order of arrival. An ordinary timer would cost a log entry and a millisecond each
+// time. A prompt timer fires as soon as the command or timer that set it returns, and falls back to
+// an ordinary timer only if the entry's budget is spent.
 
-// promptTimers is the list of the running operation. It is empty between operations, so it is no
-// state that a restart could lose.
+// promptTimers lists the prompt timers that the current operation has set. It is empty between
+// operations, so a restart cannot lose any.
 type promptTimers struct {
 	active bool
 	list   []Timer
 }
 
-// SetPromptTimer arranges for duty d right after the running command or timer, or else in 1 ms.
+// SetPromptTimer sets a timer of kind d that fires right after the current command or timer.
+// Outside WithPromptTimers, or if the budget is spent, it fires in 1 ms.
 func (t *Tx) SetPromptTimer(d record.Duty, ref record.TaskRef) {
 	due := t.SetTimerSoon(d, ref)
 	if t.prompt.active {
@@ -213,13 +223,17 @@ func (t *Tx) WithPromptTimers(op func()) {
 	t.prompt = promptTimers{}
 }
 
-// What is left to the next entry, inside of a job. When a step ends, others begin, and some of these read their input at once: a map or
-// fold for the length of its list, a task for its partition. When a task dies, all others of its job are canceled. The naive way, to do
-// all of it, lets a thousand reports that share an entry read a thousand lists, or cancel a thousand large jobs: reports cannot wait
-// themselves (Deferrable). So once the entry's budget is used up, such a step stays BLOCKED with nothing to wait for, such a job RUNNING
-// with the step that ends it over, and a timer goes on with them.
+// Work within one job can also be deferred to the next entry. When a step ends, others start, and
+// some read their input at once: a map or fold to count its items, a task to find its fairness key.
+// When a task fails for good, all other tasks of its job are canceled. Workers' reports cannot be
+// deferred themselves (see Deferrable in fsm/commands.go), so an entry with a thousand reports
+// could read a thousand lists, or cancel a thousand large jobs.
+//
+// Once the entry's budget is spent, such a step therefore stays BLOCKED although its dependencies
+// are done, and such a job stays RUNNING although the step that ends it has finished. A timer
+// resumes them.
 
-// DeferToNextEntry arranges for a job to go on in the next entry.
+// DeferToNextEntry sets the timer that resumes a job's deferred work in the next entry.
 func (t *Tx) DeferToNextEntry(j *job.Job) {
 	t.SetTimerSoon(record.DutyBegin, record.TaskRef{Job: j.ID})
 }

@@ -9,43 +9,43 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Tx is the state between two commits: the store, overlaid by the write buffer and by the records
-// that are held in memory.
+// Tx is a transaction: the state between two commits, which may span several log entries. Reads see
+// the store, overlaid by the write buffer and by the decoded records in memory.
 type Tx struct {
 	M              *Env
-	ResultReturned bool                            // Apply has given Result away: others read it
-	BaseIndex      uint64                          // the index of the state before it
-	refs           map[record.GraphHash]*graphRefs // counts that this call has read; nil: none yet
-	refList        []*graphRefs                    // the same, in the order of reading
-	Work           int                             // of the timers that this entry has fired, see MaxTimerWork
-	Cost           int                             // of this entry, see EntryCost
-	Jobs           []*job.Job                      // touched
-	Loaded         []*job.Job                      // of these, new in the machine's cache
+	ResultReturned bool                            // Apply has returned Result, so it must not be modified
+	BaseIndex      uint64                          // the applied index when the transaction began
+	refs           map[record.GraphHash]*graphRefs // graph reference counts that were loaded; may be nil
+	refList        []*graphRefs                    // the values of refs, in load order
+	Work           int                             // work of this entry's timers; see MaxTimerWork
+	Cost           int                             // spent by this entry; see EntryBudget
+	Jobs           []*job.Job                      // the jobs that the transaction has accessed
+	Loaded         []*job.Job                      // those of Jobs that it added to the cache
 	tasks          map[record.TaskRef]*taskRecord
 	taskList       []*taskRecord
-	inheritedTasks int // of these, from before
+	inheritedTasks int // how many of taskList came from the previous transaction
 	dirtyLeases    []dirtyLease
-	NewRanges      []*LeaseRange         // granted since the last batch
-	ExtraGrants    int                   // leases of this entry beyond its Grants
-	dropped        map[record.JobID]bool // whose data is, or, false, that of a run; nil: none
+	NewRanges      []*LeaseRange         // granted since the last commit
+	ExtraGrants    int                   // leases of this entry in Grant.Items
+	dropped        map[record.JobID]bool // see NoteDropped: true for all data, false for one run's
 	prompt         promptTimers
 
-	Index        uint64
-	Now          int64  // elapsed time, unix ms: see txn/timers.go
+	Index        uint64 // of the current entry
+	Now          int64  // elapsed time, unix ms; see timers.go
 	Wall         int64  // wall time, unix ms
-	NextFencePos uint32 // of the next fence in this entry
+	NextFencePos uint32 // position of this entry's next fencing token
 	Result       *Result
 
-	Retired         int              // jobs that retention has purged or listed in this entry
-	SpeculativeMaps []record.TaskRef // maps that may have slow items
+	Retired         int              // jobs that retention has purged or indexed in this entry
+	SpeculativeMaps []record.TaskRef // maps to examine for slow items in this entry
 
 	HashRequest *fsmpb.HashState // of this entry, or nil
 	EndsBatch   bool             // see EndBatch
 	NeedsRepair bool             // see RepairSoon
 
 	Op           operation
-	Journal      []LogEntry // applied since the last commit
-	JournalBytes int        // their bytes
+	Journal      []LogEntry // entries since the last commit, for replay after a panic
+	JournalBytes int        // their total size
 	Recovery     *Recovery  // nil unless this entry has panicked before
 	Incidents    []Incident // of this entry
 }
@@ -53,25 +53,28 @@ type Tx struct {
 // LogEntry is one committed entry of the replicated log.
 type LogEntry struct {
 	Index, Term uint64
-	Data        []byte // EncodeEntry
+	Data        []byte // encoded by entry.EncodeEntry
 }
 
 // Since reports whether the cluster is at version v or later.
 func (t *Tx) Since(v uint32) bool { return t.M.State.Version >= v }
 
-// NextSeq returns a new place at the end of every lane. The upper bits are the time in milliseconds
-// (SinceMS), so that a task's age needs no field.
+// NextSeq returns a new sequence number, which sorts after every task in every lane. Its upper bits
+// are the time in milliseconds (meta.SeqTimeMS), so a task needs no field for its age.
 func (t *Tx) NextSeq() uint64 { return t.M.State.AdvanceSeq() }
 
-// GrantCount is how many leases this entry has given.
+// GrantCount returns how many leases this entry has granted.
 func (t *Tx) GrantCount() int { return len(t.Result.Grants) + t.ExtraGrants }
 
-// EndBatch has the current entry committed at once, so that it is never rolled back and replayed.
+// EndBatch requests a commit right after the current entry, so that the entry is never rolled back
+// and replayed.
 func (t *Tx) EndBatch() { t.EndsBatch = true }
 
-// RepairSoon has Repair called at the end of the entry.
+// RepairSoon requests a call of manage.Repair at the end of the entry.
 func (t *Tx) RepairSoon() { t.NeedsRepair = true }
 
+// Get returns the value of a key, or nil. It sees the write buffer, but not changes to decoded
+// records that have not been flushed to it.
 func (t *Tx) Get(key []byte) []byte {
 	t.M.Did.KeysRead++
 	if c := t.M.Writes.Find(key); c != nil {
@@ -85,12 +88,15 @@ func (t *Tx) Get(key []byte) []byte {
 	return b
 }
 
+// MustGet is Get for a key that must exist. It panics with a record.Fault otherwise.
 func (t *Tx) MustGet(key []byte) []byte { return job.MustExist(t.Get(key), key) }
 
+// Set writes a key to the write buffer. val must not be modified afterwards.
 func (t *Tx) Set(key, val []byte) { t.put(key, val, false) }
 
-// SetNew writes a key that was never written before, or not since it was deleted by SetNew's
-// counterpart del: a sequence number or a fence is part of it.
+// SetNew is Set for a key that the store is known not to have, for example because it contains a
+// new sequence number or fencing token. If the key is deleted before the commit, no tombstone is
+// written.
 func (t *Tx) SetNew(key, val []byte) { t.put(key, val, true) }
 
 func (t *Tx) put(key, val []byte, fresh bool) {
@@ -110,15 +116,17 @@ func (t *Tx) Del(key []byte) {
 	t.M.Writes.Delete(key)
 }
 
-// setFinal is set for flush, after which nobody reads: the change comes after all others of the key, and need not be found.
+// setFinal is a cheaper Set for use in Flush. The write overrides all earlier changes of the key,
+// but reads before the commit do not see it.
 func (t *Tx) setFinal(key, val []byte) {
 	t.M.Did.KeysWritten++
 	t.M.Did.BytesWritten += len(val)
 	t.M.Writes.SetLast(key, val)
 }
 
-// Scan calls f for every key with the prefix, in order, this call's changes included, until f
-// returns false. f may change what it is called for. It is for rare commands (cancel, purge).
+// Scan calls f for every key with a prefix, in order and including the write buffer, until f
+// returns false. It copies all keys and values first, so f may modify them in the state. It is
+// meant for rare commands, such as cancel and purge.
 func (t *Tx) Scan(prefix []byte, f func(key, val []byte) bool) {
 	type pair struct{ k, v []byte }
 	var all []pair
@@ -132,8 +140,8 @@ func (t *Tx) Scan(prefix []byte, f func(key, val []byte) bool) {
 	}
 }
 
-// Ascend calls f for the keys in [low, high) in order, at most limit of them (0 = all), this call's
-// changes included; it looks at all of them. Key and value are valid only during the call.
+// Ascend calls f for up to limit keys in [low, high), in order and including the write buffer. A
+// limit of 0 means all. Key and value are valid only during the call.
 func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
 	t.Op.countLookup(scanWeight)
 	t.AscendUncharged(low, high, limit, f)
@@ -168,8 +176,8 @@ func (t *Tx) AscendUncharged(low, high []byte, limit int, f func(key, val []byte
 	}
 }
 
-// scanStored calls f for the keys in [low, high) that Pebble has, but for those that this call removes. Data of jobs is
-// scanned job by job.
+// scanStored calls f for the keys in [low, high) that Pebble has, except those that the transaction
+// has deleted. A range of job data must lie within one job.
 func (t *Tx) scanStored(low, high []byte, f func(key, val []byte) bool) {
 	if t.isDropped(low) {
 		return
@@ -188,20 +196,21 @@ func (t *Tx) scanStored(low, high []byte, f func(key, val []byte) bool) {
 	t.M.Store.NoteSkipped(t.M.Did.Skipped - skipped)
 }
 
-// DropPrefix removes all keys with a prefix by one range tombstone, and what this call has written of them.
-// The entry ends the batch (Apply), so that nothing reads below the tombstone.
+// DropPrefix deletes all keys with a prefix, both stored and buffered, with one range tombstone.
+// Apply commits right after the entry, because reads do not see the tombstone until then.
 func (t *Tx) DropPrefix(low []byte) {
 	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
 }
 
-// DropJobData removes all data of a job by one range tombstone, and what this call has written of it.
-// The entry ends the batch (Apply), so that nothing reads below the tombstone.
+// DropJobData deletes all data of a job with DropPrefix, and hides it from reads for the rest of
+// the entry.
 func (t *Tx) DropJobData(id record.JobID) {
 	t.DropPrefix(record.KeyData(id, 0)[:17])
 	t.NoteDropped(id, true)
 }
 
-// NoteDropped notes that the data of a job was removed by a range: the whole of it, or that of a run.
+// NoteDropped records that a job's data was deleted with DropPrefix, so that reads stop seeing it.
+// whole is true for all of its data, and false for only that of a finished run (record.PartsOfRun).
 func (t *Tx) NoteDropped(id record.JobID, whole bool) {
 	if t.dropped == nil {
 		t.dropped = make(map[record.JobID]bool)
@@ -214,8 +223,8 @@ func (t *Tx) NoteDropped(id record.JobID, whole bool) {
 	}
 }
 
-// isDropped reports whether a key, or all with a prefix, belongs to the data of a job that was removed by a range
-// in this entry. A job of the same id may come in the same entry, and must not find it.
+// isDropped reports whether a key or prefix belongs to job data that was passed to NoteDropped. A
+// new job with the same ID may be created in the same entry, and must not see the old data.
 func (t *Tx) isDropped(key []byte) bool {
 	if t.dropped == nil || key[0] != record.TagData {
 		return false
@@ -256,7 +265,7 @@ func (t *Tx) Flush() {
 func (t *Tx) flushJob(j *job.Job) {
 	j.Listed = false
 	if j.Purged {
-		return // PurgeJob removed the keys
+		return // its keys were deleted when it was purged
 	}
 	if j.Dirty {
 		t.setFinal(record.KeyJob(j.ID), j.Encode())

@@ -7,29 +7,30 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Home is the queue that a job belongs to.
+// Home returns the queue in whose usage a job counts, which is the queue of its first step.
 func (t *Tx) Home(j *job.Job) *dispatch.Queue { return t.M.Names.Queues[j.Plan.Steps[0].Queue] }
 
-// TallyIn adds a job to its queue's tally, under the state that it has now.
+// TallyIn adds a job to its queue's usage, under the job's current state.
 func (t *Tx) TallyIn(j *job.Job) { t.M.Names.AddUsage(t.Home(j), j.State, 1, int64(j.Bytes)) }
 
-// TallyOut takes it out again.
+// TallyOut removes a job from its queue's usage. The job must be in the state under which it was
+// added.
 func (t *Tx) TallyOut(j *job.Job) { t.M.Names.AddUsage(t.Home(j), j.State, -1, -int64(j.Bytes)) }
 
-// Charge counts the bytes of a value that a running job has stored.
+// Charge adds the size of a newly stored value to a running job and to its queue's usage.
 func (t *Tx) Charge(j *job.Job, bytes uint64) {
 	j.Bytes, j.Dirty = j.Bytes+bytes, true
 	t.M.Names.AddUsage(t.Home(j), record.JobRunning, 0, int64(bytes))
 }
 
-// Resize changes the bytes of a job, in whatever state it is counted.
+// Resize changes the size of a job in any state by delta bytes, and its queue's usage with it.
 func (t *Tx) Resize(j *job.Job, delta int64) {
 	j.Bytes, j.Dirty = j.Bytes+uint64(delta), true
 	t.M.Names.AddUsage(t.Home(j), j.State, 0, delta)
 }
 
-// CountKinds counts the steps of a job in the kinds of their tasks: delta is 1 for a job that starts
-// or is retried, and -1 for one that ends.
+// CountKinds updates dispatch.Kind.LiveSteps for each task name that a job uses. delta is 1 for a
+// job that starts or is retried, and -1 for one that ends.
 func (t *Tx) CountKinds(j *job.Job, delta int64) {
 	job.EachKind(j.Plan.Graph, func(name, types string) {
 		k := t.M.Names.EnsureKind(j.Namespace, name)
@@ -41,8 +42,8 @@ func (t *Tx) CountKinds(j *job.Job, delta int64) {
 	})
 }
 
-// AtQuota reports whether the cluster or a namespace has as many unfinished jobs as it may. Quotas
-// hold back child jobs and redrives from VersionQueueRules on.
+// AtQuota reports whether the cluster or a namespace has reached its quota of unfinished jobs,
+// which delays child jobs and redrives. It is always false before VersionQueueRules.
 func (t *Tx) AtQuota(namespace string) bool {
 	return t.Since(meta.VersionQueueRules) && t.M.Hooks.AtQuota(t, namespace)
 }

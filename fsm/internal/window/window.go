@@ -1,3 +1,8 @@
+// Package window keeps the head of a stored, ordered key range in memory, so that queues and timers
+// can be consumed quickly in bounded memory.
+//
+// A Window only mirrors the store: its owner writes and deletes the keys, and reports each change
+// with Push or Remove. The package imports no other package of the kernel.
 package window
 
 import (
@@ -7,18 +12,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Window holds the first items of a key range in memory, in key order: a lane's runnable tasks, or
-// the timers. Pebble has all of them.
+// Window holds the first items of a key range in memory, in key order: the runnable tasks of a
+// lane, or the timers. The store has all of them.
 //
-// The naive way, reading the queue from its start in the LSM, walks over the tombstones of all that
-// was consumed: 28 thousand tasks a second. The other naive way, holding the whole queue in memory,
-// needs memory in proportion to the backlog. The window holds at most Max items and, when it
-// runs dry, reads on from the last key that it knew, so no iterator ever walks over consumed keys: a
-// million tasks a second at constant memory (docs/decisions/0007-lanes-with-a-window.md). An item that comes
-// back behind that key (a lost worker's task keeps its place) goes into memory: such items are
-// bounded by the leases.
+// Reading a queue from its start in the LSM tree steps over the tombstones of everything consumed
+// so far, and reaches only 28,000 tasks a second. Holding the whole queue in memory needs memory in
+// proportion to the backlog. A Window reads Max items at a time, starting after the last key that
+// it has seen, so no iterator steps over consumed keys. That reaches a million tasks a second in
+// constant memory (docs/decisions/0007-lanes-with-a-window.md). An item that is inserted before
+// that key, such as the requeued task of a lost worker, goes directly into memory. When the window
+// grows beyond 2*Max items, it is trimmed to Max.
 //
-// Invariant: every stored item at or before last is in the tree, and when more is false, every
+// Invariant: every stored item up to and including Last is in Tree. If HasMore is false, every
 // stored item is.
 type Window struct {
 	Tree    ordered.Set[Item]
@@ -27,8 +32,8 @@ type Window struct {
 	Max     int
 }
 
-// Item is a key of the range, and the task it stands for. For a lane a is the priority and b the
-// sequence number; for the timers a is the due time and b the duty.
+// Item is a key of the range, with the task that it refers to. In a lane, Major is the priority and
+// Minor the sequence number. For a timer, Major is the due time and Minor the timer kind.
 type Item struct {
 	Major, Minor uint64
 	Ref          record.TaskRef
@@ -44,11 +49,13 @@ func Compare(x, y Item) int {
 
 func Less(x, y Item) bool { return Compare(x, y) < 0 }
 
+// New returns a window over an empty key range. It reads size items at a time.
 func New(size int) *Window {
 	return &Window{Tree: ordered.New(16, Less), Max: size}
 }
 
-// Push adds an item that has been stored.
+// Push adds an item that the caller has written to the store. An item beyond the window is left for
+// a later read.
 func (w *Window) Push(i Item) {
 	if w.HasMore && Compare(i, w.Last) > 0 {
 		return
@@ -64,10 +71,11 @@ func (w *Window) Push(i Item) {
 	w.Last, _ = w.Tree.Max()
 }
 
-// Remove takes out an item that is stored no more.
+// Remove removes an item that the caller has deleted from the store.
 func (w *Window) Remove(i Item) { w.Tree.Delete(i) }
 
-// First returns the first item. load reads up to n stored items after the given one, in order.
+// First returns the first item, and refills the window if it is empty. load must return up to n
+// stored items that follow after, in order.
 func (w *Window) First(load func(after Item, n int) []Item) (Item, bool) {
 	if w.Tree.Len() == 0 && w.HasMore {
 		w.fill(load(w.Last, w.Max))
@@ -75,7 +83,7 @@ func (w *Window) First(load func(after Item, n int) []Item) (Item, bool) {
 	return w.Tree.Min()
 }
 
-// fill takes what load returned.
+// fill adds the items of one read. Fewer than Max items mean that the range has no more.
 func (w *Window) fill(items []Item) {
 	for _, i := range items {
 		w.Tree.ReplaceOrInsert(i)
@@ -86,7 +94,7 @@ func (w *Window) fill(items []Item) {
 	}
 }
 
-// NewUnread returns a window over a key range that may have stored items already.
+// NewUnread returns a window over a key range that may already have stored items.
 func NewUnread(size int) *Window {
 	w := New(size)
 	w.HasMore = true
