@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
-	"github.com/fanfold/fanfold/jepsen-lite/gobuild"
 )
 
 // TestFirstSteps_AnEmptyFolderBecomesAProgram follows the quickstart outside this checkout: it runs
@@ -54,7 +54,7 @@ func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 		got = user.run(command)
 	} else {
 		user.run("go list -deps .")
-		got = output(t, repository, append(gobuild.Env(), address), "go", "run", program)
+		got = output(t, repository, append(buildflags.Env(), address), "go", "run", program)
 	}
 	if got != want {
 		t.Errorf("%s printed %q, the page says %q", command, got, want)
@@ -93,7 +93,7 @@ func newReader(t *testing.T, proxy string, env ...string) reader {
 	t.Helper()
 	cache := fileURL(filepath.Join(goEnv(t, "GOMODCACHE"), "cache", "download"))
 	return reader{t: t, dir: t.TempDir(), env: slices.Concat(
-		gobuild.Env("-modcacherw"), // a temporary module cache must be removable
+		buildflags.Env("-modcacherw"), // a temporary module cache must be removable
 		[]string{
 			"GOPROXY=" + proxy + cache + "," + goEnv(t, "GOPROXY"),
 			"GOSUMDB=off", "GONOPROXY=none", "GOPRIVATE=", "GOWORK=off",

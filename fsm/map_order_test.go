@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/gobuild"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 // orderMarker begins the comment that permits iteration over a map. It stands on the line of the
@@ -110,7 +110,7 @@ func listPackages(t *testing.T, patterns ...string) ([]listedPackage, types.Impo
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{
 		"list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,DepOnly",
 	}, patterns...)...)
-	cmd.Env, cmd.Stderr = gobuild.Env(), t.Output()
+	cmd.Env, cmd.Stderr = buildflags.Env(), t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/fanfold/fanfold/jepsen-lite/gobuild"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 var recordRelease = flag.String("record-release", "", "add what this `version` introduces to "+releasedDir)
@@ -58,7 +58,7 @@ func TestReleased_GoNamesStillExist(t *testing.T) {
 	const module = "github.com/fanfold/fanfold/"
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
 		"./sdk/...", "./dag/...", "./cluster/...", "./engine/...", "./fsm/...")
-	list.Env = gobuild.Env()
+	list.Env = buildflags.Env()
 	list.Dir, list.Stderr = "../..", os.Stderr
 	out, err := list.Output()
 	if err != nil {

@@ -51,10 +51,10 @@ func source(name string) ([]byte, error) { return os.ReadFile(filepath.Join(".."
 func TestBugs_ATextThatIsNoLongerThereIsNamed(t *testing.T) {
 	other := func(name string) ([]byte, error) {
 		text, err := source(name)
-		return bytes.ReplaceAll(text, []byte("t.leaseOf(id, fence, ref)"), []byte("t.leased(id, fence, ref)")), err
+		return bytes.ReplaceAll(text, []byte("leaseOf(t, id, fence, ref)"), []byte("leased(t, id, fence, ref)")), err
 	}
 	b := Bug{Name: "nofence"}
-	if _, err := b.planted(other); err == nil || !strings.Contains(err.Error(), "nofence: fsm/internal/worker/complete_task.go has its text 0 times") {
+	if _, err := b.planted(other); err == nil || !strings.Contains(err.Error(), "nofence: fsm/internal/worker/report.go has its text 0 times") {
 		t.Errorf("a changed product: %v", err)
 	}
 }

@@ -13,10 +13,13 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
+
+const module = "github.com/fanfold/fanfold/"
 
 // listed is a package in the output of `go list`.
 type listed struct {
@@ -55,7 +58,6 @@ func packages(t *testing.T) map[string]listed {
 
 // Every bug's patch applies, and the patched packages type-check.
 func TestBugs_TheProductCompilesWithEach(t *testing.T) {
-	const module = "github.com/fanfold/fanfold/"
 	all := packages(t)
 	exports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(all[path].Export) })
 	for _, b := range Bugs {
@@ -75,23 +77,47 @@ func TestBugs_TheProductCompilesWithEach(t *testing.T) {
 				t.Errorf("%s leaves %s as it is", b.Name, name)
 			}
 		}
-		for dir, names := range changed {
-			fset := token.NewFileSet()
-			var parsed []*ast.File
-			for _, name := range names {
-				var text any
-				if with, ok := files[path.Join(dir, name)]; ok {
-					text = with
-				}
-				f, err := parser.ParseFile(fset, filepath.Join(all[module+dir].Dir, name), text, parser.SkipObjectResolution)
-				if err != nil {
-					t.Errorf("%s: %v", b.Name, err)
-				}
-				parsed = append(parsed, f)
-			}
-			if _, err := (&types.Config{Importer: exports}).Check(module+dir, fset, parsed, nil); err != nil {
+		checker := &plantedImporter{exports: exports, all: all, changed: changed, files: files, checked: map[string]*types.Package{}}
+		for dir := range changed {
+			if _, err := checker.Import(module + dir); err != nil {
 				t.Errorf("%s: %v", b.Name, err)
 			}
 		}
 	}
+}
+
+// plantedImporter type-checks the packages that a bug changes from source, and imports the others
+// as they were compiled.
+type plantedImporter struct {
+	exports types.Importer
+	all     map[string]listed
+	changed map[string][]string // the files of each changed directory
+	files   map[string]string   // the text of each changed file
+	checked map[string]*types.Package
+}
+
+func (p *plantedImporter) Import(importPath string) (*types.Package, error) {
+	dir := strings.TrimPrefix(importPath, module)
+	if p.changed[dir] == nil {
+		return p.exports.Import(importPath)
+	}
+	if pkg := p.checked[dir]; pkg != nil {
+		return pkg, nil
+	}
+	fset := token.NewFileSet()
+	var parsed []*ast.File
+	for _, name := range p.changed[dir] {
+		var text any
+		if with, ok := p.files[path.Join(dir, name)]; ok {
+			text = with
+		}
+		f, err := parser.ParseFile(fset, filepath.Join(p.all[importPath].Dir, name), text, parser.SkipObjectResolution)
+		if err != nil {
+			return nil, err
+		}
+		parsed = append(parsed, f)
+	}
+	pkg, err := (&types.Config{Importer: p}).Check(importPath, fset, parsed, nil)
+	p.checked[dir] = pkg
+	return pkg, err
 }

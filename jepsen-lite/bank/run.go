@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/inside"
-	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/sim"
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
 )

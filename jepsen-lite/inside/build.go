@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 const module = "github.com/fanfold/fanfold"

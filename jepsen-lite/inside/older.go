@@ -7,7 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 // Older builds jepsen-lite from an older commit, with the current dependency versions, and returns

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 // marks are strings that only fault injection puts into a binary: function names, which Go keeps

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/jepsen-lite/internal/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 var (

@@ -3,6 +3,7 @@
 package buildflags
 
 import (
+	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -26,6 +27,16 @@ func For(tags string) []string {
 		flags = append(flags, "-trimpath")
 	}
 	return flags
+}
+
+// Env returns the environment of this process, with GOFLAGS set to the running binary's build flags
+// and the extra ones.
+func Env(extra ...string) []string {
+	flags := slices.Concat([]string{"-buildvcs=false"}, For(Tags(false)), extra)
+	if setting("-race") == "true" {
+		flags = append(flags, "-race")
+	}
+	return append(os.Environ(), "GOFLAGS="+strings.Join(flags, " "))
 }
 
 func setting(key string) string {
