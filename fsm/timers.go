@@ -162,7 +162,8 @@ func (features) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 	}
 }
 
-// DescribeTimer returns the name of a timer kind, as incidents store it, and what its reference names.
+// DescribeTimer returns the name under which incidents store a timer kind, and whether the timer
+// belongs to a step, a job or neither.
 func (features) DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner) {
 	return cmp.Or(timerKinds[d].name, "timer"), timerKinds[d].owner
 }

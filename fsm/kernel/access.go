@@ -19,7 +19,7 @@ func (m *Machine) FindQueue(namespace, name string) *dispatch.Queue {
 	return m.Names.Queues[m.Names.QueueIDs[[2]string{namespace, name}]]
 }
 
-// FindSpace returns what the queues of a namespace have together, or nil if it never had a queue.
+// FindSpace returns the total usage of a namespace's queues, or nil if it never had a queue.
 func (m *Machine) FindSpace(namespace string) *dispatch.NamespaceUsage {
 	return m.Names.FindNamespace(namespace)
 }
@@ -30,19 +30,20 @@ func (m *Machine) ClusterUsage() *dispatch.Usage { return &m.Names.Total }
 // ClusterQuota returns the limits on ClusterUsage, or nil.
 func (m *Machine) ClusterQuota() *dispatch.QueueSettings { return m.Names.ClusterSettings }
 
-// ControlledQueues is the number of queues that have a Control.
+// ControlledQueues returns the number of queues that have settings, such as a quota or a retention
+// limit.
 func (m *Machine) ControlledQueues() int { return m.Names.QueuesWithSettings() }
 
-// Stored reads the committed state while a feature loads or is checked.
+// Stored returns a reader of the committed state, for a feature that is being loaded or checked.
 func (m *Machine) Stored() job.Committed { return m.Disk }
 
-// StoredCounters returns the cluster's counters while a feature is checked.
+// StoredCounters returns the cluster's counters, for a feature that is being checked.
 func (m *Machine) StoredCounters() meta.Counters { return m.State.Counters }
 
 // FeatureMemory returns what a feature keeps in memory under one of the Memory constants.
 func (m *Machine) FeatureMemory(slot int) any { return m.Memory[slot] }
 
-// SetFeatureMemory is for a feature's Load.
+// SetFeatureMemory sets what FeatureMemory returns. A feature calls it while it is being loaded.
 func (m *Machine) SetFeatureMemory(slot int, memory any) { m.Memory[slot] = memory }
 
 // CacheSize returns the size of a cache under the memory limit, given its full size.

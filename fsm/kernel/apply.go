@@ -16,20 +16,23 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Apply applies committed entries in order, and returns a result for each; nil for one at or below the applied index, which
-// was applied before. What it changes reaches Pebble later (commit.go), in batches that end between two entries.
+// Apply applies committed log entries in order and returns a result for each, or nil for an entry
+// at or below the applied index. Changes are buffered and reach Pebble later (commit.go), in
+// batches of whole entries. Only one goroutine may call Apply. The caller must not modify the
+// entries' data afterwards, because it may be applied again.
 //
-// A panic costs the job, command or timer that caused it (rollback.go). Apply passes it on only if
-// that does not help. The data of the entries must not change afterwards: it may be applied again.
+// If a bug causes a panic, Apply rolls back and isolates the job, command or timer that caused it
+// (rollback.go). It panics itself only if that does not help.
 //
-// An error is a fault of this machine: a part of the entries may be applied in memory, and the process
-// has to stop; after a restart the log repeats them. Only one goroutine may call Apply.
+// An error is a fault of this node. Some of the entries may then be applied in memory only, and the
+// process must stop; after a restart they are replayed from the log.
 func (m *Machine) Apply(entries []txn.LogEntry) (results []*txn.Result, err error) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	whole := false
+	completed := false
 	defer func() {
-		if !whole { // after a panic, too: nobody may write what is half done
+		// Also after a panic: a half-applied entry must never be committed.
+		if !completed {
 			m.broken = cmp.Or(m.broken, err, errHalfApplied)
 		}
 	}()
@@ -59,7 +62,7 @@ func (m *Machine) Apply(entries []txn.LogEntry) (results []*txn.Result, err erro
 		}
 	}
 	m.endCall()
-	whole = true
+	completed = true
 	return results, nil
 }
 
@@ -76,7 +79,8 @@ func decodeEntry(e txn.LogEntry) (droppedTimers [][]byte, decoded *fsmpb.Entry) 
 	return droppedTimers, decoded
 }
 
-// applyEntry is apply for an entry as the log has it.
+// applyEntry decodes and applies an entry. It first removes the timers that `fanfold debug skip`
+// has marked in the entry.
 func (m *Machine) applyEntry(e txn.LogEntry) *txn.Result {
 	droppedTimers, decoded := decodeEntry(e)
 	for _, key := range droppedTimers {
@@ -86,7 +90,8 @@ func (m *Machine) applyEntry(e txn.LogEntry) *txn.Result {
 	return m.apply(e, decoded)
 }
 
-// apply is one entry: what is due by its time, its commands, then leases for what became runnable.
+// apply applies one decoded entry in three phases: it fires the due timers, runs the commands, and
+// dispatches the runnable tasks. Each phase has its own budget.
 func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	t := m.Tx
 	m.State.Index, m.State.Term = e.Index, e.Term
@@ -99,7 +104,7 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	m.Did = meter.Work{}
 	t.M.ExpireLimiters()
 	fireTimers(t)
-	t.Cost = 0 // what is due must not keep out who calls
+	t.Cost = 0 // a fresh budget, so that timers cannot starve commands
 	for i, c := range entry.Commands {
 		t.Enter(txn.Site{Phase: txn.PhaseCommand, N: uint64(i)})
 		if i > 0 && t.Spent() && m.features.Deferrable(c) {
@@ -125,7 +130,7 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	return t.Result
 }
 
-// runCommand runs one command of the entry.
+// runCommand runs one command of the entry, after its recovery action if it has panicked before.
 func runCommand(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 	if r := t.Recovery.Find(t.Op.Site); r != nil {
 		if a, done := quarantine.RecoverCommand(t, r, c); done {
@@ -145,7 +150,8 @@ func runCommand(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 	return a
 }
 
-// fireTimers does what is due by the machine's times, up to MaxTimersPerEntry duties, MaxTimerWork and the entry's budget, earliest first.
+// fireTimers fires the due timers, earliest first. It leaves the rest to the next entry when it
+// reaches txn.MaxTimersPerEntry, txn.MaxTimerWork or the entry's budget.
 func fireTimers(t *txn.Tx) {
 	t.Work = 0
 	for n := 0; ; n++ {

@@ -10,33 +10,38 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Apply buffers its writes until they are worth a batch or another goroutine wants to read. The Raft
-// log has everything since the last flush, so nothing is at risk.
+// Apply buffers its writes until they fill a batch or another goroutine wants to read. Nothing can
+// be lost, because the Raft log keeps every entry since the last flush.
 //
-// A batch for each call would write every lease and delete it again, and write a job's record at
-// each step. With the buffer, a chain that lives for milliseconds is mostly written once, at its
-// end. In return a reader first commits the buffer (Settle), and may wait for the running Apply.
+// Committing after each call would write every lease and delete it again, and would write a job's
+// record at each step. With the buffer, a chain of steps that takes milliseconds is mostly written
+// once, at its end. In return, a reader must first commit the buffer (Settle), and may have to wait
+// for a running Apply.
 
 const (
-	// batchChanges and batchBytes are the size of a buffer that is worth a commit.
+	// batchChanges and batchBytes are the base size of a batch: a buffer with this many keys or
+	// bytes is committed.
 	batchChanges = 4000
 	batchBytes   = 1 << 20
-	// maxBatches is how many such batches Apply leaves to OnFull before it commits by itself.
+	// maxBatches is how many batches may accumulate while Apply waits for Options.OnFull to commit
+	// them. After that, Apply commits them itself.
 	maxBatches = 4
-	// Batches grow by their base size for every leasesPerScale leases, up to maxScale times. Each
-	// commit writes the running tasks and a later one deletes them: with 2,000 slots that was four
-	// fifths of all keys.
+	// A batch grows by its base size for every leasesPerScale leases, up to maxScale times that
+	// size. The reason is that each commit writes the running tasks and a later one deletes them:
+	// with 2,000 slots, that was four fifths of all keys written.
 	leasesPerScale = 500
 	maxScale       = 4
-	// While several namespaces are active, 1/sharedDivisor of a batch is committed once it spans
-	// sharedEntries entries, because each namespace waits for the commits of the others. A namespace
-	// counts as active for sharedBatches commits.
+	// While several namespaces are active, batches are smaller, because each namespace waits for
+	// the commits of the others: 1/sharedDivisor of the base size is committed once it spans
+	// sharedEntries entries. This lasts for sharedBatches commits after the last change of
+	// namespace.
 	sharedDivisor, sharedEntries, sharedBatches = 16, 4, 64
-	// maxSharedChanges is the mean size of those entries above which small batches only cost speed.
+	// maxSharedChanges is the mean number of keys for each entry above which those smaller batches
+	// are not used, because they would only cost throughput.
 	maxSharedChanges = 300
 )
 
-// begin starts the changes that the next commit writes.
+// begin starts a transaction, unless one is open.
 func (m *Machine) begin() {
 	if m.Tx != nil {
 		return
@@ -73,7 +78,7 @@ func (m *Machine) commit() {
 	}
 }
 
-// bufferFull reports whether the changes are n times what is worth a batch.
+// bufferFull reports whether the open transaction, or its journal, has the size of n batches.
 func (m *Machine) bufferFull(n int) bool {
 	t := m.Tx
 	n *= m.batchScale
@@ -83,7 +88,7 @@ func (m *Machine) bufferFull(n int) bool {
 	return t.PendingKeys() >= n*batchChanges || t.M.Writes.Bytes() >= n*batchBytes
 }
 
-// worthEarlyCommit reports whether the changes are worth a batch for the sake of other namespaces.
+// worthEarlyCommit reports whether to commit a small batch because several namespaces are active.
 func worthEarlyCommit(t *txn.Tx, active *namespaceActivity) bool {
 	entries := int(t.M.State.Index - t.BaseIndex)
 	if active.batches == 0 || entries < sharedEntries || t.PendingKeys() > entries*maxSharedChanges {
@@ -95,7 +100,7 @@ func worthEarlyCommit(t *txn.Tx, active *namespaceActivity) bool {
 // namespaceActivity tracks whether recent commits had jobs of several namespaces.
 type namespaceActivity struct {
 	last    string
-	batches int // commits for which that still counts
+	batches int // remaining commits for which several namespaces count as active
 }
 
 func (s *namespaceActivity) observe(jobs []*job.Job) {
@@ -108,7 +113,8 @@ func (s *namespaceActivity) observe(jobs []*job.Job) {
 	}
 }
 
-// endCall commits a full buffer, or asks OnFull to do so while the results are delivered.
+// endCall ends a call of Apply and publishes the applied index. If the buffer is full, it commits
+// it, or asks Options.OnFull to have that done while the results are delivered.
 func (m *Machine) endCall() {
 	full := m.bufferFull(1) || worthEarlyCommit(m.Tx, &m.activity)
 	switch {
@@ -123,9 +129,9 @@ func (m *Machine) endCall() {
 }
 
 // Settle commits the buffered changes, so that a later read of the store sees every applied entry.
-// It may run beside anything but Close.
+// It may run concurrently with any method but Close.
 func (m *Machine) Settle() {
-	if err := m.commitPending(); err != nil { // the store may lack acknowledged writes
+	if err := m.commitPending(); err != nil { // fatal, because reads could miss acknowledged writes
 		m.Opts.OnFatal(ExitCode(err), fmt.Sprintf("write the state: %v", err))
 	}
 }

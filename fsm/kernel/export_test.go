@@ -12,9 +12,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// What the tests of whole machines see of the kernel's inside.
+// This file exposes internals to the tests in package kernel_test, which drive whole machines.
 
-// ApplyCounted applies one entry, calls applied, writes what has changed, and tells how much that was.
+// ApplyCounted applies one entry, calls applied, commits, and returns how many keys and bytes the
+// entry has written.
 func (m *Machine) ApplyCounted(e txn.LogEntry, entry *fsmpb.Entry, applied func()) (r *txn.Result, keys uint32, bytes int) {
 	m.begin()
 	r = m.apply(e, entry)
@@ -33,23 +34,24 @@ func (m *Machine) ApplyCounted(e txn.LogEntry, entry *fsmpb.Entry, applied func(
 	return r, keys, bytes
 }
 
-// Behind reports whether something waits to be written.
+// Behind reports whether there may be uncommitted changes.
 func (m *Machine) Behind() bool { return m.uncommitted.Load() }
 
-// FlushStore is Pebble's own flush, of what it has.
+// FlushStore flushes Pebble without committing the write buffer first.
 func (m *Machine) FlushStore() error { return m.Store.Flush() }
 
-// SetRaw writes a key past everything.
+// SetRaw writes a key directly to the store, bypassing the write buffer and the caches.
 func (m *Machine) SetRaw(key, value []byte) error {
 	var b store.Buffer
 	b.SetLast(key, value)
 	return m.Store.Commit(&b)
 }
 
-// RawState is the key of the machine's own record.
+// RawState returns the key of the machine's own record, meta.State.
 func RawState() []byte { return record.KeyState() }
 
-// WillWrite counts the keys that wait to be written, by their tags.
+// WillWrite returns the number of changes in the write buffer, and counts by key tag those that a
+// commit would write.
 func (m *Machine) WillWrite() (all int, byTag map[byte]int) {
 	byTag = make(map[byte]int)
 	for _, c := range m.Writes.Changes() {
@@ -60,10 +62,10 @@ func (m *Machine) WillWrite() (all int, byTag map[byte]int) {
 	return len(m.Writes.Changes()), byTag
 }
 
-// BehindMost is how many keys Apply leaves at most.
+// BehindMost is the most keys that Apply leaves uncommitted, at the base batch size.
 const BehindMost = maxBatches * batchChanges
 
-// Forget empties the caches, as after a weekend.
+// Forget commits and empties the caches, so that the next entry runs cold.
 func (m *Machine) Forget() {
 	m.Settle()
 	clear(m.Jobs)
@@ -97,8 +99,8 @@ func (m *Machine) Held() (held []txn.Grant) {
 	return held
 }
 
-// FreeShared frees a slot of the first session with shared ones as if it had been used for its nth queue, and tells how many queues match looks at
-// then, and did before.
+// FreeShared frees a slot of the first session with shared slots, as if its nth queue had used it.
+// It returns the number of queues that are marked for dispatch before and after.
 func (m *Machine) FreeShared(n int) (before, after int) {
 	before = m.MarkedQueues()
 	all := m.SessionsAfter(0)
@@ -106,10 +108,10 @@ func (m *Machine) FreeShared(n int) (before, after int) {
 	return before, m.MarkedQueues()
 }
 
-// Inside is how many read the store at the moment.
+// Inside returns the number of active readers of the store.
 func (m *Machine) Inside() int64 { return m.Readers.Count() }
 
-// Strings are all that the caches have kept of a job's submission.
+// Strings returns the strings and options that memory retains from a job's submission.
 func (m *Machine) Strings(id record.JobID) (namespaces, kinds []string, key string, options []byte, o *fsmpb.JobOptions) {
 	j := m.Jobs[id]
 	namespaces = append(namespaces, j.Namespace)
@@ -126,12 +128,12 @@ func (m *Machine) Strings(id record.JobID) (namespaces, kinds []string, key stri
 	return namespaces, kinds, j.Key, j.Raw, j.Opts
 }
 
-// ReadNewer reads a state of a later version.
+// ReadNewer returns the error from decoding a state of a later cluster version.
 func ReadNewer() (err error) {
 	defer record.Catch(&err)
 	meta.DecodeState((&meta.State{Version: meta.Version + 1}).Encode())
 	return nil
 }
 
-// Current is the transaction of the entry that is being applied.
+// Current returns the transaction of the entry that is being applied.
 func (m *Machine) Current() *Tx { return m.featureTx }

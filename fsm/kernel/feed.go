@@ -7,11 +7,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// maxFeed limits a feed to 16 MiB: half a minute of changes at the highest rate.
+// maxFeed limits the job IDs in a feed. They take 16 MiB, and hold half a minute of changes at the
+// highest rate.
 const maxFeed = 1 << 20
 
-// Feed lists the jobs that commits may have changed, for an index outside the state. While there
-// is no feed, a commit pays nothing. It is safe for concurrent use.
+// Feed collects the IDs of the jobs that commits may have changed, for an index that is kept
+// outside the replicated state. Without a feed, commits do no extra work. It is safe for concurrent
+// use.
 type Feed struct {
 	m    *Machine
 	mu   sync.Mutex
@@ -19,7 +21,8 @@ type Feed struct {
 	lost bool
 }
 
-// NewFeed starts a feed, and ends the previous one. Every change that a later View lacks is in it.
+// NewFeed starts a feed and ends the previous one. A View opened afterwards and the feed together
+// cover every change.
 func (m *Machine) NewFeed() *Feed {
 	f := &Feed{m: m}
 	if old := m.feed.Swap(f); old != nil {
@@ -28,7 +31,8 @@ func (m *Machine) NewFeed() *Feed {
 	return f
 }
 
-// note runs after the commit's write, so whoever takes an ID can read the change.
+// note adds the jobs of a committed transaction. It runs after the write, so a caller of Take can
+// read the changes.
 func (f *Feed) note(t *txn.Tx) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -39,15 +43,16 @@ func (f *Feed) note(t *txn.Tx) {
 	for _, j := range t.Jobs {
 		f.ids = append(f.ids, j.ID)
 	}
-	for _, c := range t.M.Writes.Changes() { // a job's compensation changes without the job
+	// A job's compensation record can change while the job's own record does not.
+	for _, c := range t.M.Writes.Changes() {
 		if len(c.Key) == 18 && c.Key[0] == record.TagData && c.Key[17] == record.PartUndo {
 			f.ids = append(f.ids, record.JobID([]byte(c.Key[1:17])))
 		}
 	}
 }
 
-// Take returns the jobs that have changed since the previous call, up to the last applied entry,
-// with repeats. ok is false once the feed has overflowed or ended.
+// Take returns the jobs that have changed since the previous call, up to the last applied entry.
+// IDs may repeat. ok is false once the feed has overflowed or ended.
 func (f *Feed) Take() (ids []record.JobID, ok bool) {
 	if f.m.Enter() != nil {
 		return nil, false

@@ -15,6 +15,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// TestGolden_Records pins the stored bytes of each kind of record, and checks that they decode to
+// the same value.
 func TestGolden_Records(t *testing.T) {
 	id := record.JobID(golden.ID)
 	f := record.Fence{Index: 300, Pos: 7}
@@ -66,7 +68,7 @@ func TestGolden_Records(t *testing.T) {
 	at := &job.Attempt{Run: by, Fence: f, Why: job.EndError, Err: &fsmpb.Error{Type: "T", Message: "m", Stack: "s"}}
 	sv := job.Checkpoint{Fence: f, Seq: 4, Name: "charge", Data: []byte(`{"a":1}`)}
 	uk := &submit.IdempotencyKey{Job: id, Sum: [16]byte{1, 2}, UntilMS: 300}
-	set, dated := upgraded, *j // after the wall clock was set
+	set, dated := upgraded, *j // variants that use the wall clock
 	set.AheadMS, dated.ByWall = -300, true
 	undone := &job.Compensation{By: id, State: job.CompensationStuck, Why: "w", Times: []job.CompensationCount{{Step: 3, Times: 300}}}
 	nested := *undone

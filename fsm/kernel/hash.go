@@ -8,8 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// hashRequest returns the entry's HashState command, or nil. An index has one hash, so a request for
-// the whole state takes precedence over one for a range.
+// hashRequest returns the entry's HashState command, or nil. An index has one hash, so a request
+// for the whole state takes precedence over one for a range.
 func hashRequest(e *fsmpb.Entry) (request *fsmpb.HashState) {
 	for _, c := range e.Commands {
 		if k, ok := c.Kind.(*fsmpb.Command_HashState); ok && (request == nil || k.HashState.GetMaxBytes() == 0) {

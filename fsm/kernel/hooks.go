@@ -9,22 +9,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Tx is the transaction as features see it. Its methods beyond the embedded ones are in compat.go.
+// Tx is the transaction type that feature packages use. It embeds txn.Tx, and compat.go adds
+// methods that forward to the functions of the internal packages.
 type Tx struct {
 	txn.Tx
 	M *Machine
 }
 
-// Checker is the invariant checker as features see it.
+// Checker is the invariant checker that feature packages use.
 type Checker struct {
 	invariant.Checker
 	M *Machine
 }
 
-// features is the hooks of a transaction, with the released types.
+// features is what package fsm implements to connect the feature packages. It has the methods of
+// txn.Env.Hooks, which are documented in txn/hooks.go, with this package's Tx. It adds Deferrable,
+// Load to read the features' memory from the store, and CheckJob and Check for their invariants.
 type features interface {
 	Run(t *Tx, c *fsmpb.Command) (a txn.Answer, known bool)
-	// Deferrable reports whether a command may be put into a later entry when the budget is spent.
+	// Deferrable reports whether a command may be left to a later entry when the budget is spent.
 	Deferrable(c *fsmpb.Command) bool
 	Fire(t *Tx, d record.Duty, ref record.TaskRef)
 	Load(m *Machine)
@@ -60,7 +63,8 @@ type features interface {
 	Check(c *Checker)
 }
 
-// featureHooks passes the hooks of a transaction on to the features.
+// featureHooks implements txn.Env.Hooks by forwarding each call to the features, with the Tx that
+// wraps the current transaction.
 type featureHooks struct{ m *Machine }
 
 func (h featureHooks) Run(_ *txn.Tx, c *fsmpb.Command) (a txn.Answer, known bool) {

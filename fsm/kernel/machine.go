@@ -18,43 +18,43 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Machine is the replicated state: Apply is its only way to change. Reads go through View, at any
-// time, from any goroutine.
+// Machine is the replicated state machine. Only Apply changes the state. Any goroutine may read it
+// at any time through a View.
 type Machine struct {
 	txn.Env
-	reads   job.Committed // for all but Apply, who are among readers while they read
+	reads   job.Committed // for reads outside Apply, between Readers.Enter and Readers.Leave
 	Readers *store.Readers
 
 	jobBytes    atomic.Uint64     // see Usage
-	version     atomic.Uint32     // that of state, for readers
-	activity    namespaceActivity // commit.go
-	uncommitted atomic.Bool       // tx may have something that Pebble lacks
-	applying    applyLock         // guards what follows: Apply holds it, and Settle
-	broken      error             // the first fault; the process has to stop
+	version     atomic.Uint32     // a copy of State.Version for readers
+	activity    namespaceActivity // see worthEarlyCommit
+	uncommitted atomic.Bool       // Tx may have changes that are not in Pebble yet
+	applying    applyLock         // guards Env and the fields down to featureTx
+	broken      error             // the first fault, after which the process must stop
 
-	batchScale int // how many times batchChanges and batchBytes are worth a commit of this transaction
+	batchScale int // multiplies batchChanges and batchBytes for the open transaction
 
 	features  features
-	featureTx *Tx // tx as features see it
+	featureTx *Tx // wraps Env.Tx for the features
 
-	retried atomic.Uint64 // see ActionRetried
+	retried atomic.Uint64 // counts the incidents with txn.ActionRetried
 	feed    atomic.Pointer[Feed]
 
-	Graphs txn.GraphCache // for readers
+	Graphs txn.GraphCache // decoded graphs for readers
 
 	mu        sync.Mutex // guards what follows
-	applied   Witness    // Configuration left out
-	stored    Witness    // the same, of what Pebble has
+	applied   Witness    // the last applied entry, without the Raft configuration
+	stored    Witness    // likewise, the last entry committed to Pebble
 	flushed   Witness
 	cluster   [16]byte
 	conf      []byte
 	confIndex uint64
-	wake      chan struct{} // closed and replaced when applied moves
+	wake      chan struct{} // closed and replaced by publish
 }
 
-// applyLock is a mutex made of a channel. Apply holds it while a commit waits for a flush or a
-// compaction, which may sleep. In a synctest bubble, a goroutine that waited for a sync.Mutex
-// meanwhile would keep virtual time, and so that work, from advancing.
+// applyLock is a mutex made of a channel, for the sake of tests under testing/synctest. Apply holds
+// it while a commit waits for a flush or a compaction, which may sleep. A goroutine that is blocked
+// on a sync.Mutex keeps virtual time from advancing, so that sleep would never end.
 type applyLock chan struct{}
 
 func newApplyLock() applyLock { return make(applyLock, 1) }
@@ -104,9 +104,9 @@ func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err erro
 	return m, nil
 }
 
-// load rebuilds the memory state: the names, the sessions and their leases, the lanes' and the timers'
-// windows. It reads the names and sessions whole, and of each lane only where it begins, so it takes
-// the same time with a backlog of ten tasks and of ten million.
+// load rebuilds the in-memory state from the store. It reads all names, sessions and leases, but
+// only the beginning of each lane, so it takes the same time with a backlog of ten tasks or ten
+// million.
 func (m *Machine) load() {
 	if b := m.Disk.Get(record.KeyState()); b != nil {
 		m.State = meta.DecodeState(b)
@@ -120,7 +120,8 @@ func (m *Machine) load() {
 	}
 }
 
-// loadNewestJobID finds the greatest job id: a greater one is new.
+// loadNewestJobID finds the greatest stored job ID, so that greater IDs are known to be new without
+// a lookup.
 func (m *Machine) loadNewestJobID() {
 	it := m.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
 	defer func() { record.Must(it.Close()) }()
@@ -129,19 +130,21 @@ func (m *Machine) loadNewestJobID() {
 	}
 }
 
-// Close flushes and closes the store. Apply must not run. Reads end with pebble.ErrClosed, those under way at their next step; Close waits until
-// every View is closed.
+// Close flushes and closes the store. It must not run concurrently with Apply. Later reads fail
+// with pebble.ErrClosed, and so do reads in progress at their next step. Close waits until every
+// View is closed.
 func (m *Machine) Close() error {
 	m.Store.BeginClose()
 	_, err := m.Flush()
 	return errors.Join(err, m.Store.Close())
 }
 
+// publish copies the applied index and other values that readers need, and wakes WaitApplied.
 func (m *Machine) publish() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.applied = Witness{Index: m.State.Index, Term: m.State.Term}
-	if m.Tx == nil { // nothing waits to be written
+	if m.Tx == nil { // everything is committed
 		m.stored = m.applied
 	}
 	m.cluster = m.State.Cluster
@@ -151,7 +154,8 @@ func (m *Machine) publish() {
 	m.wake = make(chan struct{})
 }
 
-// Applied is the last applied index and its term. Every read that begins later sees it.
+// Applied returns the index and term of the last applied entry. Every read that begins later sees
+// that entry.
 func (m *Machine) Applied() (index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -175,7 +179,7 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// ClusterID is the cluster's id in hex, "" before InitCluster.
+// ClusterID returns the cluster's ID in hex, or "" before InitCluster.
 func (m *Machine) ClusterID() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -189,26 +193,27 @@ func (m *Machine) ClusterID() string {
 // version stops the binaries that do not know it.
 func (m *Machine) Version() uint32 { return m.version.Load() }
 
-// TwoTimes reports whether entries may carry a wall time.
+// TwoTimes reports whether entries may carry a wall time in addition to the elapsed time.
 func (m *Machine) TwoTimes() bool { return m.Version() >= meta.VersionTwoClocks }
 
-// FoundCluster is what the first entry of a new cluster has: its name, and the newest version that all founders know.
+// FoundCluster returns the commands for the first entry of a new cluster, which set its ID and
+// version. version must be the newest that all initial members support.
 func FoundCluster(id [16]byte, version uint32) []*fsmpb.Command {
 	commands := []*fsmpb.Command{{Kind: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Id: id[:]}}}}
-	if version == meta.Version1 { // whose programs do not know the other command
+	if version == meta.Version1 { // binaries of version 1 do not know FinishUpgrade
 		return commands
 	}
 	return append([]*fsmpb.Command{FinishUpgrade(version)}, commands...)
 }
 
-// FinishUpgrade is the command that raises the version of the cluster.
+// FinishUpgrade returns the command that raises the cluster's version.
 func FinishUpgrade(version uint32) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_FinishUpgrade{FinishUpgrade: &fsmpb.FinishUpgrade{Version: version}}}
 }
 
-// Check recomputes everything that the state says twice, and compares: indexes with their records,
-// counts with what they count, memory with the store. It returns every difference. Tests run it after
-// each entry; only the goroutine that calls Apply may.
+// Check verifies the state's invariants by recomputing all redundant data: it compares indexes with
+// their records, counters with what they count, and memory with the store. The error lists the
+// differences. Tests run it after each entry. Only the goroutine that calls Apply may call it.
 func (m *Machine) Check() error {
 	m.Settle()
 	return m.checkInvariants()
@@ -219,8 +224,8 @@ func (m *Machine) checkInvariants() error {
 	return c.Run(&m.Env, func(j *job.Job) bool { return m.features.CheckJob(c, j) }, func() { m.features.Check(c) })
 }
 
-// DropCaches writes what is pending and rebuilds all memory from the store, as a restart does. It
-// is for tests, which check that no later entry has another outcome because of it.
+// DropCaches commits the buffered changes and rebuilds all memory from the store, as a restart
+// does. Tests use it to check that no entry's outcome depends on what is in memory.
 func (m *Machine) DropCaches() (err error) {
 	defer record.Catch(&err)
 	m.applying.Lock()

@@ -26,8 +26,9 @@ func (m *Machine) JobHead(id record.JobID) (namespace string, s record.JobState,
 	return m.reads.JobHead(id)
 }
 
-// Running returns the namespaces of those of ids whose jobs run, as far as memory tells; "" is no answer. It reads nothing
-// from the store and leaves what is to be written there: those who wait for a job have, as a rule, just submitted it.
+// Running returns, for each ID, the job's namespace if the job is cached and unfinished, and
+// otherwise "", which means unknown. It neither reads the store nor commits the write buffer. It
+// usually has the answer, because clients mostly wait for jobs that they have just submitted.
 func (m *Machine) Running(ids []record.JobID) (namespaces []string) {
 	namespaces = make([]string, len(ids))
 	m.applying.Lock()
@@ -40,8 +41,8 @@ func (m *Machine) Running(ids []record.JobID) (namespaces []string) {
 	return namespaces
 }
 
-// Submitted reports which of the submissions have the id or the idempotency key of an earlier one, as far as that is applied. Like Running, it
-// leaves what is to be written.
+// Submitted reports, for each submission, whether an applied submission has the same job ID or
+// idempotency key. It does not commit the write buffer.
 func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 	defer record.Catch(&err)
 	if err := m.Readers.Enter(); err != nil {
@@ -65,13 +66,14 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 	return known, nil
 }
 
-// MayRetryAlone returns the refusal that RetryJob would give a child job that only its parent may
-// retry. It reads stored state only.
+// MayRetryAlone returns the refusal that RetryJob would give for a child job that only its parent
+// may retry, or nil. It reads only from d.
 func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
 	return manage.MayRetryAlone(manage.StoredAncestry{Reader: d, Graphs: &m.Graphs}, j)
 }
 
-// Render writes what an expression of a job's graph stands for.
+// Render writes the value of an expression over a job's input and results to w. expr selects the
+// expression from the job's graph.
 func (m *Machine) Render(w io.Writer, d job.Committed, id record.JobID, expr func(*dag.Graph) (*dag.Expr, error)) (err error) {
 	defer record.Catch(&err)
 	b := d.Get(record.KeyJob(id))
@@ -90,7 +92,7 @@ func (m *Machine) Render(w io.Writer, d job.Committed, id record.JobID, expr fun
 	return dag.Render(w, e, s)
 }
 
-// sourceOf reads the values of a stored job, whose record is b.
+// sourceOf returns a Source for the input and results of a stored job, whose encoded record is b.
 func (m *Machine) sourceOf(d job.Committed, id record.JobID, b []byte) job.Source {
 	s := job.Source{R: d, ID: id, Graph: m.Graphs.Get(d, job.GraphOf(b)), Work: d.Work}
 	if job.IsSingleTask(s.Graph) {
@@ -103,6 +105,8 @@ func (m *Machine) sourceOf(d job.Committed, id record.JobID, b []byte) job.Sourc
 // a fault of the store, it is the same on every node and in every attempt.
 var ErrUnreadableInput = errors.New("the task's input cannot be read")
 
+// TaskInput writes the input of a task, as read from d, to w. It returns ErrNotFound if the job or
+// the task does not exist.
 func (m *Machine) TaskInput(w io.Writer, d job.Committed, ref record.TaskRef) error {
 	b := d.Get(record.KeyJob(ref.Job))
 	if b == nil {
@@ -121,14 +125,15 @@ func (m *Machine) TaskInput(w io.Writer, d job.Committed, ref record.TaskRef) er
 		tk = job.DecodeTask(b)
 	}
 	if e := &s.Graph.Step(dag.StepID(ref.Step)).Input; tk != nil || e.Op != dag.OpInput && e.Op != dag.OpStep {
-		d.Values = m.Values // other tasks read other parts of the same values
+		// Use the value cache, because other tasks read other parts of the same values.
+		d.Values = m.Values
 		s.R, s.Values = d, m.Values
 	}
 	return s.WriteTaskInput(w, ref, tk)
 }
 
-// TaskInputBytes returns the input of a leased task from the last committed state, or large when it
-// has more than max bytes.
+// TaskInputBytes returns the input of a leased task. If the input exceeds max bytes, it sets large
+// instead.
 func (m *Machine) TaskInputBytes(ref record.TaskRef, max int) (doc []byte, large bool, err error) {
 	defer record.Catch(&err)
 	if err := m.Enter(); err != nil {
@@ -143,13 +148,13 @@ func (m *Machine) TaskInputBytes(ref record.TaskRef, max int) (doc []byte, large
 	return doc, large, err
 }
 
-// minInputsForIterator is from how many inputs on LoadInputs opens an iterator.
+// minInputsForIterator is the fewest missing inputs for which LoadInputs opens an iterator.
 const minInputsForIterator = 4
 
-// LoadInputs reads the inputs of leases that were just given, as far as they are stored values of at
-// most max bytes and not at hand, by one iterator. Tasks leave a backlog in the order in which they came
-// in, so their inputs lie side by side: stepping on costs a fraction of a look-up each. What it leaves
-// out, GrantInput reads.
+// LoadInputs fills in the missing inputs of new grants with one iterator, if they are stored values
+// of at most max bytes. Tasks leave a backlog in the order of their submission, so their inputs are
+// adjacent, and advancing the iterator is much cheaper than a lookup for each. GrantInput reads the
+// inputs that LoadInputs leaves out.
 func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 	defer record.Catch(&err)
 	missing := 0
@@ -183,11 +188,12 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 	return nil
 }
 
-// GrantInput returns the input of a lease that was just given, or large when it has more than max
-// bytes. It reads the last committed state, and is cheaper than TaskInputBytes.
+// GrantInput returns the input of a new grant. If the input exceeds max bytes, it sets large
+// instead. It is cheaper than TaskInputBytes, to which it falls back only if the grant has neither
+// the input nor the key of a committed inline value.
 func (m *Machine) GrantInput(g *txn.Grant, max int) (doc []byte, large bool, err error) {
 	if g.Large && max <= job.MaxInline {
-		return nil, true, nil // to find that out would be to read it
+		return nil, true, nil // known without reading the input
 	}
 	if doc, err = m.storedInput(g); err != nil {
 		return nil, false, err

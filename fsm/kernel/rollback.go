@@ -12,25 +12,28 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A panic leaves Tx and the machine's memory half changed, and neither can be rolled back: an undo
-// log would slow down every entry. Instead the machine keeps the entries that it has applied since
-// the last commit (the journal). After a panic it drops its memory, loads the committed state,
-// replays the journal and commits. The store then holds the state just before the faulty entry.
+// A panic leaves the transaction and the machine's memory half changed, and neither can be undone:
+// an undo log would slow down every entry. Instead the machine keeps a journal of the entries that
+// it has applied since the last commit. After a panic it drops its memory, loads the committed
+// state, replays the journal and commits. The store then holds the state just before the faulty
+// entry.
 //
-// From there the entry runs again, each time from a freshly loaded machine, until remedies
-// (quarantine/recovery.go) get it to its end. Every replica makes these runs from the same state and with empty
-// caches, so all choose the same remedies, however they had batched and flushed their entries.
+// From there the entry runs again, each time on a freshly loaded machine, until recovery actions
+// (quarantine/recovery.go) let it complete. Every replica makes these runs from the same state and
+// with empty caches, so all choose the same actions, however they had batched and flushed their
+// entries.
 //
-// The price is a pause of a few loads for each faulty operation.
+// The price is a pause of a few reloads for each faulty operation.
 
 const (
-	// journalEntries and journalBytes are how large a journal is worth a commit. Entries that
-	// change little, such as rejected submissions, would otherwise pile up.
+	// journalEntries and journalBytes are the size at which the journal forces a commit. Entries
+	// that change little, such as rejected submissions, would otherwise pile up in it.
 	journalEntries = 2048
 	journalBytes   = 8 << 20
 )
 
-// tryApply applies an entry. A panic that a bug has caused is returned; the caller must then reload.
+// tryApply applies an entry, and returns the panic of a bug as a Failure, after which the caller
+// must reload. It passes on faults of the node, and every panic in strict mode.
 func (m *Machine) tryApply(e txn.LogEntry) (res *txn.Result, f *txn.Failure) {
 	defer func() {
 		v := recover()
@@ -45,8 +48,8 @@ func (m *Machine) tryApply(e txn.LogEntry) (res *txn.Result, f *txn.Failure) {
 	return m.applyEntry(e), nil
 }
 
-// inStore reports whether the current panic began in Pebble. Such a panic concerns this machine
-// alone, so no job may be blamed for it.
+// inStore reports whether the current panic began in Pebble. Such a panic is local to this node, so
+// no job may be blamed for it.
 func inStore() bool {
 	var callers [64]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
@@ -61,8 +64,9 @@ func inStore() bool {
 	}
 }
 
-// recoverEntry applies an entry whose first run has ended with first. It panics if no remedy helps.
-func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
+// recoverEntry rolls back after firstPanic, and runs the entry again with escalating recovery
+// actions until it completes. It panics if no action helps.
+func (m *Machine) recoverEntry(e txn.LogEntry, firstPanic *txn.Failure) *txn.Result {
 	grants := m.Names.GrantCounts()
 	m.Meters.SkipThrough(e.Index - 1) // the journal is about to be replayed
 	m.rollBack()
@@ -77,7 +81,7 @@ func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
 		if f == nil {
 			m.Tx.Recovery = nil
 			if len(r.Actions) == 0 {
-				m.noteTransient(first)
+				m.noteTransient(firstPanic)
 			}
 			return res
 		}
@@ -88,7 +92,8 @@ func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
 	}
 }
 
-// rollBack makes the store hold every entry before the faulty one.
+// rollBack replays the journal and commits, so that the store holds every entry before the faulty
+// one.
 func (m *Machine) rollBack() {
 	journal := m.Tx.Journal
 	if len(journal) == 0 {
@@ -97,20 +102,21 @@ func (m *Machine) rollBack() {
 	m.reload()
 	for _, e := range journal {
 		if _, f := m.tryApply(e); f != nil {
-			// Clients have its results, so it must not end differently now.
+			// Clients have already seen this entry's results, so recovery must not change its
+			// outcome.
 			m.Progress.BeginWrite()
 			panic(fmt.Sprintf("fsm: entry %d was applied, and panics when it is replayed: %v\n%s", e.Index, f.Value, f.Stack))
 		}
 	}
-	m.Tx.Incidents = nil // reported the first time
+	m.Tx.Incidents = nil // they were reported when the entries were first applied
 	m.commit()
 }
 
-// reload drops everything that is not committed and begins a new Tx.
+// reload drops everything that is not committed, and begins a new transaction.
 //
-// Readers are not disturbed. They either hold the lock that Apply holds, or read the store, which
-// only moves forward. The applied index stays as it was published, and uncommitted stays set until the
-// journal is committed, so a reader that needs those entries waits for them.
+// Readers are not affected: they either hold m.applying or read the store, which is never rolled
+// back. The published applied index does not change, and m.uncommitted stays set until the journal
+// is committed, so a reader that needs those entries waits for them.
 func (m *Machine) reload() {
 	m.Progress.Advance()
 	m.ResetMemory()
@@ -118,12 +124,13 @@ func (m *Machine) reload() {
 	m.begin()
 }
 
-// strict reports whether Apply passes a panic on instead of isolating it. That is so in every test
-// binary, a user's included, unless the test asks for incidents: a bug must not get past a test as
-// a failed job, and no harness can forget to check.
+// strict reports whether Apply passes a panic on instead of isolating it. That is the case in every
+// test binary, including a user's, unless Options.OnIncident is set. A bug then always fails the
+// test, instead of hiding as a failed job that the test would have to check for.
 func (m *Machine) strict() bool { return m.Opts.OnIncident == nil && testing.Testing() }
 
-// noteTransient notes a panic that depended on what this node had in memory.
+// noteTransient records an incident for a panic that did not recur after a reload, and so depended
+// on this node's memory.
 func (m *Machine) noteTransient(f *txn.Failure) {
 	m.retried.Add(1)
 	m.Tx.Incidents = append(m.Tx.Incidents, txn.Incident{

@@ -10,23 +10,26 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// Line is a queue as this replica has it in memory. Who looks every few seconds reads nothing from the store.
+// Line holds the statistics of one queue. They come from this replica's memory, so polling them
+// does not read the store.
 type Line struct {
 	Namespace, Name  string
-	Waiting, Running uint64 // tasks; the waiting shards of a map are counted too
-	Slots            uint64 // of the workers that serve it; what they share among queues counts for each
+	Waiting, Running uint64 // tasks, including the waiting items of maps
+	Slots            uint64 // of the workers that serve the queue; shared slots count in each queue
 	Runnable         uint64 // waiting tasks that no pause or limit holds back; set only by Demand
 	Paused           bool
-	Begun            uint64 // leases since this replica was opened
-	// OldestMS is since when the first task in line waits, by the elapsed time (View.NowMS); 0: none does.
+	Begun            uint64 // leases granted since this replica was opened
+	// OldestMS is when the oldest waiting task was enqueued, in elapsed time (View.NowMS), or 0 if
+	// no task waits.
 	OldestMS int64
 	// ThrottledMS is OldestMS among the tasks that a limit holds back.
 	ThrottledMS int64
-	// Full is the part of the queue's budget that is used: from 1 on it takes no jobs. 0: it has none.
+	// Full is the used fraction of the queue's quota, or 0 if it has none. At 1 or more, the queue
+	// rejects new jobs.
 	Full float64
 }
 
-// Lines returns the queues by namespace and name.
+// Lines returns the statistics of all queues, sorted by namespace and name.
 func (m *Machine) Lines() []Line { return m.lines(func(*dispatch.Queue) uint64 { return 0 }) }
 
 // Demand is Lines with Line.Runnable filled in.
@@ -57,7 +60,7 @@ func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 	return all
 }
 
-// Full is the part of the cluster's budget that is used, as Line.Full is that of a queue.
+// Full returns the used fraction of the cluster's quota, or 0 if it has none.
 func (m *Machine) Full() float64 {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -67,25 +70,27 @@ func (m *Machine) Full() float64 {
 	return m.Names.ClusterSettings.Budget.UsedFraction(m.Names.Total)
 }
 
-// ThrottleOf reports which limit holds back a task. Of several, it is the one that lasts longest.
+// ThrottleOf returns the limit that holds back the tasks of a route and partition. Of several
+// limits, it returns the one that lasts longest.
 func (m *Machine) ThrottleOf(r meter.Route, partition string) Throttle {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	return m.Dispatcher.ThrottleOf(r, partition)
 }
 
-// Doing may be called at any time.
+// Doing reports the entry and the timer that Apply is processing, to diagnose an Apply that is
+// stuck. It is safe for concurrent use.
 func (m *Machine) Doing() txn.ApplyStatus { return m.Progress.Status() }
 
-// StartSampling makes the entries after an index produce samples.
+// StartSampling turns on the meters for the entries after the given index.
 func (m *Machine) StartSampling(after uint64) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	m.Meters.Start(after)
 }
 
-// TakeReading returns the meters, and the sessions that were opened after the given one. It reads
-// nothing from the store.
+// TakeReading returns the meters' samples since the previous call, the numbers of waiting tasks,
+// and the versioned sessions that were opened after afterSession. It does not read the store.
 func (m *Machine) TakeReading(afterSession uint64) txn.MeterReading {
 	m.applying.Lock()
 	defer m.applying.Unlock()
@@ -112,7 +117,8 @@ func (m *Machine) TakeReading(afterSession uint64) txn.MeterReading {
 	return r
 }
 
-// BacklogView returns a view, which the caller closes, and Reading.Routes at the same index.
+// BacklogView returns a view, which the caller must close, and the value of txn.MeterReading.Routes
+// at the same index.
 func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err error) {
 	if err := m.Readers.Enter(); err != nil {
 		return nil, nil, err

@@ -37,8 +37,8 @@ func (m *Machine) Enter() error {
 	return m.Readers.Enter()
 }
 
-// SetConfiguration stores Raft's configuration with the applied index. It is called in log order, by
-// the goroutine that calls Apply.
+// SetConfiguration stores a Raft configuration, and advances the applied index to its entry. It
+// must be called in log order, by the goroutine that calls Apply.
 func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) {
 	defer record.Catch(&err)
 	m.applying.Lock()
@@ -63,7 +63,8 @@ func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) 
 	return nil
 }
 
-// Configuration returns the last applied Raft configuration and its log index, or 0 if there is none.
+// Configuration returns the last applied Raft configuration and its log index, or 0 if there is
+// none.
 func (m *Machine) Configuration() (index uint64, conf []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -95,31 +96,31 @@ func (m *Machine) Flush() (Witness, error) {
 	return m.flushed, nil
 }
 
-// Flushed is what the last Flush returned.
+// Flushed returns the result of the last Flush.
 func (m *Machine) Flushed() Witness {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.flushed
 }
 
-// TableWrites counts the completed writes to the store's tables. A flush may take long on a busy
-// machine, but while this grows the disk does not hang.
+// TableWrites returns the number of completed writes to the store's tables. A flush may take long
+// on a busy machine; as long as this number grows, the disk is not hung.
 func (m *Machine) TableWrites() uint64 { return m.Store.TableWrites() }
 
 // DiskBytes is the approximate size of the store's files, or 0 when it is closed.
 func (m *Machine) DiskBytes() uint64 { return m.Store.DiskBytes() }
 
-// jobRecordBytes is what a job's records are taken to need beside its input and results.
+// jobRecordBytes is the estimated size of a job's records, without its input and results.
 const jobRecordBytes = 256
 
-// storedJobBytes is the size of the stored jobs. The caller holds m.applying.
+// storedJobBytes estimates the size of all stored jobs. The caller holds m.applying.
 func (m *Machine) storedJobBytes() uint64 {
 	jobs := m.State.JobsSubmitted - min(m.State.JobsPurged, m.State.JobsSubmitted)
 	return m.Names.Total.Bytes + jobs*jobRecordBytes
 }
 
-// Usage returns the size of the store's tables, and that of the jobs which it keeps: their inputs
-// and results, plus 256 bytes each. It does not wait for the disk or for Apply.
+// Usage returns the size of the store's tables, and the estimated size of the jobs in them: their
+// inputs and results, plus 256 bytes for each job. It does not wait for the disk or for Apply.
 func (m *Machine) Usage() (stored, kept uint64) { return m.Store.TableBytes(), m.jobBytes.Load() }
 
 // Reclaim compacts the key ranges that hold mostly deleted data, if they are worth it. It does not
@@ -127,7 +128,7 @@ func (m *Machine) Usage() (stored, kept uint64) { return m.Store.TableBytes(), m
 // disk's free bytes, and with urgent set when the disk is nearly full. It returns when the
 // compactions are done, ctx is done or the machine closes.
 func (m *Machine) Reclaim(ctx context.Context, free uint64, urgent bool) error {
-	if m.Store.NeedsFlush() { // as after many runs of a continue-as-new job with a map
+	if m.Store.NeedsFlush() { // for example after many runs of a continue-as-new job with a map
 		if _, err := m.Flush(); err != nil {
 			return err
 		}
@@ -162,7 +163,8 @@ func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (at Witness, err e
 	return at, snapshot.WriteStream(w, at, without...)
 }
 
-// StoredIndex returns the last entry that the closed state in dir has applied. It changes nothing.
+// StoredIndex returns the applied index of the state in dir, which must not be open. It changes
+// nothing.
 func StoredIndex(fs vfs.FS, dir string) (index uint64, err error) {
 	defer record.Catch(&err)
 	b, err := store.ReadClosed(fs, dir, record.KeyState())

@@ -7,7 +7,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
-// Released variables, which tests change. The packages below read them through pointers.
+// Limits that tests change, each documented at the variable that initializes it. They are declared
+// here because their names are released and Go cannot alias a variable. The internal packages read
+// them through the pointers that init sets.
 var (
 	EntryCost      = *txn.EntryBudget
 	NamesMax       = *dispatch.MaxNames

@@ -17,8 +17,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// View is the state as it was at one index: reads are consistent with each other. Close it soon; it
-// holds back the store's clean-up. It may be used from any goroutine, by one at a time.
+// View is a snapshot of the state at one index, so its reads are consistent with each other. Close
+// it soon, because it keeps the store from reclaiming space. Any goroutine may use it, but only one
+// at a time.
 type View struct {
 	M        *Machine
 	snapshot store.Snapshot
@@ -26,7 +27,8 @@ type View struct {
 	State    meta.State
 }
 
-// View opens a view of the last committed state. Of a machine that is closed, or closes meanwhile, every read ends with pebble.ErrClosed.
+// View commits the buffered changes and opens a view of the state. If the machine is closed, or
+// closes later, the view's reads fail with pebble.ErrClosed.
 func (m *Machine) View() *View {
 	m.Settle()
 	snapshot, err := m.Store.Snapshot()
@@ -43,19 +45,21 @@ func (m *Machine) View() *View {
 // Close releases the view.
 func (v *View) Close() error { return v.snapshot.Close() }
 
-// Index is the log index that the view shows.
+// Index returns the log index of the view.
 func (v *View) Index() uint64 { return v.State.Index }
 
-// NowMS is the machine's elapsed time at that index, in unix milliseconds: what timers go by.
+// NowMS returns the elapsed time at the view's index, in unix milliseconds. Most timers use this
+// clock; see txn/timers.go.
 func (v *View) NowMS() int64 { return v.State.NowMS }
 
-// WallMS is the wall time at that index. Every time that a view tells is one by this clock.
+// WallMS returns the wall time at the view's index, in unix milliseconds. Times that are shown to
+// users are converted to this clock.
 func (v *View) WallMS() int64 { return v.State.Wall() }
 
-// Counters are what the cluster has done up to that index.
+// Counters returns the cluster's counters at the view's index.
 func (v *View) Counters() meta.Counters { return v.State.Counters }
 
-// ClusterID is the cluster's id in hex, "" before it has one.
+// ClusterID returns the cluster's ID in hex, or "" before it has one.
 func (v *View) ClusterID() string {
 	if v.State.Cluster == [16]byte{} {
 		return ""
@@ -63,7 +67,7 @@ func (v *View) ClusterID() string {
 	return hex.EncodeToString(v.State.Cluster[:])
 }
 
-// NextDueMS is when the earliest timer is due, as NowMS tells the time; 0 when there is none.
+// NextDueMS returns when the earliest timer is due, on the clock of NowMS, or 0 if there is none.
 func (v *View) NextDueMS() (due int64) {
 	var closed error
 	defer record.Catch(&closed)
@@ -88,7 +92,8 @@ func (v *View) Incidents() (all txn.Incidents, err error) {
 	return all, nil
 }
 
-// JobOfKey returns the job that was last submitted with an idempotency key. It may be purged.
+// JobOfKey returns the ID of the job that an idempotency key refers to. That job may have been
+// purged.
 func (v *View) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
 	if b := v.Disk.Get(record.KeyUserKey(submit.KeyHash(namespace, key))); b != nil {
 		return submit.DecodeKey(b).Job, true
@@ -96,7 +101,7 @@ func (v *View) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
 	return id, false
 }
 
-// Shown lists what a job shows.
+// Shown returns the views that a job has published, sorted by name.
 func (v *View) Shown(id record.JobID) (all []worker.PublishedView, err error) {
 	defer record.Catch(&err)
 	low := record.KeyData(id, record.PartShown)
@@ -109,7 +114,8 @@ func (v *View) Shown(id record.JobID) (all []worker.PublishedView, err error) {
 	return all, nil
 }
 
-// LaneKind is what the job's own txn.LaneKind is, as the view shows it.
+// LaneKind is txn.LaneKind for a job that was read from the view: it combines kind with the ID of
+// the job's pinned version.
 func (v *View) LaneKind(j *job.Job, kind uint32) uint32 {
 	if j.Opts.GetVersion() == "" {
 		return kind
@@ -124,7 +130,8 @@ func (v *View) LaneKind(j *job.Job, kind uint32) uint32 {
 	return kind
 }
 
-// WhySkipped says why a step was passed over; "" if its job ended before it could begin.
+// WhySkipped explains why a step was skipped. It returns "" if the job ended before the step could
+// start.
 func (v *View) WhySkipped(j *job.Job, i uint32) string {
 	s := j.Plan.Steps[i].Step
 	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
@@ -161,7 +168,7 @@ func (v *View) WhySkipped(j *job.Job, i uint32) string {
 	return ""
 }
 
-// DumpControls prints what is set, after the queues.
+// DumpControls writes the settings of the cluster and of each queue to b, for a dump of the state.
 func (v *View) DumpControls(b *strings.Builder, queues map[uint32]*dispatch.Queue) {
 	for k, val := range v.Disk.ScanTag(record.TagControl) {
 		c, name := dispatch.DecodeQueueSettings(bytes.Clone(val)), "of the cluster"

@@ -12,35 +12,39 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// Checker holds the state of one consistency check. It first collects what the job records imply,
+// and then compares that with the indexes, the counters and memory.
 type Checker struct {
 	M               *txn.Env
 	checkFeaturesOf func(*job.Job) (held bool)
 	errs            []error
 
-	Memory [txn.MemorySlots]any // what features have noted
+	Memory [txn.MemorySlots]any // scratch space for the checks of features
 
-	// What the records imply.
+	// What the records imply. runnable, Timers and ended are sets of expected keys.
 
 	runnable       map[string]bool
 	Timers         map[string]bool
-	leases         map[string]bool       // by task ref and fence: attempts of STARTED tasks
-	optionalTimers map[string]bool       // timers that may be there
-	deferred       map[record.JobID]bool // jobs with steps that are put off
+	leases         map[string]bool       // attempts of STARTED tasks, by task and fencing token
+	optionalTimers map[string]bool       // timers that are allowed but not required
+	deferred       map[record.JobID]bool // jobs with work that is deferred to a later entry
 	pending        map[uint32]uint64
 	started        map[uint32]uint64
 	liveSteps      map[uint32]uint64
-	waiting        map[uint64]uint64 // by partition: runnable keys
+	waiting        map[uint64]uint64 // lane entries, by partition
 	leased         map[uint64]uint64
-	noPrefetch     map[uint32]uint64 // by queue: runnable keys of tasks that begin when they are granted
+	noPrefetch     map[uint32]uint64 // lane entries that must not be prefetched, by queue
 	limited        map[uint32]bool   // queues with a runnable task under a limit
-	pinned         map[uint32]uint64 // unfinished jobs by the version that they are bound to
+	pinned         map[uint32]uint64 // unfinished jobs, by pinned version
 	Refs           map[record.GraphHash]uint64
-	checkpoints    map[record.TaskRef]checkpointCount // of one job
-	Tallies        map[uint32]*dispatch.Queue         // counts of jobs, by their queue
+	checkpoints    map[record.TaskRef]checkpointCount // of the job that is being checked
+	Tallies        map[uint32]*dispatch.Queue         // expected usage, by queue
 	ended          map[string]bool
 }
 
-// Run checks everything. checkFeaturesOf and checkFeatures add the invariants of features.
+// Run checks the committed state of m and returns the violations. checkJob checks the features'
+// invariants for one job, and reports whether a feature holds the job back. checkFeatures checks
+// their remaining invariants.
 func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeatures func()) (err error) {
 	defer record.Catch(&err)
 	*c = Checker{
@@ -73,13 +77,15 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 	return errors.Join(c.errs...)
 }
 
+// Bad records a violation. Only the first 20 are kept.
 func (c *Checker) Bad(format string, args ...any) {
 	if len(c.errs) < 20 {
 		c.errs = append(c.errs, fmt.Errorf(format, args...))
 	}
 }
 
-// Index compares an index with what the records imply. The timers of uploads derive from blobs.
+// Index checks that the stored keys with a tag are exactly those in want, which it consumes. For
+// timers, it also expects one for each unclaimed blob.
 func (c *Checker) Index(what string, tag byte, want map[string]bool) {
 	if tag == record.TagTimer {
 		for k, b := range c.M.Disk.ScanTag(record.TagBlob) {
@@ -109,7 +115,8 @@ func byTag(keys map[string]bool, tag byte) map[string]bool {
 	return of
 }
 
-// WallKey is the key of a timer by the wall clock: where the versions before had it, if it is still there.
+// WallKey returns the expected key of a wall-clock timer. A timer that was set below
+// VersionTwoClocks stays among the elapsed-time timers, so that key is returned if it exists.
 func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
 	if k := record.KeyTimer(due, d, ref); c.M.State.Version < meta.VersionTwoClocks || c.M.Disk.Get(k) != nil {
 		return k
@@ -117,13 +124,13 @@ func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
 	return record.KeyWallTimer(due, d, ref)
 }
 
-// ScalarOfInput recomputes Tx.ScalarOfInput.
+// ScalarOfInput is payload.ScalarOfInput on the committed state.
 func (c *Checker) ScalarOfInput(j *job.Job, i uint32, pointer string) string {
 	text, _ := job.ScalarOf(job.Source{InlineValues: j.InlineValues, R: c.M.Disk, ID: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.MaxPartitionInput)
 	return text
 }
 
-// findDeferred notes the jobs of which something is left over.
+// findDeferred finds the jobs that have a timer for deferred work (txn.Tx.DeferToNextEntry).
 func (c *Checker) findDeferred() {
 	for k := range c.M.Disk.ScanTag(record.TagTimer) {
 		if _, d, ref := record.ParseTimer(k); d == record.DutyBegin {
@@ -133,6 +140,7 @@ func (c *Checker) findDeferred() {
 	}
 }
 
+// checkLeases compares the stored leases with those in memory and with the STARTED tasks.
 func (c *Checker) checkLeases() {
 	m := c.M
 	count := 0
@@ -161,6 +169,7 @@ func (c *Checker) checkLeases() {
 	}
 }
 
+// checkRegistry checks the task counters of queues and task kinds.
 func (c *Checker) checkRegistry() {
 	for _, q := range c.M.Names.Queues[1:] {
 		if q.Pending != c.pending[q.ID] || q.Started != c.started[q.ID] {
@@ -191,7 +200,7 @@ func (c *Checker) checkGraphRefs() {
 	}
 }
 
-// checkIdempotencyKeys holds idempotency keys against their jobs.
+// checkIdempotencyKeys checks that every idempotency key has either a timer or an unfinished job.
 func (c *Checker) checkIdempotencyKeys() {
 	for key, b := range c.M.Disk.ScanTag(record.TagUserKey) {
 		k := submit.DecodeKey(b)
@@ -203,8 +212,9 @@ func (c *Checker) checkIdempotencyKeys() {
 	}
 }
 
-// checkWorkConserving: no task waits that a free slot could run, but for what maxGrants left to the next entry. Room beyond the slots
-// stands empty while a task waits that needs a slot.
+// checkWorkConserving checks that no task waits which a free slot could run, unless dispatch has
+// left work for the next entry. A worker's prefetch allowance counts as free only in queues without
+// limited tasks and without tasks that must not be prefetched.
 func (c *Checker) checkWorkConserving() {
 	if c.M.MarkedQueues() == 0 {
 		c.M.CheckFreeSlots(c.M.Disk, func(queue uint32) bool { return c.noPrefetch[queue] == 0 && !c.limited[queue] }, c.Bad)

@@ -10,6 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// checkJobRecords checks a job's records against each other, and collects the keys and counts that
+// they imply. An unfinished job must be able to make progress, or be paused or held back.
 func (c *Checker) checkJobRecords(j *job.Job) {
 	m := c.M
 	p := m.PlanOf(m.Disk, j.Graph, j.Namespace)
@@ -19,7 +21,8 @@ func (c *Checker) checkJobRecords(j *job.Job) {
 	c.Refs[j.Graph]++
 	c.checkUsage(j, p.Steps[0].Queue)
 	c.checkTimeouts(j)
-	starts := false // its time has come, and the entry's budget has left its start to the next
+	// startDue means that the start timer is due, and the budget has left it to the next entry.
+	startDue := false
 	if j.State.Ended() {
 		c.Timers[string(record.KeyTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID}))] = true
 	} else {
@@ -29,12 +32,12 @@ func (c *Checker) checkJobRecords(j *job.Job) {
 		} else if j.NotBefore > m.State.NowMS {
 			c.Timers[string(record.KeyTimer(j.NotBefore, record.DutyStart, at))] = true
 		} else if k := record.KeyTimer(j.NotBefore, record.DutyStart, at); m.Disk.Get(k) != nil {
-			c.optionalTimers[string(k)], starts = true, true
+			c.optionalTimers[string(k)], startDue = true, true
 		}
 	}
-	left, moving := uint32(0), j.ByWall || j.NotBefore > m.State.NowMS
+	left, progresses := uint32(0), j.ByWall || j.NotBefore > m.State.NowMS
 	held := c.checkFeaturesOf(j)
-	moving = held || c.deferred[j.ID] || starts || moving || j.State == record.JobPaused
+	progresses = held || c.deferred[j.ID] || startDue || progresses || j.State == record.JobPaused
 	if has := m.Disk.Get(record.KeyData(j.ID, record.PartHalt)) != nil; has != j.HasPauseRecord || !has && j.State == record.JobPaused {
 		c.Bad("job %s is %s, has a halt: %v, and says %v", j.ID, j.State, has, j.HasPauseRecord)
 	}
@@ -55,25 +58,26 @@ func (c *Checker) checkJobRecords(j *job.Job) {
 		if j.State.Ended() && !s.State.Ended() {
 			c.Bad("job %s is %s and its step %d %s", j.ID, j.State, i, s.State)
 		}
-		if k := j.DelayKey(uint32(i)); j.Delayed(uint32(i)) && (!moving || m.Disk.Get(k) != nil) {
-			c.Timers[string(k)], moving = true, true
+		if k := j.DelayKey(uint32(i)); j.Delayed(uint32(i)) && (!progresses || m.Disk.Get(k) != nil) {
+			c.Timers[string(k)], progresses = true, true
 		}
 		if sp.Plain() {
-			moving = c.checkTask(j, sp, ref, &s.Task, s.Seq) || moving
+			progresses = c.checkTask(j, sp, ref, &s.Task, s.Seq) || progresses
 		} else {
-			moving = c.checkGroup(j, sp, ref, s) || moving
+			progresses = c.checkGroup(j, sp, ref, s) || progresses
 		}
 	}
 	c.checkCheckpoints(j)
-	if left != j.Left && (!j.State.Ended() || j.State == record.JobSuccess) { // what has not run is SKIPPED when a job ends early
+	// A job that ends early marks its remaining steps SKIPPED without updating Left.
+	if left != j.Left && (!j.State.Ended() || j.State == record.JobSuccess) {
 		c.Bad("job %s has %d steps left and says %d", j.ID, left, j.Left)
 	}
-	if !j.State.Ended() && (!moving || left == 0 && !held && !c.deferred[j.ID] && j.State != record.JobPaused) {
+	if !j.State.Ended() && (!progresses || left == 0 && !held && !c.deferred[j.ID] && j.State != record.JobPaused) {
 		c.Bad("job %s is %s with nothing runnable, leased or due (law 7)", j.ID, j.State)
 	}
 }
 
-// times: the timers of a job's limits.
+// checkTimeouts collects the timers of a job's run timeout and start deadline.
 func (c *Checker) checkTimeouts(j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	if j.State.Ended() {
@@ -93,13 +97,16 @@ func (c *Checker) checkTimeouts(j *job.Job) {
 	switch {
 	case by > now && (!byWall || c.M.State.Version < meta.VersionTwoClocks):
 		c.Timers[string(key)] = true
-	case by > 0: // left over by MaxTimersPerEntry, or it has fired, and then the clock was set back
+	// The timer may be overdue because of txn.MaxTimersPerEntry, or may have fired before the wall
+	// clock was set back.
+	case by > 0:
 		c.optionalTimers[string(key)] = true
 	}
 }
 
-// checkTask checks one task and reports whether it moves its job.
-func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, seq uint64) (moving bool) {
+// checkTask checks one task, and reports whether it can make progress: whether it is PENDING,
+// RETRY, WAITING or STARTED.
+func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, seq uint64) (progresses bool) {
 	c.checkAttempts(ref, tk)
 	if tk.Saves > 0 {
 		c.checkpoints[ref] = checkpointCount{tk.Saves, tk.SavedBytes}
@@ -141,7 +148,9 @@ func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk
 	return true
 }
 
-func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job.Step) (moving bool) {
+// checkGroup checks the counters and tasks of a map or fold, and reports whether it can make
+// progress.
+func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job.Step) (progresses bool) {
 	b := c.M.Disk.Get(record.KeyGroup(j.ID, ref.Step))
 	if b == nil {
 		return false
@@ -169,7 +178,7 @@ func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s
 		if !tk.State.Ended() {
 			live++
 		}
-		moving = c.checkTask(j, sp, r, tk, g.Seq) || moving
+		progresses = c.checkTask(j, sp, r, tk, g.Seq) || progresses
 		return true
 	})
 	if live != g.Live || held != g.Held || retry != g.Retry {
@@ -178,7 +187,7 @@ func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s
 	if active := s.State == record.TaskPending || s.State == record.TaskStarted; active && j.State != record.JobPaused {
 		c.pending[sp.Queue] += g.Waiting()
 		if g.Queued {
-			moving = true
+			progresses = true
 			r := ref
 			r.Shard = meta.GroupShard
 			c.expectRunnable(j, sp, txn.LaneKind(j, sp.Kind), r, g.Seq, g.Part)
@@ -192,10 +201,10 @@ func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s
 	if s.State == record.TaskSuccess && sp.Step.Kind == dag.StepMap && g.Ok+g.Dead != g.Total && !sp.HasEnough(g) {
 		c.Bad("map %s is done with %d and %d of %d items (law 5)", ref, g.Ok, g.Dead, g.Total)
 	}
-	return moving
+	return progresses
 }
 
-// attempts: of each task the first attempt and the last 31 that did not succeed are kept, and no other.
+// checkAttempts checks that a task's stored attempts are exactly those that job.AttemptKept names.
 func (c *Checker) checkAttempts(ref record.TaskRef, tk *job.Task) {
 	want := uint32(0)
 	for n := uint32(1); n <= tk.Tries; n++ {
@@ -217,7 +226,7 @@ func (c *Checker) checkAttempts(ref record.TaskRef, tk *job.Task) {
 	}
 }
 
-// checkQueueTimeout: the timer of a task that waits for its first attempt.
+// checkQueueTimeout checks that a PENDING task has a queue timeout exactly if it needs one.
 func (c *Checker) checkQueueTimeout(sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	limited := sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) || tk.Suspicion.Level() == job.AwaitsTrial
 	if limited != (tk.Due > 0) && (limited || sp.RetryExpiry(tk) == 0) { // a retry queued before VersionQueueRules has no timer
@@ -228,7 +237,8 @@ func (c *Checker) checkQueueTimeout(sp *job.StepPlan, ref record.TaskRef, tk *jo
 	}
 }
 
-// expectRunnable notes a runnable key that the records imply.
+// expectRunnable collects the lane entry that a PENDING task or a queued group implies, and checks
+// that its partition exists.
 func (c *Checker) expectRunnable(j *job.Job, sp *job.StepPlan, kind uint32, ref record.TaskRef, seq, part uint64) {
 	c.runnable[string(record.KeyRunnable(sp.Queue, kind, part, j.Priority(sp), seq, ref.Shard))] = true
 	c.waiting[part]++
@@ -243,34 +253,34 @@ func (c *Checker) expectRunnable(j *job.Job, sp *job.StepPlan, kind uint32, ref 
 	}
 }
 
-// checkpointCount is what a task's record says of its checkpoints.
+// checkpointCount is the number of slots and bytes that a task has saved, according to its record.
 type checkpointCount struct {
 	slots uint32
 	bytes uint64
 }
 
-// checkCheckpoints compares a job's checkpoints with what the records of its tasks say, which c.saved has, and
-// empties that.
+// checkCheckpoints compares a job's stored checkpoints with the counts in c.checkpoints, and clears
+// those.
 func (c *Checker) checkCheckpoints(j *job.Job) {
 	prefix := record.KeyData(j.ID, record.PartSaved)
 	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		ref := record.ParseTaskPart(k)
-		said, ok := c.checkpoints[ref]
+		want, ok := c.checkpoints[ref]
 		slot := record.BigEndian.Uint32(k[30:])
 		size := job.DecodeCheckpoint(bytes.Clone(b)).Size()
-		if !ok || slot >= said.slots || size > said.bytes {
-			c.Bad("task %s has something in slot %d and says %d slots with %d bytes left", ref, slot, said.slots, said.bytes)
+		if !ok || slot >= want.slots || size > want.bytes {
+			c.Bad("task %s has something in slot %d and says %d slots with %d bytes left", ref, slot, want.slots, want.bytes)
 		}
-		said.bytes -= size
-		if slot == said.slots-1 {
-			said.slots = 0 // the last one is there
+		want.bytes -= size
+		if slot == want.slots-1 {
+			want.slots = 0 // marks that the last slot exists
 		}
-		c.checkpoints[ref] = said
+		c.checkpoints[ref] = want
 		return true
 	})
-	for ref, said := range c.checkpoints {
-		if said.bytes != 0 || said.slots != 0 {
-			c.Bad("task %s has saved %d bytes less than it says (last slot %d)", ref, said.bytes, said.slots)
+	for ref, want := range c.checkpoints {
+		if want.bytes != 0 || want.slots != 0 {
+			c.Bad("task %s has saved %d bytes less than it says (last slot %d)", ref, want.bytes, want.slots)
 		}
 	}
 	clear(c.checkpoints)

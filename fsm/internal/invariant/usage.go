@@ -6,9 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The invariants of tallies, admission and retention (Check).
-
-// checkUsage counts a job as the state should have counted it.
+// checkUsage checks a job's size, adds the job to the expected usage of its queue home, and
+// collects its key in the retention index.
 func (c *Checker) checkUsage(j *job.Job, home uint32) {
 	n := j.InputOf(c.M.Disk, j.ID).Size()
 	prefix := record.KeyData(j.ID, record.PartResult)
@@ -38,7 +37,8 @@ func (c *Checker) checkUsage(j *job.Job, home uint32) {
 		if aside := record.KeySetAside(home, j.State, j.ID); c.M.Disk.Get(aside) != nil {
 			key = string(aside)
 		}
-		if k.Listed || c.M.Disk.Get([]byte(key)) != nil { // during the walk a job may be in the index or not yet
+		// While the retention index is being built, a job may not be in it yet.
+		if k.Listed || c.M.Disk.Get([]byte(key)) != nil {
 			c.ended[key] = true
 		}
 	}

@@ -8,18 +8,23 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RunOf describes the attempt under a lease that ends now.
+// RunOf returns the number, worker and times of the attempt under lease l, which ends now.
 func RunOf(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.Lease) job.Run {
 	return job.Run{Number: tk.Attempts + 1, Round: t.Job(l.Ref.Job).Round, Session: s.ID, Worker: s.Worker, Began: l.GrantedMS, Ended: t.Now}
 }
 
-// RecordAttempt records how the attempt under a lease ended. Precondition: the attempt is not charged yet.
-// A snooze, and an answer that it is too early, are not recorded: they are no failures, may repeat without end, and would push the failures out.
+// RecordAttempt adds the attempt under lease l to the task's history and to the meters.
+// Precondition: tk.Attempts does not count this attempt yet.
+//
+// Callers do not record snoozes and rate-limited attempts. Those are not failures, can repeat
+// without limit, and would push the failures out of the history.
 func RecordAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, e *fsmpb.Error) {
 	StoreAttempt(t, ref, tk, job.Attempt{Run: RunOf(t, tk, s, l), Fence: f, Why: why, Err: e})
 	t.MeterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // RunOf has loaded the job
 }
 
+// StoreAttempt appends a to the task's history, which keeps the first attempt and the latest ones,
+// job.AttemptsKept in all.
 func StoreAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, a job.Attempt) {
 	tk.Tries++
 	tk.Dirty = true
@@ -29,13 +34,14 @@ func StoreAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, a job.Attempt) {
 	}
 }
 
-// RecordStepError records an error that no attempt has.
+// RecordStepError stores an error that belongs to a step rather than to one of its attempts, such
+// as an invalid input or the job's timeout.
 func RecordStepError(t *txn.Tx, ref record.TaskRef, e *fsmpb.Error) {
 	a := job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e}
 	t.Set(record.KeyAttempt(ref, job.StepErrorNumber), a.Encode())
 }
 
-// DropAttempts removes the attempts of a plain step.
+// DropAttempts deletes the attempt history of a task.
 func DropAttempts(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	for n := uint32(1); n <= tk.Tries; n++ {
 		if job.AttemptKept(n, tk.Tries) {
@@ -46,7 +52,7 @@ func DropAttempts(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	}
 }
 
-// LastError is that of a dead item's last attempt.
+// LastError returns the error of a task's last recorded attempt, or nil if there is none.
 func LastError(t *txn.Tx, j *job.Job, ref record.TaskRef) *fsmpb.Error {
 	if tk := t.Task(j, ref); tk != nil && tk.Tries > 0 {
 		return job.DecodeAttempt(t.MustGet(record.KeyAttempt(ref, tk.Tries))).Err
@@ -62,7 +68,8 @@ func JobError(t *txn.Tx, j *job.Job) *fsmpb.Error {
 	return LastError(t, j, j.FailedAt)
 }
 
-// NoteRelease is called when the release of an attempt has been recorded.
+// NoteRelease logs a task for `fanfold doctor` if workers have released its last
+// txn.RepeatedReleases attempts. Precondition: the latest release is recorded.
 func NoteRelease(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	if tk.Tries < txn.RepeatedReleases {
 		return

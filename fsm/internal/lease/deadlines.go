@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// startAttemptTimeout sets what depends on the beginning of an attempt.
+// startAttemptTimeout stores the start time and timeouts of an attempt in its lease, and sets its
+// timer. The first attempt also starts the clock of the task's retry deadline.
 func startAttemptTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, l *dispatch.Lease) {
 	l.GrantedMS, l.PulseMS = t.Now, sp.Opts.HeartbeatMS
 	if ms := job.AttemptTimeoutMS(&sp.Opts); ms > 0 {
@@ -20,7 +21,7 @@ func startAttemptTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *jo
 	}
 }
 
-// clearAttemptTimeout removes the timer of a lease that ends, or is withdrawn.
+// clearAttemptTimeout removes the timer of a lease that is being dropped or revoked.
 func clearAttemptTimeout(t *txn.Tx, l *dispatch.Lease) {
 	if l.LimitMS > 0 && !l.Revoked {
 		t.ClearTimer(l.LimitMS, record.DutyAttempt, l.Ref)
@@ -28,12 +29,14 @@ func clearAttemptTimeout(t *txn.Tx, l *dispatch.Lease) {
 }
 
 const (
-	// TrialWaitMS is how long a suspect waits for its first trial before it runs without one.
+	// TrialWaitMS is how long a task that may have crashed its worker waits for a trial, a run in
+	// isolation, before it runs without one. See worker/crash_isolation.go.
 	TrialWaitMS = 60_000
 )
 
-// startQueueTimeout limits the wait of a plain task for its first attempt, of a suspect for its trial, and
-// of a retry by its deadline.
+// startQueueTimeout sets the timer that limits how long a PENDING task waits in its queue. There
+// are three such limits: on the wait for a trial, on a plain task's wait for its first attempt, and
+// the retry deadline.
 func startQueueTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	if tk.Suspicion.Level() == job.AwaitsTrial {
 		tk.Due = t.Now + TrialWaitMS
@@ -46,7 +49,7 @@ func startQueueTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.
 	watchRetryDeadline(t, sp, ref, tk)
 }
 
-// clearQueueTimeout undoes startQueueTimeout. tk is PENDING.
+// clearQueueTimeout removes the timer that startQueueTimeout has set. Precondition: tk is PENDING.
 func clearQueueTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	if tk.Due > 0 {
 		t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
@@ -54,7 +57,8 @@ func clearQueueTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	}
 }
 
-// watchRetryDeadline ends the wait of a PENDING task at its retry deadline, unless it ends earlier.
+// watchRetryDeadline sets the queue timeout of a PENDING task to its retry deadline, unless an
+// earlier timeout is set.
 func watchRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	due := sp.RetryExpiry(tk)
 	if due == 0 || !t.Since(meta.VersionQueueRules) || tk.Due > 0 && tk.Due <= due {
@@ -67,25 +71,28 @@ func watchRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job
 		return
 	}
 	tk.Due = t.Now + 1
-	t.SetPromptTimer(record.DutyQueueWait, ref) // before this entry dispatches it
+	// The deadline has passed, so the timer must fire before this entry dispatches the task.
+	t.SetPromptTimer(record.DutyQueueWait, ref)
 }
 
-// RestartRetryClock is called when an attempt is released. If it was the first, the deadline counts
-// from the next one: the worker may not even have begun it.
+// RestartRetryClock is called when a worker releases an attempt. If that was the task's first
+// attempt, the retry deadline counts from the next one instead, because the worker may never have
+// started it.
 func RestartRetryClock(t *txn.Tx, tk *job.Task, l *dispatch.Lease) {
 	if tk.FirstLeaseMS == l.GrantedMS && t.Since(meta.VersionQueueRules) {
 		tk.FirstLeaseMS = 0
 	}
 }
 
-// queueDeadline is when the task of a step will have waited too long for its first attempt.
+// queueDeadline is the time at which the queue timeout of a step's task fires.
 type queueDeadline struct {
 	step uint32
 	due  int64
 }
 
-// QueueDeadlines notes the deadlines of a job's tasks before they change lanes, which would start
-// their wait again.
+// QueueDeadlines returns the queue timeouts of a job's plain PENDING tasks. Moving a task to
+// another lane restarts its timeout, so callers save them first and call RestoreQueueDeadlines
+// afterwards.
 func QueueDeadlines(t *txn.Tx, j *job.Job) (all []queueDeadline) {
 	for i := range j.Steps {
 		if s := &j.Steps[i]; s.State == record.TaskPending && s.Due > 0 && j.Plan.Steps[i].Plain() && t.Since(meta.VersionFamily) {
@@ -95,6 +102,7 @@ func QueueDeadlines(t *txn.Tx, j *job.Job) (all []queueDeadline) {
 	return all
 }
 
+// RestoreQueueDeadlines resets the queue timeouts that QueueDeadlines has returned.
 func RestoreQueueDeadlines(t *txn.Tx, j *job.Job, deadlines []queueDeadline) {
 	for _, d := range deadlines {
 		ref, tk := j.Ref(d.step), &j.Steps[d.step].Task

@@ -7,12 +7,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// NextFence returns a new fencing token: the entry's index, and a position within the entry.
 func NextFence(t *txn.Tx) record.Fence {
 	t.NextFencePos++
 	return record.Fence{Index: t.Index, Pos: t.NextFencePos - 1}
 }
 
-// Create gives a session an attempt of a task.
+// Create leases a task to the session h.Session, under the fencing token h.Fence and in a slot of
+// g. The caller updates the task's state.
 func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holder, g *dispatch.SlotGroup, part *dispatch.Partition) {
 	sp := &j.Plan.Steps[ref.Step]
 	l := &dispatch.Lease{Ref: ref, Queue: sp.Queue, Kind: sp.KindOf(ref), Part: tk.Part}
@@ -23,7 +25,8 @@ func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holde
 	t.M.State.Grants++
 }
 
-// GrantOf describes a lease to the engine.
+// GrantOf builds the Grant by which the engine tells a worker about the task's current lease. The
+// caller adds the input.
 func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant {
 	sp, m := &j.Plan.Steps[ref.Step], t.M
 	return txn.Grant{
@@ -35,7 +38,8 @@ func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant 
 	}
 }
 
-// CountGroupLease moves a map or fold step to STARTED with its first lease.
+// CountGroupLease counts a new lease in the group of a map or fold. The first lease moves the step
+// to STARTED. It does nothing for a plain step.
 func CountGroupLease(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	g := t.GroupOf(j, ref)
 	if g == nil {
@@ -49,7 +53,7 @@ func CountGroupLease(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	}
 }
 
-// DecrementLeased counts a task out of its group's leased ones.
+// DecrementLeased undoes the count of CountGroupLease when a task is no longer leased.
 func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	if g := t.GroupOf(j, ref); g != nil {
 		g.Held--
@@ -57,7 +61,7 @@ func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	}
 }
 
-// Revoke ends a lease but for its slot, and tells the worker.
+// Revoke invalidates a lease and tells its worker to stop. The lease keeps its slot until Drop.
 func Revoke(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, cause, reason string) {
 	clearAttemptTimeout(t, l)
 	l.Revoked = true

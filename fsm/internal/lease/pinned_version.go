@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// MayPin refuses to bind a job to a version.
+// MayPin checks that a job can be pinned to a worker version: the name must be valid, and a new
+// version must not exceed dispatch.MaxPinnedVersions.
 func MayPin(t *txn.Tx, namespace, version string) *refusal.Refusal {
 	switch {
 	case version == "" || t.M.Names.PinID(namespace, version) > 0:
@@ -24,7 +25,8 @@ func MayPin(t *txn.Tx, namespace, version string) *refusal.Refusal {
 	return nil
 }
 
-// Pin counts a job that begins, or goes on, under the version that it is bound to.
+// Pin counts an unfinished job under the worker version in its options, if any, and sets j.PinID,
+// which selects the lanes of its tasks.
 func Pin(t *txn.Tx, j *job.Job) {
 	version := j.Opts.GetVersion()
 	if version == "" || !t.Since(meta.VersionSteer) {
@@ -37,7 +39,8 @@ func Pin(t *txn.Tx, j *job.Job) {
 	t.M.Pin(j.PinID)
 }
 
-// Unpin counts one that has ended, or is bound to another version. Precondition: it is in no lane.
+// Unpin undoes Pin when a job ends or changes its version. Precondition: none of the job's tasks is
+// in a lane.
 func Unpin(t *txn.Tx, j *job.Job) {
 	if j.PinID != 0 {
 		t.M.Unpin(j.PinID)

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// MakePending puts a task into its lane: PENDING.
+// MakePending moves a task to PENDING and enqueues it.
 func MakePending(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	tk.SetState(ref, record.TaskPending)
 	tk.Session, tk.Due = 0, 0
@@ -34,7 +34,7 @@ func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 		seq = t.NextSeq()
 		tk.Seq = seq
 	}
-	p := t.M.PartitionByID(tk.Part) // one that comes back stays where it was
+	p := t.M.PartitionByID(tk.Part) // a requeued task keeps its partition
 	if p == nil {
 		p = partitionOf(t, j, ref)
 	}
@@ -46,7 +46,8 @@ func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 
 // DequeueTask takes a PENDING task out of its lane.
 func DequeueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
-	if j.State == record.JobPaused { // it is in none
+	// The tasks of a paused job are in no lane.
+	if j.State == record.JobPaused {
 		return
 	}
 	sp := &j.Plan.Steps[ref.Step]
@@ -59,7 +60,9 @@ func DequeueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	clearQueueTimeout(t, ref, tk)
 }
 
-// EnqueueGroup puts the group's cursor into its lane when it has shards to make and room for them.
+// EnqueueGroup puts a map or fold into its lane, where one entry stands for all of its waiting
+// items. It does nothing if the group is already there, the job is paused, no item waits, or the
+// group is at its parallelism limit.
 func EnqueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	sp := &j.Plan.Steps[step]
 	if g.Queued || j.State == record.JobPaused || g.Waiting() == 0 || g.Live >= g.MaxParallel(sp) {
@@ -72,6 +75,7 @@ func EnqueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	enqueue(t, j, ref, g.Seq, p, 0)
 }
 
+// DequeueGroup takes a map or fold out of its lane, if it is there.
 func DequeueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	if g.Queued {
 		g.Queued, g.Dirty = false, true
@@ -79,13 +83,14 @@ func DequeueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	}
 }
 
-// partitionOf returns the partition of a task that becomes runnable: its job's, or the one that a
-// plain step reads from its input.
+// partitionOf returns the partition (fairness key) of a task that becomes runnable: the one that a
+// plain step reads from its input, or else the job's.
 func partitionOf(t *txn.Tx, j *job.Job, ref record.TaskRef) *dispatch.Partition {
 	sp := &j.Plan.Steps[ref.Step]
 	name := j.Opts.Partition
 	if sp.Plain() && sp.Opts.PartitionBy != "" {
-		// An encrypted input yields nothing, so its submitter sets the job's partition.
+		// No key can be read from an encrypted input, so its submitter sets the job's partition
+		// instead.
 		if read := payload.PartitionBy(t, j, ref, sp); read != "" || !t.Since(meta.VersionQueueRules) {
 			name = read
 		}
@@ -93,7 +98,7 @@ func partitionOf(t *txn.Tx, j *job.Job, ref record.TaskRef) *dispatch.Partition 
 	return t.M.EnsurePartition(t.M.Names.Queues[sp.Queue], name)
 }
 
-// DequeueJob takes what of a job waits for a worker out of its lanes.
+// DequeueJob takes all of a job's PENDING tasks and groups out of their lanes.
 func DequeueJob(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
 	eachQueued(t, j, func(i uint32, g *job.Group) {
@@ -102,7 +107,7 @@ func DequeueJob(t *txn.Tx, j *job.Job) {
 	}, func(j *job.Job, ref record.TaskRef, tk *job.Task) { DequeueTask(t, j, ref, tk) })
 }
 
-// EnqueueJob puts it back, in the places that it had.
+// EnqueueJob undoes DequeueJob. Tasks keep their sequence numbers, and so their positions.
 func EnqueueJob(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
 	eachQueued(t, j, func(i uint32, g *job.Group) {
@@ -114,7 +119,7 @@ func EnqueueJob(t *txn.Tx, j *job.Job) {
 	})
 }
 
-// eachQueued calls group for the maps and folds of a job that are under way, and task for each task that waits for a worker.
+// eachQueued calls group for each active map and fold of a job, and task for each PENDING task.
 func eachQueued(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task func(j *job.Job, ref record.TaskRef, tk *job.Task)) {
 	for i := range j.Steps {
 		i := uint32(i)
@@ -139,7 +144,8 @@ func eachQueued(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task 
 	}
 }
 
-// enqueue makes a task (or a group) runnable at a place of its lane.
+// enqueue stores the lane entry of a task or group with sequence number seq, and adds it to the
+// dispatcher.
 func enqueue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq uint64, p *dispatch.Partition, sus job.Suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
 	q, kind, prio := t.M.Names.Queues[sp.Queue], txn.LaneKind(j, sp.KindOf(ref))|sus.LaneBit(), j.Priority(sp)
@@ -150,7 +156,7 @@ func enqueue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq uint64, p *dispatch.
 	t.M.Look(q)
 }
 
-// dequeue takes it out of its lane.
+// dequeue undoes enqueue.
 func dequeue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq, part uint64, sus job.Suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
 	at := txn.PlaceOf(j, ref, seq, part, sus)
@@ -159,7 +165,8 @@ func dequeue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq, part uint64, sus jo
 	t.M.CountForPrefetch(t.M.Names.Queues[sp.Queue], at.Kind, j.MustStartAtGrant(sp), -1)
 }
 
-// AddPending counts the runnable tasks of a queue, except those of paused jobs.
+// AddPending adds delta to the number of runnable tasks in a step's queue. Tasks of paused jobs are
+// not counted.
 func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
 	if j.State == record.JobPaused {
 		return
@@ -173,7 +180,7 @@ func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
 }
 
 // Preload reads the jobs of a lane's next tasks into the cache with one iterator. Their keys are
-// mostly adjacent, so a step costs a fraction of a lookup.
+// mostly adjacent, so advancing the iterator is much cheaper than a lookup for each.
 func Preload(t *txn.Tx, items []window.Item) {
 	ids := make([]record.JobID, 0, len(items))
 	for _, i := range items {
@@ -189,7 +196,7 @@ func Preload(t *txn.Tx, items []window.Item) {
 	for _, id := range slices.Compact(ids) {
 		key := record.KeyJob(id)
 		if !it.SeekGE(key) || !bytes.Equal(it.Key(), key) {
-			continue // not committed yet, and so in the cache when it is needed
+			continue // a job that is not committed yet is already in the cache
 		}
 		v, err := it.ValueAndErr()
 		record.Must(err)

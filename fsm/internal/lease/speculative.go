@@ -7,11 +7,13 @@ import (
 )
 
 const (
-	// MinSlowMS is how long it has to run at least, and how often is looked.
+	// MinSlowMS is how long an item must run before it can count as slow. It is also the delay of
+	// the first check for slow items.
 	MinSlowMS = 1_000
 )
 
-// WatchForSlowItems has a map looked at for slow items once all of its items were begun.
+// WatchForSlowItems schedules a check for slow items, if the map uses speculative execution, none
+// of its items is waiting to start, and no check is scheduled yet.
 func WatchForSlowItems(t *txn.Tx, j *job.Job, step uint32) {
 	if !j.Plan.Steps[step].Opts.CopySlow {
 		return
@@ -21,11 +23,13 @@ func WatchForSlowItems(t *txn.Tx, j *job.Job, step uint32) {
 	}
 }
 
+// SetSpeculationTimer schedules a check for slow items of a map. Precondition: none is scheduled.
 func SetSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group, due int64) {
 	g.SpeculateAtMS, g.Dirty = due, true
 	t.SetTimer(due, record.DutyCopies, j.Ref(step))
 }
 
+// ClearSpeculationTimer cancels the scheduled check for slow items, if there is one.
 func ClearSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	if g.SpeculateAtMS > 0 {
 		t.ClearTimer(g.SpeculateAtMS, record.DutyCopies, j.Ref(step))
@@ -33,7 +37,9 @@ func ClearSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	}
 }
 
-// HasOtherAttempt reports whether an item goes on although its attempt f has just ended without a result: it has another.
+// HasOtherAttempt is called when attempt f has ended without a result. It reports whether
+// speculative execution has left the task a second running attempt, and if so makes that the task's
+// only one.
 func HasOtherAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence) bool {
 	if tk.Speculative.Session == 0 {
 		return false
@@ -48,7 +54,8 @@ func HasOtherAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f 
 	return true
 }
 
-// CancelOtherAttempt makes an attempt the only one of its item. Its lease may be over.
+// CancelOtherAttempt makes f the task's only attempt: if speculative execution has started a second
+// one, it is revoked. The lease of f itself may already have ended.
 func CancelOtherAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, f record.Fence) {
 	if tk.Speculative.Session == 0 {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// EnterRetry puts a task to wait until due.
+// EnterRetry moves a task to RETRY, where it waits until due.
 func EnterRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, due int64) {
 	tk.SetState(ref, record.TaskRetry)
 	tk.Session = 0
@@ -20,7 +20,7 @@ func EnterRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, due int
 	t.MarkTask(j, ref, tk)
 }
 
-// leaveRetry undoes EnterRetry's counts; the timer is the caller's.
+// leaveRetry clears a task's due time and its count in the group. The caller removes the timer.
 func leaveRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	tk.Due = 0
 	if g := t.GroupOf(j, ref); g != nil {
@@ -35,18 +35,20 @@ func FireRetry(t *txn.Tx, ref record.TaskRef) {
 	tk := t.Task(j, ref)
 	leaveRetry(t, j, ref, tk)
 	if !tk.Suspect() {
-		tk.Seq = 0 // a plain task waits behind those that came meanwhile
+		tk.Seq = 0 // a plain task goes to the back of its lane
 	}
 	MakePending(t, j, ref, tk)
 }
 
-// StopWaiting takes a step out of its wait, which is over without a result.
+// StopWaiting ends the wait of a WAITING step without a result, and tells the features. The caller
+// sets the step's new state.
 func StopWaiting(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	ClearWaitTimeout(t, ref, tk)
 	t.M.Hooks.WaitOver(t, j, ref.Step)
 	tk.Seq = 0
 }
 
+// ClearWaitTimeout removes the timeout timer of a WAITING step, if it has one.
 func ClearWaitTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	if tk.Due > 0 {
 		t.ClearTimer(tk.Due, record.DutyLate, ref)
@@ -54,6 +56,8 @@ func ClearWaitTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	}
 }
 
+// CancelTask ends an unfinished task. It removes the task's lane entry or timer, or revokes its
+// leases, and moves it to the state that job.StateAfterJobEnd gives for the cause.
 func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause string) {
 	switch tk.State {
 	case record.TaskPending:
@@ -79,13 +83,14 @@ func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h jo
 	s := t.M.Session(h.Session)
 	l := s.Lease(h.Fence)
 	var e *fsmpb.Error
-	if j.Failed && j.Reason != "" { // the job was out of time: nobody has canceled it
+	if j.Failed && j.Reason != "" { // the job has timed out; nobody canceled it
 		e = &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason}
 	}
 	RecordAttempt(t, ref, tk, s, h.Fence, l, job.EndCanceled, e)
 	reason := j.EndReason(j.Plan.Graph)
 	if cause == job.CauseNotNeeded {
-		cause, reason = job.CauseCanceled, "other steps were enough" // a cause that all workers know
+		// Not all workers know CauseNotNeeded.
+		cause, reason = job.CauseCanceled, "other steps were enough"
 		if !j.Plan.Steps[ref.Step].Plain() && !j.LostRace(ref.Step) {
 			reason = "other items were enough"
 		}
@@ -94,12 +99,16 @@ func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h jo
 }
 
 const (
-	// DeadTasksPerCost are records: so many are passed over for those that live.
+	// DeadTasksPerCost is how many records of dead tasks a scan can skip for one unit of the
+	// entry's budget.
 	DeadTasksPerCost = 4
 )
 
-// CancelGroup cancels the tasks of a map or fold that have records, and parks its cursor. A step that is
-// BLOCKED may have a group: its job is being retried, and the group is not counted yet (resumeGroup).
+// CancelGroup cancels the tasks of a map or fold that have records, and takes the group out of its
+// lane. The cursor stays, so that a retry can resume from it.
+//
+// It does nothing unless the step is PENDING or STARTED. While a job is being retried, a BLOCKED
+// step can have a group that is not counted in its queue yet (see resumeGroup in package workflow).
 func CancelGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group, cause string) {
 	sp := &j.Plan.Steps[step]
 	if s := j.Steps[step].State; s != record.TaskPending && s != record.TaskStarted {

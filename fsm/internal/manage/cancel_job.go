@@ -9,11 +9,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CancelJob ends a job: nothing of it starts any more, and the workers that run parts of it are told.
-// Proposed for Client.Cancel.
+// CancelJob ends a job as CANCELED: none of its tasks starts any more, and the leases of running
+// ones are revoked. It implements sdk.Client.Cancel.
 //
 // Refusals: NOT_FOUND.
-// Again, or on an ended job: answers the job's state and changes nothing.
+//
+// If repeated, or if the job has ended: it returns the job's state and changes nothing.
 func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {

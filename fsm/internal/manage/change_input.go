@@ -17,12 +17,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// ChangeInput gives a job that has not ended another input, or one of its tasks that waits. Attempts that begin later get it; what is done stays as
-// it is. Proposed for Client.ChangeInput.
+// ChangeInput replaces the input of an unfinished job, or of one of its tasks that is not running.
+// Later attempts get the new input, and finished steps keep their results. It implements
+// sdk.Client.ChangeInput.
 //
-// Refusals: NOT_FOUND (the job, the step, a blob), TOO_LARGE, INVALID (the step is no plain task), CONFLICT (it has ended; the step runs, or goes over
-// the input as a list, or would be undone with another input than it had).
-// Again: answers the job's state.
+// Refusals: NOT_FOUND (the job, the step or a blob), TOO_LARGE, INVALID (the step is not a single
+// task), CONFLICT (the job or step has ended, or mayChange refuses for a step that reads the
+// input).
+//
+// If repeated: it sets the same input again and returns the job's state.
 func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	j, r := findJob(t, c.Job, meta.VersionSteer, "changing an input needs")
 	switch {
@@ -48,7 +51,7 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// changeTaskInput gives a task an input in place of what its graph says.
+// changeTaskInput stores an input for one task that overrides the input expression in its graph.
 func changeTaskInput(t *txn.Tx, j *job.Job, name string, input job.Value) *refusal.Refusal {
 	i, r := findStep(j, name)
 	if r != nil {
@@ -71,7 +74,9 @@ func changeTaskInput(t *txn.Tx, j *job.Job, name string, input job.Value) *refus
 	return nil
 }
 
-// mayChange refuses another input for a step that works with the one it has.
+// mayChange refuses to change the input of a step that still depends on its current one: the step
+// is running, has started on the input as a list, waits for a signal whose subject comes from it,
+// or may have to be compensated with it.
 func mayChange(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	s, sp := &j.Steps[i], &j.Plan.Steps[i]
 	begun := s.Attempts+s.Crashes > 0
@@ -102,9 +107,10 @@ func mayChange(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	if t.Since(meta.VersionRerun) && !s.Compensated() {
 		t.FlushGroups(j)
 		began := j.Began(t.SourceFor(j, t), i)
-		if over := !sp.Plain() || sp.Step.Kind == dag.StepJobs; over && began &&
+		if readsList := !sp.Plain() || sp.Step.Kind == dag.StepJobs; readsList && began &&
 			(s.State != record.TaskPending || emptyFoldRan(t, j, i)) && s.State != record.TaskSuccess {
-			// It lost a race, or waits for its turn after a retry; it may still resume.
+			// The step has lost a race or is waiting to resume after a retry, and may still
+			// continue with its list.
 			return refusal.New(refusal.CodeConflict,
 				"step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another",
 				sp.Step.Name, j.ID)
@@ -133,7 +139,8 @@ func emptyFoldRan(t *txn.Tx, j *job.Job, i uint32) bool {
 	return tk != nil && tk.Fence != (record.Fence{})
 }
 
-// changeJobInput replaces the input of a job. Lists of which no item has begun are counted anew, and dates are looked at again.
+// changeJobInput replaces a job's input. Maps and folds over it that have not started an item count
+// their lists again, and steps that wait for a date from it read the date again.
 func changeJobInput(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
 	t.SpendSteps(j)
 	var lists, dates []uint32
@@ -197,11 +204,12 @@ func readsInput(t *txn.Tx, j *job.Job, i uint32) bool {
 	return s.Reads(dag.OpInput)
 }
 
-// resetGroup takes a map or fold of which nothing has begun back to before it was looked at.
+// resetGroup deletes the group of a map or fold that has not started any task, and returns the step
+// to BLOCKED.
 func resetGroup(t *txn.Tx, j *job.Job, i uint32) {
 	g := t.Group(j, i)
 	if t.Since(meta.VersionRerun) {
-		lease.CancelGroup(t, j, i, g, job.CauseNotNeeded) // a fold over an empty list has queued its one node
+		lease.CancelGroup(t, j, i, g, job.CauseNotNeeded) // a fold over an empty list has already queued a task
 		clearGroup(t, j, i)
 	} else {
 		lease.DequeueGroup(t, j, i, g)
@@ -212,8 +220,9 @@ func resetGroup(t *txn.Tx, j *job.Job, i uint32) {
 	j.Touch(i)
 }
 
-// updateDerivedFromInput updates what tasks have derived from an input that has just changed: checkpoints and
-// fairness keys. step names the task whose own input changed; "" stands for the job's input.
+// updateDerivedFromInput updates what tasks have derived from an input that has just changed:
+// checkpoints and fairness keys. step names the task whose own input changed; "" stands for the
+// job's input.
 func updateDerivedFromInput(t *txn.Tx, j *job.Job, step string) {
 	if !t.Since(meta.VersionQueueRules) || j.State.Ended() {
 		return
@@ -237,7 +246,8 @@ func updateDerivedFromInput(t *txn.Tx, j *job.Job, step string) {
 	lease.RestoreQueueDeadlines(t, j, deadlines)
 }
 
-// DropTaskInputs removes the inputs that were set for single tasks in place of the job's input.
+// DropTaskInputs deletes the input overrides of the tasks that would otherwise read the job's
+// input.
 func DropTaskInputs(t *txn.Tx, j *job.Job) {
 	for i := uint32(0); j.InputChanged && int(i) < len(j.Steps); i++ {
 		if key := job.KeyInputOverride(j.ID, i); readsInput(t, j, i) && t.Get(key) != nil {
@@ -246,12 +256,12 @@ func DropTaskInputs(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// MaxForkBytes is the maximum size in bytes of the input and results that a fork takes over. Each of
-// its steps reads them.
+// MaxForkBytes limits the total size of the input and results that a forked job copies from the
+// original, because each of its steps reads them.
 const MaxForkBytes = 4 << 20
 
-// forkInput returns the new input of a forked job, whose stored input also holds the results that
-// it has taken over (dag.Graph.Fork). Only the member with the original input is replaced.
+// forkInput returns the new stored input of a forked job. That document holds both the job's input
+// and the results copied from the original job (dag.Graph.Fork); only the input is replaced.
 func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refusal) {
 	src := t.SourceFor(j, t)
 	stored, err := job.ReadAll(src.Value(j.InputOf(t, j.ID)))

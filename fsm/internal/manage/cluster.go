@@ -12,10 +12,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// InitCluster names the cluster. Proposed by the first leader before anything else, so that a node can
-// never join, or replay the log of, another cluster.
+// InitCluster sets the cluster's ID. The first leader proposes it before any other work, so that a
+// node can never join another cluster or replay its log.
 //
-// Refusals: INVALID, CONFLICT (it has another name).
+// Refusals: INVALID, CONFLICT (the cluster has another ID).
 func InitCluster(t *txn.Tx, c *fsmpb.InitCluster) txn.Answer {
 	if len(c.Id) != 16 {
 		return txn.Reject(refusal.CodeInvalid, "a cluster id has 16 bytes")
@@ -28,8 +28,9 @@ func InitCluster(t *txn.Tx, c *fsmpb.InitCluster) txn.Answer {
 	return txn.Answer{}
 }
 
-// FinishUpgrade raises the version of the cluster. One that it has, or had, changes nothing. A program that does not know the
-// version stops: from here on it would do something else than the others.
+// FinishUpgrade raises the cluster's version. A version at or below the current one changes
+// nothing. A binary that does not know the version stops, because it would apply later entries
+// differently from the other replicas.
 func FinishUpgrade(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
 	meta.CheckVersion(c.Version)
 	before := t.M.State.Version
@@ -43,11 +44,13 @@ func FinishUpgrade(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
 	return txn.Answer{}
 }
 
-// HashState makes every replica hash its state at this index; Apply does it when the entry is committed.
+// HashState asks every replica to hash its state at this index. The command itself does nothing:
+// kernel.Machine.Apply computes the hash after it has committed the entry.
 func HashState(*txn.Tx, *fsmpb.HashState) txn.Answer { return txn.Answer{} }
 
-// Repair recomputes job counters that are known to be wrong. Up to version 4 a schedule could end a
-// job twice. It reads every job, and must not be called while a job changes its state.
+// Repair recomputes the job counters after they were found to be wrong, which can happen because a
+// schedule could end a job twice below VersionEndOnce. It reads every job, and must not be called
+// in the middle of a job's state change.
 func Repair(t *txn.Tx) {
 	t.NeedsRepair = false
 	recount(t)
@@ -63,9 +66,12 @@ func CountersWrapped(t *txn.Tx) bool {
 	})
 }
 
-// recount counts the jobs of all queues, and the unfinished steps of all tasks, anew. At version 1 a job that ended as it began, such as a
-// map over an empty list alone, was counted twice, and counts below zero say that a queue is full. It reads every job once, a second for
-// some hundred thousand, when the cluster leaves that version.
+// recount recomputes each queue's usage and each task kind's number of unfinished steps. It reads
+// every job, which takes about a second for a few hundred thousand.
+//
+// It runs on the upgrade to VersionExactCounts. Below that version, a job that ended as soon as it
+// started, such as a single map over an empty list, was counted as ended twice. A counter then
+// wrapped below zero and made its queue look full.
 func recount(t *txn.Tx) {
 	t.M.Names.ResetUsage()
 	count := func(j *job.Job) {

@@ -6,8 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// findJob returns the job of a command that exists from a version gate on, or the command's
-// rejection. subject is that of txn.RequireVersion.
+// findJob returns the job that a command names. It refuses the command if the cluster is below the
+// version in gate or the job does not exist. subject is passed to txn.RequireVersion.
 func findJob(t *txn.Tx, id []byte, gate uint32, subject string) (*job.Job, *refusal.Refusal) {
 	j := t.Lookup(id)
 	if r := txn.RequireVersion(t, gate, subject); r != nil {
@@ -28,7 +28,8 @@ func findStep(j *job.Job, name string) (uint32, *refusal.Refusal) {
 	return uint32(id), nil
 }
 
-// groupIsNew reports whether nothing of a map or fold has begun.
+// groupIsNew reports whether a map or fold has not started any item yet. It is true for a plain
+// step. Precondition: a map or fold has its group.
 func groupIsNew(t *txn.Tx, j *job.Job, i uint32) bool {
 	if j.Plan.Steps[i].Plain() {
 		return true

@@ -11,10 +11,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// PauseJob pauses a job, now or before a step of it, or lets it go on. Proposed for Client.Pause, Hold and Resume.
+// PauseJob pauses a job, now or before one of its steps, or resumes it. Resuming a job that is not
+// paused cancels its requests to pause before steps. It implements Pause, PauseBefore and Resume of
+// sdk.Client.
 //
-// Refusals: NOT_FOUND (the job, or the step), CONFLICT (it has ended, or the step has begun), INVALID.
-// Again: answers the job's state and changes nothing. To resume a job that is not paused takes back before which steps it was to be.
+// Refusals: NOT_FOUND (the job or the step), CONFLICT (the job has ended, or the step has started),
+// INVALID.
+//
+// If repeated: it returns the job's state. Pausing a paused job changes nothing.
 func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
 	j, r := findJob(t, c.Job, meta.VersionSteer, "pausing a job needs")
 	switch {
@@ -41,6 +45,8 @@ func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
+// pauseBefore arranges for a job to pause before the step c.Before starts. If that step is already
+// queued but has never been leased, the job pauses at once.
 func pauseBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
 	i, r := findStep(j, c.Before)
 	if r != nil {
@@ -69,7 +75,8 @@ func pauseBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
 	return refusal.New(refusal.CodeConflict, "step %s of job %s has already started: `fanfold job pause` stops the job before its next steps", c.Before, j.ID)
 }
 
-// resume puts them back, in the places that they had.
+// resume resumes a paused job. Its tasks return to their positions in their lanes, its timeout
+// continues, and the wait timeouts and steps that the pause has postponed take effect.
 func resume(t *txn.Tx, j *job.Job) {
 	h := j.HaltOf(t)
 	j.State, j.Dirty = record.JobRunning, true
@@ -83,7 +90,7 @@ func resume(t *txn.Tx, j *job.Job) {
 		workflow.DropPauseState(t, j)
 	}
 	lease.EnqueueJob(t, j)
-	if j.Left == 0 { // it was about to start itself anew
+	if j.Left == 0 { // the job was about to continue as new
 		t.DeferToNextEntry(j)
 	}
 	for _, i := range h.Late {

@@ -11,12 +11,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// BindJob pins a job, its children and its compensation to a version of their tasks, or to none.
-// Running tasks finish where they are; all others go to workers of that version. Proposed for
-// Client.Bind and Client.Roll.
+// BindJob pins a job, its descendants and its compensation job to a worker version, or unpins them
+// if the version is empty. Running tasks finish where they are; all others go to workers of that
+// version. It implements Bind and Roll of sdk.Client.
 //
-// Refusals: NOT_FOUND, CONFLICT (it has succeeded and awaits no compensation), INVALID, TOO_LARGE (versions).
-// Again: answers the job's state and changes nothing.
+// Refusals: NOT_FOUND, CONFLICT (the job has succeeded and awaits no compensation), INVALID,
+// TOO_LARGE (too many pinned versions).
+//
+// If repeated: it returns the job's state and changes nothing.
 func BindJob(t *txn.Tx, c *fsmpb.BindJob) txn.Answer {
 	j, r := findJob(t, c.Job, meta.VersionSteer, "pinning jobs to a worker version needs")
 	switch {
@@ -45,26 +47,26 @@ func repin(t *txn.Tx, j *job.Job, version string) {
 		j.SetOption(job.OptionVersion, version)
 		return
 	}
-	waits := j.State != record.JobPaused // else it is in no lane
+	inLanes := j.State != record.JobPaused // a paused job has no tasks in lanes
 	deadlines := lease.QueueDeadlines(t, j)
-	if waits {
+	if inLanes {
 		lease.DequeueJob(t, j)
 	}
 	lease.Unpin(t, j)
 	j.SetOption(job.OptionVersion, version)
 	lease.Pin(t, j)
-	if waits {
+	if inLanes {
 		lease.EnqueueJob(t, j)
 	}
 	lease.RestoreQueueDeadlines(t, j, deadlines)
 }
 
-// pinDescendants pins the compensation job and the children of j, from a place on, to j's version, and
-// so on downward. Ended jobs are included because they may be retried or compensated later. What
-// exceeds the entry's budget continues by a timer.
+// pinDescendants recursively pins j's compensation job and children to j's version, starting at the
+// step and item in from. Ended jobs are included because they may be retried or compensated later.
+// When the entry's budget is spent, a timer continues the work.
 func pinDescendants(t *txn.Tx, j *job.Job, from record.TaskRef) {
 	version := j.Opts.GetVersion()
-	follow := func(c *job.Job) {
+	pin := func(c *job.Job) {
 		if c == nil || lease.MayPin(t, c.Namespace, version) != nil {
 			return
 		}
@@ -73,24 +75,24 @@ func pinDescendants(t *txn.Tx, j *job.Job, from record.TaskRef) {
 		pinDescendants(t, c, c.Ref(0))
 	}
 	if from == j.Ref(0) {
-		follow(workflow.CompensationOf(t, j))
+		pin(workflow.CompensationOf(t, j))
 	}
 	if !j.Plan.Graph.Parental() {
 		return
 	}
-	first := true // always handled, so that every timer makes progress
+	first := true // the first child is always handled, so that every timer makes progress
 	workflow.EachChild(t, from, func(at record.TaskRef) bool {
 		if !first && t.Spent() {
 			t.SetTimerSoon(record.DutyBind, at)
 			return false
 		}
 		first = false
-		follow(workflow.Child(t, at))
+		pin(workflow.Child(t, at))
 		return true
 	})
 }
 
-// FirePin continues to pin the children of a job.
+// FirePin continues a pinDescendants that ran out of budget.
 func FirePin(t *txn.Tx, from record.TaskRef) {
 	if j := t.Job(from.Job); j != nil {
 		pinDescendants(t, j, from)

@@ -11,10 +11,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// PurgeJob removes an ended job with its results and blobs. Proposed for Client.Purge; a timer does
-// the same when the job's retention is over.
+// PurgeJob deletes an ended job with its results and blobs, before its retention ends. It
+// implements sdk.Client.Purge.
 //
-// Refusals: NOT_FOUND, NOT_ENDED, CONFLICT (it is a child that its parent may still compensate).
+// Refusals: NOT_FOUND, NOT_ENDED, CONFLICT (the job is a child that its parent may still
+// compensate).
 func PurgeJob(t *txn.Tx, c *fsmpb.PurgeJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	switch {
@@ -44,7 +45,8 @@ func mayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
 		"job %s is a child of job %s, which may still compensate it: wait until the parent has succeeded, or purge the parent first", j.ID, p.ID)
 }
 
-// Purge removes an ended job. Precondition: its purge timer is gone.
+// Purge deletes an ended job and all of its data. Precondition: its purge timer has fired or was
+// cleared.
 func Purge(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
 	t.M.Hooks.JobPurged(t, j)
@@ -63,14 +65,16 @@ func Purge(t *txn.Tx, j *job.Job) {
 	t.M.Hooks.EndUndone(t, j)
 	t.Del(record.KeyJob(j.ID))
 	t.Unrefer(j.Graph)
-	payload.CloseLists(t, j) // a job of the same id may come again, with another input
+	// A new job may reuse the ID with another input, and must not find the cached lists.
+	payload.CloseLists(t, j)
 	j.Purged = true
 	t.M.State.JobsPurged++
 	t.MarkChanged(j)
 }
 
-// FirePurge purges a job whose retention has ended, unless it is still needed. A job that was
-// ended twice has left a second timer, which may meet the job too early, or another job with its ID.
+// FirePurge purges a job whose retention has ended, or checks again later if the job is still
+// needed. It ignores a stray timer: a job that ended twice below VersionEndOnce has left a second
+// one, which may fire too early or for a new job with the same ID.
 func FirePurge(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	switch {
@@ -108,8 +112,8 @@ func StillNeeded(t *txn.Tx, j *job.Job) bool {
 	if workflow.Compensating(t, j) {
 		return true
 	}
-	if of := t.Lookup(j.Opts.UndoOf); of != nil {
-		return j.State != record.JobSuccess && workflow.CompensationOf(t, of) == j
+	if compensated := t.Lookup(j.Opts.UndoOf); compensated != nil {
+		return j.State != record.JobSuccess && workflow.CompensationOf(t, compensated) == j
 	}
 	return neededByParent(t, j)
 }
@@ -121,7 +125,9 @@ func neededByParent(t *txn.Tx, c *job.Job) bool {
 		return false
 	}
 	t.Spend(3 * txn.KeyCost)
-	if p.Plan.Steps[at.Step].Opts.Detached { // a paused parent has yet to collect the result
+	// A detached child is needed only until its result is collected, which a paused parent
+	// postpones.
+	if p.Plan.Steps[at.Step].Opts.Detached {
 		return p.Steps[at.Step].State == record.TaskWaiting
 	}
 	return p.State != record.JobSuccess || workflow.Compensating(t, p) || neededByParent(t, p)

@@ -52,15 +52,16 @@ func MayRetryAlone(t ancestry, j *job.Job) *refusal.Refusal {
 	return nil
 }
 
-// ancestry reads the ancestors of a job, so that a retry and its dry run share one rule.
+// ancestry reads the ancestors of a job. It lets RetryJob and its dry run, which reads committed
+// state, share MayRetryAlone.
 type ancestry interface {
 	job.Reader
 	AttachedParent(child *job.Job) *job.Job
 	History(j *job.Job) []dag.StepHistory
 }
 
-// StoredAncestry is the ancestry outside an entry. It must not touch Apply's caches, so its jobs
-// have plans of their own, without queues and task kinds.
+// StoredAncestry implements ancestry on committed state, for readers outside Apply. It must not
+// touch Apply's caches, so it builds a partial plan for each job, without queues and task kinds.
 type StoredAncestry struct {
 	job.Reader
 	Graphs *txn.GraphCache
@@ -85,7 +86,7 @@ func (s StoredAncestry) AttachedParent(child *job.Job) *job.Job {
 
 func (s StoredAncestry) History(j *job.Job) []dag.StepHistory { return j.History(s, j.Plan.Graph) }
 
-// liveAncestry is the ancestry within an entry.
+// liveAncestry implements ancestry within a transaction.
 type liveAncestry struct{ *txn.Tx }
 
 func (a liveAncestry) AttachedParent(child *job.Job) *job.Job {

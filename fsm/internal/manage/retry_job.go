@@ -12,12 +12,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RetryJob runs a failed or canceled job again. dag.Graph.Rerun decides which steps are kept; the
-// others get fresh attempts. Proposed for Client.Retry.
+// RetryJob runs a failed or canceled job again. dag.Graph.Rerun decides which steps keep their
+// results; the others get fresh attempts. It implements sdk.Client.Retry.
 //
-// Refusals: NOT_FOUND, NOT_ENDED (it is running), CONFLICT (it has succeeded, is being compensated,
-// or is a child job that only its parent can retry), TYPE_MISMATCH (its tasks are now in use with
-// other types), EXISTS (another job now has its unique key).
+// Refusals: NOT_FOUND, NOT_ENDED (the job is running), CONFLICT (it has succeeded, is being
+// compensated, or is a child job that only its parent can retry), TYPE_MISMATCH (its tasks are in
+// use with other types), EXISTS (another job holds its unique key).
 func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
@@ -36,8 +36,9 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// Reopen runs an ended job again. A parent calls it for a child job, which may have succeeded if
-// the parent has compensated it since (Compensated).
+// Reopen returns an ended job to RUNNING and starts its next round. A parent also calls it for a
+// child job, which may even have succeeded if the parent has compensated it since
+// (workflow.Compensated).
 func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	if r := submit.CheckKinds(t, j.Plan.Graph, j.Namespace); r != nil {
 		return r
@@ -66,16 +67,17 @@ func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	t.MarkChanged(j)
 	t.M.Hooks.JobReopened(t, j)
 	workflow.Start(t, j)
-	if !t.Since(meta.VersionRerun) && j.State != record.JobFailure { // else it has failed again at once
+	// Keep the failure if the job has failed again at once.
+	if !t.Since(meta.VersionRerun) && j.State != record.JobFailure {
 		j.Failed, j.FailedAt = false, record.TaskRef{}
 	}
 	return nil
 }
 
-// retryNow ends the backoff of a job's tasks in RETRY, as their timers would. Attempts are counted
-// as usual, and limits still apply. It is StartJob with the flag retries.
+// retryNow implements StartJob with Retries set. It ends the backoff of the job's tasks in RETRY,
+// as their timers would. Attempts are counted as usual, and limits still apply.
 //
-// Again: tasks that have failed once more in between are retried once more.
+// If repeated: tasks that have failed again in between are retried again.
 func retryNow(t *txn.Tx, j *job.Job) txn.Answer {
 	a := txn.Answer{Job: j.ID, State: j.State}
 	if j.State.Ended() {

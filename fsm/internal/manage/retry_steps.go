@@ -39,8 +39,8 @@ func rerun(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// forgetFailure clears what ended the job. A map that stopped below VersionRerun learns here which
-// item failed it.
+// forgetFailure clears the failure that ended a job. If an item failed its map, it first records
+// that item in the group, because groups did not store it below VersionRerun.
 func forgetFailure(t *txn.Tx, j *job.Job) {
 	if !j.Failed {
 		return
@@ -53,17 +53,18 @@ func forgetFailure(t *txn.Tx, j *job.Job) {
 	j.Failed, j.FailedAt = false, record.TaskRef{}
 }
 
-// rerunStep makes a step BLOCKED, with as much of its past as the action keeps.
+// rerunStep returns a step to BLOCKED for a retry. action decides whether the step resumes with its
+// partial results or starts clean.
 func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.StepHistory) {
 	s, sp, ref := &j.Steps[i], &j.Plan.Steps[i], j.Ref(i)
 	if h.Began && s.DelayDue == 0 && sp.Opts.DelayMS > 0 {
-		s.DelayDue = t.Now // it elapsed before due times were stored
+		s.DelayDue = t.Now // the delay passed below VersionRerun, which did not store DelayDue
 	}
 	if h.Began && len(sp.Step.When) > 0 && !h.NotTaken {
-		s.Marks |= job.MarkTaken // likewise
+		s.Marks |= job.MarkTaken // the conditions held below VersionRerun, which did not store marks
 	}
 	if key := record.KeyAttempt(ref, job.StepErrorNumber); j.Plan.Graph.Races() && t.Get(key) != nil {
-		t.Del(key) // a race went on without this step
+		t.Del(key) // the error of a failure that a race has tolerated
 	}
 	switch {
 	case action != dag.RerunResume:
@@ -71,7 +72,9 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 		if action == dag.RerunReset {
 			s.Marks, s.DelayDue = 0, 0
 		}
-	case h.Succeeded: // compensated child jobs run again in place and deliver a new result
+	// The step's child jobs were compensated. They run again under the same IDs and deliver a new
+	// result.
+	case h.Succeeded:
 		j.Bytes -= job.DecodeResult(j.ResultOf(t, ref)).Value.Size()
 		payload.DropResult(t, j, ref)
 	case h.Began && workflow.IsStreamingFold(t, j, i) && (s.Marked(job.MarkMissedItems) || s.State == record.TaskSkipped):
@@ -104,8 +107,8 @@ func startClean(t *txn.Tx, j *job.Job, i uint32, h dag.StepHistory) {
 	s.Marks &^= job.MarkBegan
 }
 
-// clearGroup removes a map or fold with the attempts and checkpoints of its tasks. What an
-// operator has set for it (SetMap) waits for its next group.
+// clearGroup deletes the group of a map or fold, with the results, attempts and checkpoints of its
+// tasks. Settings from SetMap are saved for the step's next group.
 func clearGroup(t *txn.Tx, j *job.Job, i uint32) {
 	g := t.Group(j, i)
 	if g == nil {
@@ -131,7 +134,7 @@ func clearStep(t *txn.Tx, j *job.Job, i uint32) {
 	}
 	t.EachTask(j.ID, i, func(ref record.TaskRef, _ *job.Task) { t.DropTask(ref) })
 	dropStepPart(t, j, i, record.PartNode)
-	t.Group(j, i) // allocates j.groups
+	t.Group(j, i) // allocates j.Groups
 	j.Groups[i] = nil
 	t.Del(record.KeyGroup(j.ID, i))
 	t.M.Lists.Delete(j.Ref(i))
@@ -150,8 +153,9 @@ func dropStepPart(t *txn.Tx, j *job.Job, i uint32, part byte) {
 	})
 }
 
-// adoptCompensation moves such a compensation into the marks of its steps. It has already counted
-// their new idempotency keys, which starting clean is about to do again.
+// adoptCompensation converts a compensation that finished below VersionRerun into marks on the
+// compensated steps. That compensation has already advanced the steps' idempotency keys, so its
+// counts are decremented, because startClean is about to advance the keys again.
 func adoptCompensation(t *txn.Tx, j *job.Job, history []dag.StepHistory) {
 	u := job.ReadCompensation(t, j.ID)
 	if u == nil || u.Marked || u.State != job.CompensationDone {

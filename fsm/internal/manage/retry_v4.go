@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// This file is what a retry does below VersionRerun. It keeps results that it should not, but old
-// log entries must have the same effect in every later binary.
+// This file implements retries below VersionRerun. It wrongly keeps some results, but must not be
+// fixed: old log entries must have the same effect in every later binary.
 
 // retryV4 restarts the steps of a job that RetryJob has made RUNNING.
 func retryV4(t *txn.Tx, j *job.Job) {
@@ -25,8 +25,8 @@ func retryV4(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// resetStepV4 makes a step that did not succeed BLOCKED. It clears a step that was compensated,
-// and a fold over one.
+// resetStepV4 returns a step that did not succeed to BLOCKED. It also deletes the results of a step
+// that was compensated, and of a fold over such a step.
 func resetStepV4(t *txn.Tx, j *job.Job, i uint32, cleared map[uint32]bool) {
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
 	s.Waiting = 0
@@ -40,7 +40,8 @@ func resetStepV4(t *txn.Tx, j *job.Job, i uint32, cleared map[uint32]bool) {
 		return
 	}
 	j.Left++
-	t.M.Lists.Delete(j.Ref(i)) // its input may change, and a replica without the cache would see that
+	// The step's input may change, and a replica with a cached list must see that like one without.
+	t.M.Lists.Delete(j.Ref(i))
 	if s.State == record.TaskUndone || step.Kind == dag.StepFold && step.Input.Op == dag.OpStep && cleared[uint32(step.Input.StepID())] {
 		cleared[i] = true
 		clearStep(t, j, i)

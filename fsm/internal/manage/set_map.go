@@ -13,10 +13,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SetMap changes how many items of a map may be live, and how many may die. What runs goes on, and who is dead already counts. A job that has
-// failed can be changed before its retry. Proposed for Client.SetMap.
+// SetMap changes a map's parallelism limit, or how many dead items it tolerates. Running items
+// continue, and items that are already dead count against the new tolerance. The map of a failed
+// job can be changed before a retry. It implements sdk.Client.SetMap.
 //
-// Refusals: NOT_FOUND (the job, or the step), CONFLICT (the map has not begun, or is done), INVALID.
+// Refusals: NOT_FOUND (the job or the step), CONFLICT (the map has not started, or is done),
+// INVALID.
 func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
 	j, r := findJob(t, c.Job, meta.VersionSteer, "changing a map needs")
 	switch {
@@ -49,7 +51,7 @@ func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
 	}
 	g.Dirty = true
 	switch {
-	case state.Ended() || state == record.TaskBlocked: // its retry looks at it
+	case state.Ended() || state == record.TaskBlocked: // the settings apply when a retry resumes the map
 	case g.Live >= g.MaxParallel(sp):
 		lease.DequeueGroup(t, j, i, g)
 	default:

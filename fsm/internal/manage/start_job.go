@@ -12,11 +12,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 )
 
-// StartJob begins a job that waits for its start time now, or moves that time. What counts from the start, the job's time limit
-// and how late it may start, moves with it. Proposed for Client.Start.
+// StartJob starts a delayed job now, or changes its start time. The job's timeout and its relative
+// start deadline count from the start time, and move with it. It implements sdk.Client.Start. With
+// Retries set, it calls retryNow instead.
 //
-// Refusals: NOT_FOUND, INVALID (the time), CONFLICT (it has begun, or has to begin earlier).
-// Again: a job that has begun, or ended, is not begun again; the answer is its state.
+// Refusals: NOT_FOUND, INVALID (the time), CONFLICT (a future time for a job that has started, is
+// debounced, or has an earlier start deadline).
+//
+// If repeated: a job that has started or ended is not started again, and its state is returned.
 func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	switch {
@@ -27,7 +30,7 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:
 		return txn.Reject(refusal.CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
 	}
-	at := cmp.Or(c.NotBeforeMs, t.Wall+c.StartInMs) // by the wall clock
+	at := cmp.Or(c.NotBeforeMs, t.Wall+c.StartInMs) // a wall time
 	now := at <= t.Wall
 	if !j.Waits(&t.M.State) {
 		if now {

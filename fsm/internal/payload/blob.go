@@ -11,11 +11,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// PutChunk stores a part of a payload that is too large for one command. Chunks come in order; every
-// one but the last has 256 KiB. An upload that no job claims within an hour is removed.
+// PutChunk stores one chunk of a blob, a payload that is too large for one command. Chunks must
+// arrive in order, and all but the last must have job.ChunkBytes bytes. A blob that no job claims
+// within an hour of its latest chunk is deleted.
 //
-// Refusals: INVALID (id, size, out of order), TOO_LARGE (over 64 MiB in all), CONFLICT (claimed already).
-// Again: the same chunk is accepted and changes nothing.
+// Refusals: INVALID (bad ID, size or order), TOO_LARGE (the blob would exceed job.MaxBlob),
+// CONFLICT (a job has already claimed the blob).
+//
+// If repeated: the same chunk is accepted and changes nothing.
 func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 	if len(c.Blob) != 16 {
 		return txn.Reject(refusal.CodeInvalid, "a blob is named by 16 random bytes")
@@ -54,7 +57,8 @@ func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 	return txn.Answer{}
 }
 
-// Upload stores a document that the machine itself has made, for a job.
+// Upload stores a document that the state machine has built as a blob with the given ID, and
+// returns a reference to it. The blob is not claimed yet.
 func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refusal) {
 	sums := sha256.New()
 	for i := 0; i*job.ChunkBytes < len(doc); i++ {
@@ -69,8 +73,9 @@ func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refu
 	return &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sums.Sum(nil)}}, nil
 }
 
-// NewValue turns a document that the state machine has made into a value for a job, which still has
-// to claim it. A document above MaxInline is uploaded as a blob, and only then is blobID called.
+// NewValue turns a document that the state machine has built into a value for j. The caller must
+// still call Claim. A document above job.MaxInline is uploaded as a blob, and only then is blobID
+// called.
 func NewValue(t *txn.Tx, j *job.Job, doc []byte, blobID func() record.JobID) (job.Value, *refusal.Refusal) {
 	if len(doc) <= job.MaxInline {
 		return job.Value{Inline: doc}, nil
@@ -82,8 +87,9 @@ func NewValue(t *txn.Tx, j *job.Job, doc []byte, blobID func() record.JobID) (jo
 	return CheckValue(t, blob, j.ID)
 }
 
-// CheckValue reads a message's value and refuses what cannot be stored. It changes nothing.
-func CheckValue(t *txn.Tx, p *fsmpb.Value, claim record.JobID) (job.Value, *refusal.Refusal) {
+// CheckValue validates the payload of a command and converts it to a job.Value. A blob must be
+// fully uploaded, and either unclaimed or owned by owner. CheckValue changes nothing.
+func CheckValue(t *txn.Tx, p *fsmpb.Value, owner record.JobID) (job.Value, *refusal.Refusal) {
 	ref := p.GetBlob()
 	if ref == nil {
 		if len(p.GetInline()) > job.MaxInline {
@@ -109,13 +115,14 @@ func CheckValue(t *txn.Tx, p *fsmpb.Value, claim record.JobID) (job.Value, *refu
 	case b.Size != ref.Size || b.Sum() != v.Blob.Sum:
 		return job.Value{}, refusal.New(refusal.CodeInvalid,
 			"blob %x has %d bytes and another content than named: upload it again under a new id", ref.Id, b.Size)
-	case !b.Owner.IsZero() && b.Owner != claim:
+	case !b.Owner.IsZero() && b.Owner != owner:
 		return job.Value{}, refusal.New(refusal.CodeConflict, "blob %x belongs to another job: upload the payload under a new id", ref.Id)
 	}
 	return v, nil
 }
 
-// Claim ties a checked value's blob to the job, which frees it in the end.
+// Claim makes j the owner of v's blob, if v is one. The blob then lives until the job deletes it.
+// Precondition: CheckValue has accepted v.
 func Claim(t *txn.Tx, v job.Value, j *job.Job) {
 	if v.Blob == nil {
 		return
@@ -133,7 +140,7 @@ func Claim(t *txn.Tx, v job.Value, j *job.Job) {
 	j.Dirty = true
 }
 
-// DropBlob removes a blob and its chunks.
+// DropBlob deletes a blob and its chunks, if it exists.
 func DropBlob(t *txn.Tx, id record.BlobID) {
 	raw := t.Get(record.KeyBlob(id))
 	if raw == nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// ConditionHolds evaluates a condition, by its frozen value if there is one.
+// ConditionHolds evaluates a condition of a step. If FreezeDecisions has stored the value that the
+// condition tests, it uses that value instead of the current one.
 func ConditionHolds(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
 	t.FlushGroups(j)
 	t.Spend(txn.KeyCost)
@@ -18,7 +19,9 @@ func ConditionHolds(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
 	return c.Holds(t.SourceFor(j, t))
 }
 
-// FreezeDecisions stores the values that have decided something, before the input changes.
+// FreezeDecisions stores the values that the job's conditions have tested so far. It is called
+// before the job's input changes, so that the remaining steps of a branch decide as the earlier
+// ones did.
 func FreezeDecisions(t *txn.Tx, j *job.Job) {
 	if !j.Plan.Graph.Chooses() {
 		return
@@ -31,7 +34,7 @@ func FreezeDecisions(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// ThawDecisions removes the frozen values of the decisions that a retry makes again.
+// ThawDecisions deletes the frozen values of the conditions that a retry evaluates again.
 func ThawDecisions(t *txn.Tx, j *job.Job, history []dag.StepHistory, actions []dag.RerunAction) {
 	if !j.InputChanged {
 		return

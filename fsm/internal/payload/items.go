@@ -10,14 +10,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Items of a step that is a job for each of them. The feature of such jobs begins them, and what they return lies under the step until it is done.
+// A step of kind dag.StepJobs runs one child job for each item of its input list. Package children
+// starts those jobs. Their results are stored under the step, with shard numbers from 1, until
+// TakeItems joins them into the step's result.
 
-// CountItems counts the list of a step.
+// CountItems returns the length of the input list of step i.
 func CountItems(t *txn.Tx, j *job.Job, i uint32) (uint64, error) {
 	return Count(t, j, &j.Plan.Steps[i].Step.Input)
 }
 
-// ItemAt reads an item of it, and says where the next one is.
+// ItemAt returns the item at a cursor in the input list of step i, and the cursor of the next item.
+// ok is false at the end of the list.
 func ItemAt(t *txn.Tx, j *job.Job, i uint32, at dag.Cursor) (item []byte, next dag.Cursor, ok bool, err error) {
 	l, err := OpenList(t, j, i)
 	if err != nil {
@@ -28,10 +31,10 @@ func ItemAt(t *txn.Tx, j *job.Job, i uint32, at dag.Cursor) (item []byte, next d
 	return item, next, ok, err
 }
 
-// HasItem reports whether an item has its result.
+// HasItem reports whether the result of an item is stored.
 func HasItem(t *txn.Tx, ref record.TaskRef) bool { return t.Get(record.KeyResult(ref)) != nil }
 
-// StoreItem stores it.
+// StoreItem stores doc as the result of an item.
 func StoreItem(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) *refusal.Refusal {
 	v, r := StoreDocument(t, j, ref, doc)
 	if r != nil {
@@ -42,10 +45,12 @@ func StoreItem(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) *refusal.R
 	return nil
 }
 
-// ErrItemMissing is returned by TakeItems if an item has no result and none may be left out.
+// ErrItemMissing is returned by TakeItems if an item has no result and the step tolerates no failed
+// items.
 var ErrItemMissing = errors.New("an item has no result")
 
-// TakeItems joins the results of all items into one list, and removes them.
+// TakeItems joins the results of the items of step i into one JSON array, and deletes the
+// individual results.
 func TakeItems(t *txn.Tx, j *job.Job, i uint32, total uint64) ([]byte, error) {
 	w := &job.CappedBuffer{Max: job.MaxBlob}
 	if err := job.WriteList(w, t.SourceFor(j, t).Results(i, 1, total)); err != nil {

@@ -9,14 +9,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// OpenList is Source.InputList, kept between the shards of a step so that each reads on where the last one
-// stopped.
+// OpenList returns a reader for the input list of a step. The reader is cached, so that reading
+// each item continues where the previous one ended.
 func OpenList(t *txn.Tx, j *job.Job, step uint32) (*dag.List, error) {
 	key := j.Ref(step)
 	if l := t.M.Lists.Get(key); l != nil {
 		return l, nil
 	}
-	t.FlushGroups(j) // a list of a map's results takes its length from the map's group
+	// If the list is the result of a map, its length is read from that map's group record.
+	t.FlushGroups(j)
 	src := &job.SizedSource{Source: t.SourceFor(j, txn.LiveReader{M: t.M}), Bytes: 2 * job.ChunkBytes}
 	l, err := dag.NewList(src.ListOf(step), src)
 	if err == nil {
@@ -40,9 +41,7 @@ func Count(t *txn.Tx, j *job.Job, e *dag.Expr) (uint64, error) {
 	return n, err
 }
 
-// Documents that the machine itself reads, for the jobs that it makes.
-
-// InputDoc renders the input of a plain step, at most max bytes.
+// InputDoc renders the input of a plain step. It fails if the input exceeds max bytes.
 func InputDoc(t *txn.Tx, j *job.Job, step uint32, max int) ([]byte, error) {
 	t.FlushGroups(j)
 	w := &job.CappedBuffer{Max: max}
@@ -60,45 +59,46 @@ func OutputDoc(t *txn.Tx, j *job.Job) ([]byte, error) {
 	return w.Buf, err
 }
 
-// ResultDoc reads the result of a task that has one.
+// ResultDoc returns the result of a task. Precondition: the task has one.
 func ResultDoc(t *txn.Tx, j *job.Job, ref record.TaskRef) ([]byte, error) {
 	doc, err := job.ReadAll(t.SourceFor(j, t).Value(job.DecodeResult(j.ResultOf(t, ref)).Value))
 	t.Spend(len(doc) / txn.ReadBytesPerCost)
 	return doc, err
 }
 
-// PartitionBy reads a task's fairness key from its input. The steps of a job often share it.
+// PartitionBy reads a task's fairness key from its input, or returns "" if there is none. Steps of
+// a job often have the same input, so the key is memoized for the current entry.
 func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (name string) {
 	e := &sp.Step.Input
-	whole := len(j.Steps) > 1 && (e.Op == dag.OpInput || e.Op == dag.OpStep)
-	most := job.MaxPartitionInput
+	shared := len(j.Steps) > 1 && (e.Op == dag.OpInput || e.Op == dag.OpStep)
+	maxBytes := job.MaxPartitionInput
 	if t.Since(meta.VersionQueueRules) {
-		most, whole = job.MaxBlob, whole && !j.InputChanged // a step may have an input of its own
+		// After a change of input, a step may have an input of its own, so the memo does not apply.
+		maxBytes, shared = job.MaxBlob, shared && !j.InputChanged
 	}
 	key := job.PartitionKey{Op: e.Op, Step: e.StepID(), Pointer: sp.Opts.PartitionBy}
-	if whole {
+	if shared {
 		if name, ok := t.Memo(j).Partitions[key]; ok {
 			return name
 		}
 	}
-	name, read := job.ScalarOf(t.SourceFor(j, t), ref, sp.Opts.PartitionBy, most)
+	name, read := job.ScalarOf(t.SourceFor(j, t), ref, sp.Opts.PartitionBy, maxBytes)
 	t.M.Did.Scanned(read)
 	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
-	if whole {
+	if shared {
 		t.Memo(j).Partitions[key] = name
 	}
 	return name
 }
 
-// ScalarOfInput reads a scalar from the input of a step, as PartitionBy does: "" where none is.
+// ScalarOfInput returns the scalar at a JSON pointer in the input of step i, or "" if there is
+// none.
 func ScalarOfInput(t *txn.Tx, j *job.Job, i uint32, pointer string) string {
 	t.FlushGroups(j)
 	text, read := job.ScalarOf(t.SourceFor(j, t), j.Ref(i), pointer, job.MaxPartitionInput)
 	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
 	return text
 }
-
-// Support for submissions that the state machine keeps and repeats later.
 
 // SubmittedInput returns the input of a submission as a document, whether it is inline or a blob.
 func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
@@ -114,9 +114,10 @@ func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
 	return doc, err == nil
 }
 
-// GrantInput finds a plain step's input: the bytes, when this very call has brought them (the next step of
-// a chain, a task submitted a moment ago), or the key under which they are stored. Neither: the input
-// has to be rendered.
+// GrantInput locates the input of a task that is being granted, without reading the store. doc is
+// the input if it is in memory: in the job's record, or in the write buffer because it was just
+// submitted or returned by the previous step. key is where the input is stored, if it equals a
+// stored value. If both are nil, the input has to be rendered.
 func GrantInput(t *txn.Tx, j *job.Job, ref record.TaskRef) (doc, key []byte) {
 	sp := &j.Plan.Steps[ref.Step]
 	e := &sp.Step.Input

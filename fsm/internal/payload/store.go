@@ -11,9 +11,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SetInput stores the input of a job that has none.
+// SetInput stores a job's input, in the job's own record if job.Job.CanInline allows it.
+// Precondition: the job has no input.
 func SetInput(t *txn.Tx, j *job.Job, v job.Value) {
-	b := job.EncodeValue(v) // a copy: v is a part of the log's entry
+	b := job.EncodeValue(v) // a copy, because v points into the log entry
 	t.Spend(len(b) / txn.WriteBytesPerCost)
 	if !j.CanInline(v, job.MaxInlineInput) {
 		t.Set(record.KeyInput(j.ID), b)
@@ -22,7 +23,7 @@ func SetInput(t *txn.Tx, j *job.Job, v job.Value) {
 	j.Input, j.Dirty = b, true
 }
 
-// SetResult stores the result of a task.
+// SetResult stores a task's result, in the job's own record if job.Job.CanInline allows it.
 func SetResult(t *txn.Tx, j *job.Job, ref record.TaskRef, r job.TaskResult) {
 	b := job.EncodeResult(r)
 	if !j.CanInline(r.Value, job.MaxInlineResult) {
@@ -32,7 +33,8 @@ func SetResult(t *txn.Tx, j *job.Job, ref record.TaskRef, r job.TaskResult) {
 	j.Result, j.Dirty = b, true
 }
 
-// StoreDocument is a document that the machine itself has made, as the result of a task.
+// StoreDocument turns a document that the state machine has built into a value that j owns. The
+// caller then stores the value as the result of task ref.
 func StoreDocument(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) (job.Value, *refusal.Refusal) {
 	v, r := NewValue(t, j, doc, func() record.JobID {
 		return job.DerivedID(t.Wall, "arrived", ref.String(), strconv.Itoa(int(j.Round)))
@@ -45,7 +47,7 @@ func StoreDocument(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) (job.V
 	return v, nil
 }
 
-// DropInput removes the input of a job that is to have another, or none.
+// DropInput deletes a job's input, but not the blob that it may refer to.
 func DropInput(t *txn.Tx, j *job.Job) {
 	if j.Input == nil {
 		t.Del(record.KeyInput(j.ID))
@@ -53,6 +55,7 @@ func DropInput(t *txn.Tx, j *job.Job) {
 	j.Input = nil
 }
 
+// DropResult deletes a task's result, but not the blob that it may refer to.
 func DropResult(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	if j.Result == nil {
 		t.Del(record.KeyResult(ref))
@@ -60,7 +63,7 @@ func DropResult(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	j.Result = nil
 }
 
-// ReplaceInput gives a job another input.
+// ReplaceInput replaces a job's input, deletes the blob of the old one, and updates the job's size.
 func ReplaceInput(t *txn.Tx, j *job.Job, input job.Value) {
 	old := j.InputOf(t, j.ID)
 	if old.Blob != nil && (input.Blob == nil || input.Blob.ID != old.Blob.ID) {
@@ -74,16 +77,18 @@ func ReplaceInput(t *txn.Tx, j *job.Job, input job.Value) {
 	Claim(t, input, j)
 }
 
-// StoreError stores the error of a settled step or item as its result. fence is that of the failed
-// attempt, or has only the entry's index if a child job has failed.
+// StoreError stores an error as the result of a step or item with the option Settled, which turns
+// failures into values. fence is the failed attempt's fencing token; if a child job has failed, it
+// has only the entry's index.
 func StoreError(t *txn.Tx, j *job.Job, ref record.TaskRef, fence record.Fence, e *fsmpb.Error) {
 	v := settledError(e)
 	SetResult(t, j, ref, job.TaskResult{Fence: fence, Dead: true, Value: v})
 	t.Charge(j, v.Size())
 }
 
-// settledError is a dead item of a settled map as a value. encoding/json writes a struct's fields in
-// their order, so every replica writes the same bytes.
+// settledError encodes an error as the JSON value {"error": {"type": ..., "message": ...}}.
+// encoding/json writes a struct's fields in declaration order, so every replica writes the same
+// bytes.
 func settledError(e *fsmpb.Error) job.Value {
 	type errorDoc struct {
 		Type    string `json:"type"`
@@ -96,19 +101,20 @@ func settledError(e *fsmpb.Error) job.Value {
 	return job.Value{Inline: b}
 }
 
-// ReadCheckpoint reads a slot of a task.
+// ReadCheckpoint returns what a task has saved in a slot: its checkpoint in slot 0, or a sub-step
+// in a later one. ok is false if the slot is empty.
 func ReadCheckpoint(t *txn.Tx, ref record.TaskRef, tk *job.Task, slot uint32) (s job.Checkpoint, ok bool) {
 	if slot >= tk.Saves {
 		return s, false
 	}
 	b := t.Get(record.KeySaved(ref, slot))
 	if b == nil {
-		return s, false // only slot 0 may be empty
+		return s, false // of the slots below tk.Saves, only slot 0 can be empty
 	}
 	return job.DecodeCheckpoint(b), true
 }
 
-// DropCheckpoints forgets what a task has saved: it is done.
+// DropCheckpoints deletes a task's checkpoint and sub-steps.
 func DropCheckpoints(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	for n := range tk.Saves {
 		t.Del(record.KeySaved(ref, n))

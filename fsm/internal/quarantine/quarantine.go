@@ -15,18 +15,21 @@ import (
 // A quarantined job is a failed job with a fixed reason. It needs no record or flag of its own, so
 // a node that still runs the previous release can read a state that contains one.
 //
-// The faulty operation was rolled back, so the job's records are usually intact. Then it fails as
-// it would by its timeout, and can be retried. If its records contradict the leases and lanes, or
-// if a part of the quarantine had to be omitted, it is torn down by force (teardown.go) and counts
-// as damaged: running it again from those records could give a wrong result.
+// The faulty operation was rolled back, so the job's records are usually intact. The job then fails
+// as it would on a timeout, and can be retried. If its records contradict the leases and lanes, it
+// is torn down by force (teardown.go). In that case, or if a part of the quarantine had to be
+// omitted, it is marked as damaged and cannot be retried, because its records could lead to a wrong
+// result.
 //
-// These texts are replicated state: changing one needs a new cluster version.
+// The reasons, the error type and the names of the parts are replicated state: changing one needs a
+// new cluster version.
 const (
 	// ErrorInternal is the error type of a quarantined job.
 	ErrorInternal = "fanfold.Internal"
 )
 
-// Parts of a quarantine that can be omitted. Features add theirs through Notifies.
+// The parts of a quarantine, each of which is omitted if it keeps panicking. Features add their own
+// through txn.Tx.Notifies.
 const (
 	partCancel   = "task cancellation"
 	partTeardown = "task cleanup"
@@ -35,8 +38,8 @@ const (
 	partEnd      = "job counters"
 )
 
-// quarantine fails a job, and reports whether it did. A job that has ended keeps its outcome; only
-// leases that it should not have are revoked.
+// quarantine fails a job, and reports whether it did. A job that has already ended keeps its
+// outcome, and only its leftover leases are revoked.
 func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
 	t.Enter(r.Site)
 	j := t.Job(id)
@@ -55,7 +58,7 @@ func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
 		tearDown(t, j)
 	}
 	switch {
-	case j.State.Ended(): // by the end of one of its child jobs
+	case j.State.Ended(): // the end of one of its child jobs has ended it
 	case t.BeginQuarantinePart(id, partEnd):
 		workflow.End(t, j, record.JobFailure)
 	default:
@@ -64,8 +67,8 @@ func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
 	return true
 }
 
-// recordCause stores why the job fails. A job that was about to fail anyway keeps its own error, because
-// a retry goes by the task that has it.
+// recordCause stores why the job fails. An intact job that was already failing keeps its own error,
+// because a retry relies on j.FailedAt.
 func recordCause(t *txn.Tx, j *job.Job, r *txn.RecoveryAction, intact bool) {
 	j.Reason, j.Dirty = job.ReasonQuarantined, true
 	if !intact || len(r.Omit) > 0 {
@@ -85,7 +88,8 @@ func recordCause(t *txn.Tx, j *job.Job, r *txn.RecoveryAction, intact bool) {
 	lease.RecordStepError(t, j.FailedAt, &fsmpb.Error{Type: ErrorInternal, Message: j.Reason})
 }
 
-// forceEnd is End without the counters of task kinds and versions.
+// forceEnd fails a job like workflow.End, but without updating the counters of task kinds and
+// pinned versions. It is used when End itself panics.
 func forceEnd(t *txn.Tx, j *job.Job) {
 	j.State, j.FinishedMS, j.PurgeMS = record.JobFailure, t.Now, t.Now+workflow.RetainFailureMS
 	t.M.State.JobsFailed++
@@ -93,8 +97,8 @@ func forceEnd(t *txn.Tx, j *job.Job) {
 	workflow.NotifyEnded(t, j)
 }
 
-// IsStaleTimer reports whether a timer is one that the records of a quarantined job did not
-// account for. It must not bring a step back to life.
+// IsStaleTimer reports whether a timer belongs to a step of a quarantined job. Such a timer can
+// survive a teardown, and must be ignored so that it does not restart the step.
 func IsStaleTimer(t *txn.Tx, d record.Duty, ref record.TaskRef) bool {
 	if _, owner := t.M.Hooks.DescribeTimer(d); owner != txn.OwnerStep {
 		return false

@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A remedy gets an entry past an operation that panics. The least harmful one is found by trial,
-// with one run of the entry for each step:
+// A recovery action gets an entry past an operation that panics. The least harmful one is found by
+// trying these steps in order, with one run of the entry for each:
 //
 //  1. Quarantine the job that the operation is about, and leave the operation out.
 //  2. If the operation is about no single job, or if that quarantine panics in another job,
@@ -23,46 +23,50 @@ import (
 //     remove the task from its queue.
 //  5. For dispatch, pause the queue.
 //
-// If all of that fails the node stops, and `fanfold debug skip` is what remains.
+// If all of that fails the node stops, and an operator has to use `fanfold debug skip`.
 //
 // The order is part of what an entry does: changing it needs a new cluster version.
 
 const (
-	// maxSuspects limits the jobs that are quarantined for one operation, such as the end of a
-	// session that holds tasks of many broken jobs. suspectsAlone of them are first tried alone.
+	// maxSuspects limits the jobs that are quarantined for one operation, such as closing a session
+	// that holds tasks of many broken jobs. The first suspectsAlone of them are each tried alone.
 	maxSuspects   = 256
 	suspectsAlone = 3
-	// maxActionsPerEntry is after how many faulty operations an entry leaves its remaining timers,
-	// grants and deferrable commands to the next entry, so that other jobs get their turn.
+	// maxActionsPerEntry is the number of faulty operations after which an entry leaves its
+	// remaining timers, grants and deferrable commands to the next entry, so that other jobs get
+	// their turn.
 	maxActionsPerEntry = 8
 )
 
-// Escalate decides what the next run does about f. It returns false if nothing is left to try.
+// Escalate updates r with the next recovery action to try after the panic f in entry e. It returns
+// false if nothing is left to try.
 func Escalate(m *txn.Env, r *txn.Recovery, f *txn.Failure, e *fsmpb.Entry) bool {
-	one := r.Find(f.Op.Site)
+	action := r.Find(f.Op.Site)
 	switch {
 	case f.Op.Phase == txn.PhaseEntry:
 		return false
-	case one != nil:
+	case action != nil:
 	case f.Op.Phase == txn.PhaseGrant && !r.Limited && countActions(r, txn.PhaseGrant) >= maxActionsPerEntry:
 		r.MaxGrants, r.Limited = f.Op.GrantsBefore, true
 		return true
 	default:
-		one = newAction(m, f, e)
-		r.Actions = append(r.Actions, one)
+		action = newAction(m, f, e)
+		r.Actions = append(r.Actions, action)
 	}
-	return escalate(one, f)
+	return escalate(action, f)
 }
 
 func countActions(r *txn.Recovery, p txn.Phase) (n int) {
-	for _, one := range r.Actions {
-		if one.Phase == p {
+	for _, action := range r.Actions {
+		if action.Phase == p {
 			n++
 		}
 	}
 	return n
 }
 
+// newAction returns the initial recovery action for the operation that has panicked, with the job
+// that the operation is about, if any.
 func newAction(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 	r := &txn.RecoveryAction{Site: f.Op.Site, Cause: f, Operation: "dispatch"}
 	switch r.Phase {
@@ -70,7 +74,7 @@ func newAction(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 		c := e.Commands[r.N]
 		r.Operation, r.Subject = txn.DescribeCommand(c)
 		switch c.Kind.(type) {
-		case *fsmpb.Command_SubmitJob: // a job that has this ID already is not at fault
+		case *fsmpb.Command_SubmitJob: // an existing job with this ID is not at fault
 			r.Subject = record.JobID{}
 		case *fsmpb.Command_CloseSession, *fsmpb.Command_SendSignal, *fsmpb.Command_UseLink:
 			r.FindsSuspects = true
@@ -92,6 +96,7 @@ func newAction(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 	return r
 }
 
+// escalate advances r to its next step in the order above. It returns false if there is none.
 func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
 	if r.Exhausted {
 		if r.Pause || r.Phase != txn.PhaseGrant && r.Phase != txn.PhaseChoose {
@@ -137,7 +142,8 @@ func suspectJob(r *txn.RecoveryAction, f *txn.Failure) record.JobID {
 	return f.Op.LastJob
 }
 
-// quarantineFor quarantines the jobs of a remedy, and reports whether its subject was among them.
+// quarantineFor quarantines the jobs of a recovery action, and reports whether r.Subject was one of
+// them.
 func quarantineFor(t *txn.Tx, r *txn.RecoveryAction) (subject bool) {
 	for _, id := range r.Jobs {
 		if quarantine(t, id, r) {
@@ -149,7 +155,8 @@ func quarantineFor(t *txn.Tx, r *txn.RecoveryAction) (subject bool) {
 	return subject
 }
 
-// RecoverCommand applies the remedy of a command. If done is false, the command still runs.
+// RecoverCommand applies the recovery action for a command that has panicked before. If done is
+// false, the caller still runs the command; otherwise a is its answer.
 func RecoverCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.Answer, done bool) {
 	quarantined := quarantineFor(t, r)
 	t.Cost += *txn.EntryBudget / maxActionsPerEntry
@@ -169,7 +176,8 @@ func RecoverCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.A
 	if r.Exhausted {
 		return a, true
 	}
-	// A worker lets go of a revoked lease with its report. Nothing else would free the slot.
+	// A worker's report is what frees the slot of a revoked lease, so a skipped report must still
+	// drop the lease.
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_CompleteTask:
 		a = rejectReport(t, k.CompleteTask.Session, k.CompleteTask.Fence, k.CompleteTask.Task)
@@ -184,7 +192,7 @@ func RecoverCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.A
 	return a, true
 }
 
-// rejectReport answers a report as for any job that has ended.
+// rejectReport drops the lease of a report and refuses the report, as for any job that has ended.
 func rejectReport(t *txn.Tx, session uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) txn.Answer {
 	ref, fence, s, l, _ := worker.FindReported(t, session, f, task)
 	if l == nil {
@@ -194,8 +202,8 @@ func rejectReport(t *txn.Tx, session uint64, f *fsmpb.Fence, task *fsmpb.TaskRef
 	return worker.RejectRevoked(t, ref, fence, l)
 }
 
-// RecoverTimer applies the remedy of a timer, and reports whether the timer
-// still fires.
+// RecoverTimer applies the recovery action for a timer that has panicked before, and reports
+// whether the caller should still fire it.
 func RecoverTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool) {
 	quarantined := quarantineFor(t, r)
 	t.Cost += *txn.EntryBudget / maxActionsPerEntry
@@ -213,7 +221,8 @@ func RecoverTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool
 	return false
 }
 
-// RecoverDispatch applies the remedies of the entry's grants, before any task is granted.
+// RecoverDispatch applies the entry's recovery actions for dispatch and speculative execution. It
+// is called before any task is granted.
 func RecoverDispatch(t *txn.Tx) {
 	if t.Recovery == nil {
 		return

@@ -11,12 +11,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CancelLive trusts a job's records: given a wrong one it panics, or lets a shared counter wrap.
-// The teardown of a damaged job trusts the leases and lanes instead, and removes what is really
-// there. Timers and lane entries that no record points to cannot be found without reading them
-// all. They are dropped when their turn comes (IsStaleTimer, Tx.EnterGrant).
+// workflow.CancelLive trusts a job's records: given a wrong one it panics, or lets a shared counter
+// wrap. The teardown of a damaged job trusts the leases and lanes instead, and removes what is
+// really there. Timers and lane entries that no record points to cannot be found without a full
+// scan, so they are dropped when they come up (IsStaleTimer, txn.Tx.EnterGrant).
 
-// activeGroup returns the group of a map or fold that is under way, or nil.
+// activeGroup returns the group of a map or fold that is PENDING or STARTED, or nil.
 func activeGroup(t *txn.Tx, j *job.Job, step uint32) *job.Group {
 	if s := j.Steps[step].State; s != record.TaskPending && s != record.TaskStarted {
 		return nil
@@ -33,8 +33,8 @@ func eachUnfinished(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRe
 	}
 }
 
-// recordsIntact reports whether the records of an unfinished job agree with each other, and with its
-// leases, lane entries and retry timers.
+// recordsIntact reports whether the records of an unfinished job agree with each other, and with
+// its leases, lane entries and retry timers.
 func recordsIntact(t *txn.Tx, j *job.Job) bool {
 	leases := leasesOf(t, j.ID)
 	ok, started, left := true, 0, uint32(0)
@@ -80,8 +80,8 @@ func leasesOf(t *txn.Tx, id record.JobID) []dispatch.HeldLease {
 	return t.M.ActiveLeases(id)
 }
 
-// revokeAll revokes every lease of a job. With j it records the attempts, from which compensation
-// learns that their tasks may have had an effect.
+// revokeAll revokes every lease of a job. If j is not nil, it also records the attempts, from which
+// compensation learns that their tasks may have had an effect.
 func revokeAll(t *txn.Tx, id record.JobID, j *job.Job) {
 	for _, h := range leasesOf(t, id) {
 		s, l := h.Session, h.Lease
@@ -95,7 +95,8 @@ func revokeAll(t *txn.Tx, id record.JobID, j *job.Job) {
 	}
 }
 
-// tearDown takes every task of a damaged job out of work.
+// tearDown ends every task of a damaged job, and removes its leases, waits, lane entries and
+// timers.
 func tearDown(t *txn.Tx, j *job.Job) {
 	if t.BeginQuarantinePart(j.ID, partLeases) {
 		revokeAll(t, j.ID, j)
@@ -143,7 +144,7 @@ func tearDownStep(t *txn.Tx, j *job.Job, step uint32) {
 	g.Live, g.Held, g.Retry, g.Queued, g.Dirty = 0, 0, 0, false, true
 }
 
-// dropRunnable removes a task or a group from a lane if it is there. Its job may be gone.
+// dropRunnable removes a task or a group from a lane if it is there. Its job need not exist.
 func dropRunnable(t *txn.Tx, at dispatch.LanePlace, ref record.TaskRef) {
 	key := at.Key(ref.Shard)
 	if stored, ok := record.ParseRef(t.Get(key)); !ok || stored != ref {

@@ -15,8 +15,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// AdmitPartition rejects a submission with an invalid fairness key or priority, or one that needs a
-// fairness key when there are too many.
+// AdmitPartition rejects a submission with an invalid fairness key or priority. It also rejects one
+// that uses fairness keys while the cluster already tracks dispatch.MaxPartitions of them.
 func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
 	known := t.M.TrackedPartitions()
 	switch {
@@ -33,26 +33,27 @@ func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal
 	return nil
 }
 
-// usesPartitionBy reports whether tasks of a submission name their partitions themselves.
+// usesPartitionBy reports whether any step of a submission reads its fairness key from its input.
 func usesPartitionBy(t *txn.Tx, c *fsmpb.SubmitJob) bool {
 	sum := sha256.Sum256(c.Graph)
 	g, err := t.Graph(record.GraphHash(sum[:16]), c.Graph)
 	return err == nil && slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Options.PartitionBy != "" })
 }
 
-// CheckTimes refuses limits that make no sense.
+// CheckTimes rejects a submission whose start delay, start deadline or timeout is out of range or
+// contradicts another option.
 func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
-	in := workflow.StartDelayMS(t, o)
+	delayMS := workflow.StartDelayMS(t, o)
 	switch {
 	case o.StartByMs < 0 || o.StartWithinMs < 0 || o.TimeoutMs < 0 || o.StartWithinMs > dag.MaxDurationMS || o.TimeoutMs > dag.MaxDurationMS:
 		return refusal.New(refusal.CodeInvalid, "start_by, start_within and timeout are times from 0 to %d ms", int64(dag.MaxDurationMS))
-	case in < 0 || in > dag.MaxDurationMS:
+	case delayMS < 0 || delayMS > dag.MaxDurationMS:
 		return refusal.New(refusal.CodeInvalid, "start_in is a time from 0 to %d ms", int64(dag.MaxDurationMS))
-	case in > 0 && o.Unique.GetMode() == fsmpb.Unique_DEBOUNCE:
+	case delayMS > 0 && o.Unique.GetMode() == fsmpb.Unique_DEBOUNCE:
 		return refusal.New(refusal.CodeInvalid, "debounce decides when the job starts: leave the start time out")
 	case o.StartByMs > 0 && o.StartWithinMs > 0:
 		return refusal.New(refusal.CodeInvalid, "start_by and start_within are both given: leave one out")
-	case o.StartByMs > 0 && o.StartByMs <= max(t.Wall+in, c.NotBeforeMs):
+	case o.StartByMs > 0 && o.StartByMs <= max(t.Wall+delayMS, c.NotBeforeMs):
 		return refusal.New(refusal.CodeInvalid, t.StoredText(
 			"the job must start by %s, which is in the past or before its start time: give a later deadline",
 			"the job must start by %s, which is over (or before its start time): give a later time, or drop the job"),
@@ -61,7 +62,7 @@ func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Ref
 	return nil
 }
 
-// CheckKinds refuses a graph whose tasks are in use with other types.
+// CheckKinds rejects a graph if one of its tasks is in use with other input or output types.
 func CheckKinds(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
 	job.EachKind(g, func(name, types string) {
 		if r == nil {

@@ -10,7 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// answerDuplicate answers a submission whose id or key is known.
+// answerDuplicate answers a submission whose job ID or idempotency key is already known: with the
+// existing job if it repeats the earlier submission, and otherwise with CONFLICT. It returns false
+// if both are new.
 func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
 	var j *job.Job
 	if !t.M.RecentIDs.IsNew(id) {
@@ -23,7 +25,8 @@ func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb
 		return answerDuplicateID(t, j, hash, c), true
 	}
 	same := j.Graph == hash && j.Namespace == c.Namespace
-	// The input of a debounced job is that of its last submission, and a person may have changed it.
+	// The stored input cannot be compared if ChangeInput or a later debounced submission may have
+	// replaced it.
 	changed := j.InputChanged || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
 	if !same || !changed && !j.InputOf(t, j.ID).Matches(c.Input) {
 		return txn.Reject(refusal.CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
@@ -39,8 +42,8 @@ func answerDuplicateID(t *txn.Tx, j *job.Job, hash record.GraphHash, c *fsmpb.Su
 	return txn.Answer{Job: j.ID, Existing: true, State: j.State}
 }
 
-// wasSubmittedWith compares an input with the first input of a job. Where that is no longer known,
-// the ID alone decides.
+// wasSubmittedWith reports whether input equals the input that a job was first submitted with. It
+// returns true if that input is no longer known.
 func wasSubmittedWith(t *txn.Tx, j *job.Job, input *fsmpb.Value) bool {
 	if j.InputChanged || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE {
 		return true
@@ -53,7 +56,7 @@ func wasSubmittedWith(t *txn.Tx, j *job.Job, input *fsmpb.Value) bool {
 	return j.InputOf(t, j.ID).Matches(input)
 }
 
-// answerDuplicateKey answers a submission whose idempotency key is known.
+// answerDuplicateKey is the part of answerDuplicate that handles idempotency keys.
 func answerDuplicateKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
 	if c.Key == "" {
 		return txn.Answer{}, false
@@ -79,8 +82,9 @@ func answerDuplicateKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (
 	return AnswerExisting(t, k.Job), true
 }
 
-// repeatsKey reports whether a submission repeats the one that stored an idempotency key. Keys from
-// before VersionRepeats have a sum over the whole graph, which the job still knows unless it was purged.
+// repeatsKey reports whether a submission repeats the one that stored an idempotency key. A key
+// from before VersionRepeats has a sum over the graph's hash, so the sum is also tried with the
+// graph of the key's job, unless that job was purged.
 func repeatsKey(t *txn.Tx, k *IdempotencyKey, hash record.GraphHash, c *fsmpb.SubmitJob) bool {
 	name := workflowOf(t, hash, c)
 	if k.Sum == workflow.WorkflowSum(name, c.Input) || k.Sum == submissionSum(hash, c.Input) {
@@ -90,7 +94,8 @@ func repeatsKey(t *txn.Tx, k *IdempotencyKey, hash record.GraphHash, c *fsmpb.Su
 	return j != nil && j.Plan.Graph.Name == name && k.Sum == submissionSum(j.Graph, c.Input)
 }
 
-// AnswerExisting answers a submission with a job that was there before. The job may have been purged since.
+// AnswerExisting answers a submission with an existing job. If that job has been purged, the answer
+// has no state.
 func AnswerExisting(t *txn.Tx, id record.JobID) txn.Answer {
 	a := txn.Answer{Job: id, Existing: true}
 	if j := t.Job(id); j != nil {

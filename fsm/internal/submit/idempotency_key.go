@@ -11,29 +11,30 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The user's idempotency key makes a submission that is repeated, by another process or under another
-// id, the same job: for 24 h from the submission, and for as long as the job runs. After that the key is
-// as good as new.
+// An idempotency key makes a repeated submission return the original job, even if it comes from
+// another process or has another job ID. The key is reserved for 24 hours from the submission, or
+// until the job ends if that is later.
 //
-// The naive way, the key's life being the job's, breaks both ways: a job that is purged after a minute
-// forgets its key in that minute, and one that is kept for a year blocks it for a year. So the key has a
-// record and a timer of its own, and a sum of what was submitted, for the job may be gone before it.
+// The key cannot simply live as long as its job's record: a job that is purged after a minute would
+// forget its key too early, and one that is retained for a year would block it for a year. So the
+// key has its own record and timer. The record includes a hash of the submission, because the job
+// may be purged first.
 
-// KeyTTLMS is how long an idempotency key is remembered, from its submission on: 24 h.
+// KeyTTLMS is how long an idempotency key is reserved after its submission: 24 hours.
 const KeyTTLMS = 24 * 3_600_000
 
-// IdempotencyKey is the record of an idempotency key.
+// IdempotencyKey is the stored record of an idempotency key.
 //
-// Invariant: until is not 0 while the key has its timer; when that has fired, the record stays only
-// while the job runs.
+// Invariant: UntilMS is nonzero exactly while the key has a timer. After the timer has fired, the
+// record exists only while the job is unfinished.
 type IdempotencyKey struct {
 	Job     record.JobID
-	Sum     [16]byte // WorkflowSum, or submissionSum before VersionRepeats
-	UntilMS int64    // unix ms
+	Sum     [16]byte // workflow.WorkflowSum, or submissionSum before VersionRepeats
+	UntilMS int64    // when the timer fires, unix ms
 
 	// From VersionQueueRules on:
 	namespace string
-	ended     record.JobState // how the job ended, once it is purged; 0 stands for success
+	ended     record.JobState // see StoreOutcomeInKey; 0 stands for success
 }
 
 func (k *IdempotencyKey) Encode() []byte {
@@ -61,9 +62,11 @@ func DecodeKey(b []byte) *IdempotencyKey {
 	return k
 }
 
+// KeyHash returns the hash under which an idempotency key is stored.
 func KeyHash(namespace, key string) record.KeyHash { return record.KeyHashOf(namespace, key) }
 
-// submissionSum tells two submissions apart that use the same key.
+// submissionSum returns a hash of a submission's graph and input. Keys store it below
+// VersionRepeats.
 func submissionSum(graph record.GraphHash, input *fsmpb.Value) [16]byte {
 	e := record.NewEncoder(64 + len(input.GetInline()))
 	e.Raw(graph[:])
@@ -79,15 +82,16 @@ func readKey(t *txn.Tx, h record.KeyHash) *IdempotencyKey {
 
 // jobIDReused reports whether the ID in a key now belongs to a job that was created after the key.
 func jobIDReused(t *txn.Tx, k *IdempotencyKey) bool {
-	if k.UntilMS == 0 || !t.Since(meta.VersionReusedIDs) { // without a timer the key lasts as long as its job
+	// A key without a timer is deleted when its job ends, so its job cannot have been purged.
+	if k.UntilMS == 0 || !t.Since(meta.VersionReusedIDs) {
 		return false
 	}
 	j := t.Job(k.Job)
 	return j != nil && j.CreatedMS > k.UntilMS-KeyTTLMS
 }
 
-// RememberKey ties a submission's idempotency key to the job that answered it. Precondition: the key is
-// free.
+// RememberKey stores a submission's idempotency key, if it has one, for the existing job id that
+// has answered the submission. Precondition: the key is not in use.
 func RememberKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) {
 	if c.Key != "" {
 		storeKey(t, c, graph, workflowOf(t, graph, c), id)
@@ -121,7 +125,8 @@ func JobOfKey(t *txn.Tx, namespace, key string) (id record.JobID, ok bool) {
 	return k.Job, true
 }
 
-// FireKeyExpiry ends a key's 24 h.
+// FireKeyExpiry deletes an idempotency key after KeyTTLMS. If the job that was submitted with it is
+// still unfinished, the key stays until FreeExpiredKey.
 func FireKeyExpiry(t *txn.Tx, h record.KeyHash) {
 	k := readKey(t, h)
 	j := t.Job(k.Job)
@@ -133,7 +138,8 @@ func FireKeyExpiry(t *txn.Tx, h record.KeyHash) {
 	t.Set(record.KeyUserKey(h), k.Encode())
 }
 
-// FreeExpiredKey frees the key of a job that ran for longer than the key's 24 h.
+// FreeExpiredKey is called when a job ends. It deletes the job's idempotency key if the key's timer
+// has already fired.
 func FreeExpiredKey(t *txn.Tx, j *job.Job) {
 	if j.Key == "" {
 		return

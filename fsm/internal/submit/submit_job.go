@@ -19,12 +19,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SubmitJob creates a job and makes its first steps runnable. Proposed for Client.Submit.
+// SubmitJob creates a job and starts its first steps. It implements the SDK's Submit methods. If
+// the submission has a unique key, the answer may instead name another job, with Existing set.
 //
-// Refusals: INVALID (id, namespace, key, graph, input), TOO_LARGE, NOT_FOUND (blob), TYPE_MISMATCH,
-// CONFLICT (the id or the key belongs to a job with another workflow or input), EXISTS (a unique key is held
-// and its policy is to reject). With a unique key the answer may be another job: Existing.
-// Again: the same id, or key, with the same workflow and input answers Existing and changes nothing (duplicate.go).
+// Refusals: INVALID (the ID, namespace, key, graph or input), TOO_LARGE, NOT_FOUND (the input's
+// blob), TYPE_MISMATCH, CONFLICT (the ID or idempotency key belongs to a job with another workflow
+// or input), EXISTS (the unique key is held, and its policy is to reject).
+//
+// If repeated: the same ID or idempotency key, with the same workflow and input, is answered with
+// Existing and changes nothing (duplicate.go).
 func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	id, ok := record.JobIDOf(c.Job)
 	if !ok {
@@ -42,7 +45,9 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	}
 	graph, err := t.Graph(hash, c.Graph)
 	if err != nil {
-		if from == txn.FromCluster && !t.Since(meta.VersionWording) { // the text of a rejected plan is stored
+		// The error of a graph that the cluster submits is stored, so old entries must keep their
+		// wording.
+		if from == txn.FromCluster && !t.Since(meta.VersionWording) {
 			err = cmp.Or(dag.Version4Error(c.Graph), err)
 		}
 		return txn.Reject(refusal.CodeInvalid, "the graph cannot be used: %v", err)
@@ -65,7 +70,8 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	if r := resolveDefaults(t, c.Namespace, hash, graph, opts); r != nil {
-		// Callers may keep c to submit it again later, under the defaults of that time.
+		// Restore c afterwards: a caller may keep it and submit it again later, under the defaults
+		// of that time.
 		submittedGraph, submittedOptions := c.Graph, c.Options
 		defer func() { c.Graph, c.Options = submittedGraph, submittedOptions }()
 		c.Options, opts = withJobTimeout(r, c.Options, opts)
@@ -74,7 +80,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		}
 	}
 	plan := t.M.Plans.Get(job.PlanKey{Graph: hash, Namespace: c.Namespace})
-	if plan == nil { // else its names are there
+	if plan == nil { // a cached plan means that the graph's names are registered
 		if r := t.M.CheckNames(c.Namespace, job.QueuesOf(graph), job.KindsOf(graph)); r != nil {
 			return txn.Answer{Refusal: r}
 		}
@@ -88,7 +94,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	if plan == nil {
 		plan = t.M.NewPlan(job.PlanKey{Graph: hash, Namespace: c.Namespace}, graph, c.Graph)
 	}
-	// The job outlives the log entry that c may be a part of (hot.go).
+	// Copy the key and the options: they may point into the log entry, which the job outlives.
 	j := &job.Job{
 		ID: id, Namespace: plan.Namespace, Graph: hash, State: record.JobRunning, CreatedMS: t.Now,
 		NotBefore: c.NotBeforeMs, RetainMS: c.RetainMs, Key: strings.Clone(c.Key), Raw: bytes.Clone(c.Options), Opts: opts,
@@ -118,7 +124,8 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	return txn.Answer{Job: id, State: j.State}
 }
 
-// Resubmit submits a job for the cluster itself. c's input is inline, and may exceed MaxInline.
+// Resubmit submits a job on behalf of the cluster itself. c's input must be inline; if it exceeds
+// job.MaxInline, Resubmit uploads it as a blob.
 func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 	if doc := c.Input.GetInline(); len(doc) > job.MaxInline {
 		var r *refusal.Refusal
@@ -129,19 +136,20 @@ func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 	return SubmitJob(t, c, txn.FromCluster)
 }
 
-// SubmitDerived submits a child or compensation job of another job. The new job has the options o, and
-// inherits version, partition, priority, headers and, unless it is detached, retention.
-func SubmitDerived(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
-	o.Version = of.Opts.GetVersion()
-	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
+// SubmitDerived submits a child job or compensation job for origin. The new job has the options
+// o. It inherits the pinned version, partition, priority and headers of origin, and its retention
+// unless it is a detached child.
+func SubmitDerived(t *txn.Tx, origin *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
+	o.Version = origin.Opts.GetVersion()
+	o.Partition, o.Priority, o.Headers = origin.Opts.GetPartition(), origin.Opts.GetPriority(), origin.Opts.GetHeaders()
 	if t.Since(meta.VersionAnnounce) {
-		o.NoDefaults = of.Opts.GetNoDefaults()
+		o.NoDefaults = origin.Opts.GetNoDefaults()
 	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
 	record.Must(err)
-	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: &fsmpb.Value{Inline: input}, Options: options}
-	if detached := len(o.Parent) > 0 && of.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
-		c.RetainMs = of.RetainMS
+	c := &fsmpb.SubmitJob{Job: id[:], Namespace: origin.Namespace, Graph: graph, Input: &fsmpb.Value{Inline: input}, Options: options}
+	if detached := len(o.Parent) > 0 && origin.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
+		c.RetainMs = origin.RetainMS
 	}
 	if a := Resubmit(t, c); a.Refusal != nil {
 		return a.Refusal

@@ -13,9 +13,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A new job gets the declared defaults of its tasks written into its graph, so later declarations
-// do not affect it. Every job passes through SubmitJob, which covers schedules, webhooks, callbacks
-// and child jobs too.
+// The task defaults that workers have announced are written into the graph of each new job, so
+// later announcements do not affect it. Every job is created by SubmitJob, so this also covers
+// schedules, webhooks, callbacks and child jobs.
 
 // optionTimeout is the field number of JobOptions.timeout_ms.
 const optionTimeout protowire.Number = 12
@@ -33,7 +33,7 @@ func resolveDefaults(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.
 		r = m.Defaults.Get(key)
 	}
 	if r == nil || r.Declarations != d {
-		key.Namespace = strings.Clone(namespace) // it may be a part of a log entry
+		key.Namespace = strings.Clone(namespace) // namespace may point into the log entry
 		r = newResolvedDefaults(key, d, g, opts.NoDefaults)
 		size := 256
 		if r.Graph != nil {

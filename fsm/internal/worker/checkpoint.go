@@ -16,24 +16,27 @@ import (
 const (
 	// MaxCheckpointBytes is the largest checkpoint or sub-step, in bytes.
 	MaxCheckpointBytes = 256 << 10
-	// MaxSavedBytes bounds all that one task has saved, names included, in bytes.
+	// MaxSavedBytes limits the total size of a task's checkpoint and sub-steps, including their
+	// names.
 	MaxSavedBytes = 1 << 20
-	// MaxSubSteps bounds the sub-steps that one task records.
+	// MaxSubSteps limits the number of sub-steps that one task records.
 	MaxSubSteps = 1000
 )
 
-// SaveTask keeps a checkpoint of a running task, so that its next attempt can go on from it, on whatever
-// worker. Slot 0 holds the last checkpoint; the slots after it hold sub-steps by name, each written once.
-// What is saved is dropped when the task succeeds, and kept when it is dead or canceled, for RetryJob.
-// Proposed for sdk.Save and sdk.Once.
+// SaveTask stores a checkpoint or a sub-step of a running task, so that its next attempt can
+// continue from there on any worker. It implements sdk.Save and sdk.Once. Slot 0 holds the latest
+// checkpoint, and each later slot holds one named sub-step, which is written once. The data is
+// deleted when the task succeeds, and kept for RetryJob when it dies or is canceled.
 //
-// The naive way, a key for each name, needs a scan of the store to remove them with the task, and tasks
-// end a thousand to an entry. Numbered slots are removed by their count.
+// Slots are numbered so that they can be deleted by count. Keys by name would need a scan of the
+// store for each finished task, and one entry can finish a thousand tasks.
 //
-// Refusals: STALE, CANCELED, INVALID, as for CompleteTask; TOO_LARGE; CONFLICT (the slot holds another
-// sub-step, or is not the next one: read what is recorded and go on from there).
-// Again: the same sub-step, and a checkpoint that is not newer than the one stored under the same fence,
-// are acknowledged as Duplicate.
+// Refusals: STALE, CANCELED and INVALID as for CompleteTask, TOO_LARGE, CONFLICT (the slot holds
+// another sub-step or is not the next one; the worker should read what is recorded and continue
+// from there).
+//
+// If repeated: an identical sub-step, or a checkpoint that is not newer than the one that the same
+// attempt has stored, is acknowledged as Duplicate.
 func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	ref, fence, _, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	switch {
@@ -81,7 +84,8 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 		return txn.Reject(refusal.CodeTooLarge,
 			"task %s would have saved %d bytes, the limit is %d: store the data elsewhere and save a reference", ref, size, MaxSavedBytes)
 	}
-	lease.CancelOtherAttempt(t, ref, tk, fence) // the next attempt goes on from here: two of them cannot save in turn
+	// Two speculative attempts must not mix their saved data, so the first one to save wins.
+	lease.CancelOtherAttempt(t, ref, tk, fence)
 	tk.Saves, tk.SavedBytes = max(tk.Saves, c.Slot+1), size
 	t.Set(record.KeySaved(ref, c.Slot), s.Encode())
 	t.M.State.Saves++

@@ -13,10 +13,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CompleteItems stores the results of consecutive items of a map that one session was granted together. It does what a CompleteTask for each
-// would, or nothing.
+// CompleteItems stores the results of consecutive map items that were granted to one session as a
+// lease range. It is atomic: it has the effect of one CompleteTask for each item, or none.
 //
-// Refusals: CONFLICT (not all of the leases go on, or a result cannot be stored: report each item by itself), INVALID.
+// Refusals: CONFLICT (one of the leases is no longer valid, or a result is empty or too large; the
+// worker must then report each item separately), INVALID.
 func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 	ref, ok := record.TaskRefOf(c.Task)
 	if !ok || len(c.Results) == 0 {
@@ -46,11 +47,12 @@ func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 	return last
 }
 
+// RejectRange refuses a CompleteItems, and tells the worker to report the items one by one.
 func RejectRange(ref record.TaskRef) txn.Answer {
 	return txn.Reject(refusal.CodeConflict, "the items from %s on cannot be completed together: report them one by one", ref)
 }
 
-// expandItems is the commands that a CompleteItems stands for.
+// expandItems returns the CompleteTask commands that are equivalent to c.
 func expandItems(c *fsmpb.CompleteItems) []*fsmpb.Command {
 	all := make([]*fsmpb.Command, len(c.Results))
 	for i, doc := range c.Results {
@@ -64,7 +66,8 @@ func expandItems(c *fsmpb.CompleteItems) []*fsmpb.Command {
 	return all
 }
 
-// ExpandReports has one command for each task in place of those that report several.
+// ExpandReports replaces each CompleteItems in cmds by one CompleteTask for each item. It does not
+// modify cmds.
 func ExpandReports(cmds []*fsmpb.Command) []*fsmpb.Command {
 	var all []*fsmpb.Command
 	for i, c := range cmds {
@@ -84,7 +87,8 @@ func ExpandReports(cmds []*fsmpb.Command) []*fsmpb.Command {
 	return all
 }
 
-// completeRange ends all items of a stretch with success.
+// completeRange completes all items of a lease range that has not been split. It is the fast path
+// of CompleteItems, and must have the same effect as completing them one by one.
 func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	j, n := t.Job(x.Ref.Job), uint32(x.Len())
 	t.M.RemoveRange(x)
@@ -124,7 +128,8 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// leavesDone counts consecutive leaves of a fold, those of one parent at a time.
+// leavesDone tells a fold that n consecutive leaves have finished, with one call for each parent
+// node.
 func leavesDone(t *txn.Tx, j *job.Job, step uint32, first, n uint64) {
 	fanIn := uint64(j.Plan.Steps[step].Opts.FanIn)
 	for end := first + n; first < end; {

@@ -10,13 +10,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CompleteTask stores the result of an attempt and goes on: the slot is free, what waited for the task
-// is runnable, and both may be leased in this very entry. Proposed when a worker reports success.
+// CompleteTask handles a worker's report of success. It stores the result, frees the slot and
+// starts the steps that waited for the task. The same entry can then grant their tasks, and reuse
+// the slot.
 //
-// Refusals: STALE (the lease is over: another attempt has the task, or had it), CANCELED (the job has
-// ended; the slot is free now), TOO_LARGE, INVALID, NOT_FOUND (blob).
-// Again: the same fence with the same result is acknowledged as Duplicate, for the first reply may
-// have been lost.
+// Refusals: STALE (the lease has ended or timed out), CANCELED (the lease was revoked, usually
+// because the job has ended; its slot is freed), TOO_LARGE, INVALID, NOT_FOUND (the result's blob).
+//
+// If repeated: the same result under the same fencing token is acknowledged as Duplicate, because
+// the first reply may have been lost.
 func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
@@ -32,7 +34,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	j := t.Job(ref.Job)
 	v, r := payload.CheckValue(t, c.Result, ref.Job)
 	if r != nil {
-		// The lease stays: the worker has to say how the attempt ended.
+		// Keep the lease: the worker still has to report an outcome that can be stored.
 		return txn.Answer{Refusal: r}
 	}
 	lease.Drop(t, s, fence, l)
@@ -60,7 +62,8 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// answerLateResult answers a result whose lease is over. It changes nothing but the counters.
+// answerLateResult answers a result whose lease has ended: as Duplicate if the same attempt has
+// already stored the same result, and otherwise as STALE. It changes only counters.
 func answerLateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Value) txn.Answer {
 	j := t.Job(ref.Job)
 	if j == nil {

@@ -12,14 +12,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// When a worker dies, any task that it held may have killed it. Counting a crash against all of
-// them kills the healthy ones along with the culprit, because they are dispatched together again.
+// When a worker dies, any task that it held is a suspect. Counting a crash against all of them
+// would kill the healthy ones along with the culprit, because they are dispatched together again.
 // Running every suspect alone would make recovery from a lost machine take hours.
 //
-// So all of them count a crash and run again as usual, until they have one run left. That run is a
-// trial (dispatch/isolation.go), and a crash is fatal only if it points to one task. The price: a suspect waits
-// up to lease.TrialWaitMS for its trial, and a culprit that is slow to crash, or that did not get its
-// trial in time, kills one worker more than its crash limit.
+// So every suspect counts a crash and runs again as usual, until it is one crash short of its crash
+// limit. Its next run is a trial, a run in isolation on a worker (dispatch/isolation.go), and a
+// crash is fatal only if it can be attributed to one task. The price is that a suspect waits up to
+// lease.TrialWaitMS for its trial, and that a culprit which crashes slowly, or gets no trial in
+// time, kills one more worker than its crash limit allows.
 
 const (
 	// minTrialMS is the shortest time for which a suspect has a worker to itself.
@@ -28,14 +29,14 @@ const (
 	crashBackoffStepMS = 100
 )
 
-// crashBackoff is short, because most suspects are innocent. It spreads them out in time and lets a
-// supervisor restart the worker.
+// crashBackoff is the delay before a suspect runs again. It spreads the suspects out in time and
+// lets a supervisor restart the worker. It is short, because most suspects are innocent.
 var crashBackoff = dag.Retry{FirstMS: 500, CapMS: 2_000, JitterPercent: 80}
 
-// sessionLoss is what the leases of a lost session say about its cause.
+// sessionLoss is what analyzeLoss has concluded about the cause of a lost session.
 type sessionLoss struct {
 	atMS    int64
-	culprit record.Fence // the one attempt that can have caused it; zero: there is none
+	culprit record.Fence // the only attempt that can have caused the loss; zero if there is none
 	trial   record.Fence
 }
 
@@ -45,24 +46,26 @@ func analyzeLoss(t *txn.Tx, s *dispatch.Session, fences []record.Fence) sessionL
 	if len(fences) != 1 && s.Lease(v.trial) == nil {
 		return v
 	}
-	var last []record.Fence
+	var atLimit []record.Fence
 	for _, f := range fences {
 		if l := s.Lease(f); !l.Revoked {
 			t.Op.Focus = l.Ref.Job
 			j := t.Job(l.Ref.Job)
 			if limit := j.CrashLimit(l.Ref); limit > 1 && t.Task(j, l.Ref).Crashes+1 >= limit {
-				last = append(last, f)
+				atLimit = append(atLimit, f)
 			}
 		}
 	}
-	// An earlier suspect that has outlived its trial may only be slower to crash this time.
-	if len(last) == 1 && (len(fences) == 1 || last[0] == v.trial) {
-		v.culprit = last[0]
+	// Blame a task only if it alone is at its crash limit. Another such task, whose trial is over,
+	// may just have taken longer to crash this time.
+	if len(atLimit) == 1 && (len(fences) == 1 || atLimit[0] == v.trial) {
+		v.culprit = atLimit[0]
 	}
 	return v
 }
 
-// retrySuspect decides what becomes of a task whose worker was lost. Precondition: its crash limit is
+// retrySuspect handles a task whose worker was lost. The culprit dies; any other task goes to
+// RETRY, marked for a trial if it is near its crash limit. Precondition: the task's crash limit is
 // above 1.
 func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, v sessionLoss) {
 	t.M.State.Crashes++
@@ -106,7 +109,7 @@ func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 	}
 	delay := crashBackoff.DelayMS(tk.Crashes, jitterSeed(j, ref)) / crashBackoffStepMS * crashBackoffStepMS
 	if f == v.trial {
-		delay = 1 // the prime suspect gets the next empty worker
+		delay = 1 // the task that was on trial gets the next empty worker
 	}
 	lease.DecrementLeased(t, j, ref)
 	lease.EnterRetry(t, j, ref, tk, t.Now+delay)

@@ -16,11 +16,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// FailTask ends an attempt with an error: the task waits for its backoff, or is dead when its attempts
-// are used up. Proposed when a worker reports a failure.
+// FailTask handles a worker's report of failure. The task waits for its backoff, or dies if it has
+// no attempts left or the error is permanent. The report may instead ask to snooze, requeue after a
+// rate limit, or discard the task, none of which counts as an attempt.
 //
-// Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
-// Again: the fence of the attempt that failed last is acknowledged as Duplicate.
+// Refusals: STALE, CANCELED and INVALID as for CompleteTask.
+//
+// If repeated: a report for the attempt that failed last is acknowledged as Duplicate.
 func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
@@ -68,8 +70,8 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
-// failStuck fails an attempt whose handler ignores its timeout. The lease keeps its slot, and its share
-// of concurrency limits, until the worker reports it again.
+// failStuck fails an attempt whose handler ignores its timeout. The lease keeps its slot, and its
+// share of concurrency limits, until the worker reports it again.
 func failStuck(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, c *fsmpb.FailTask) txn.Answer {
 	if l.Revoked {
 		return txn.Answer{Job: ref.Job, Duplicate: true}
@@ -81,7 +83,7 @@ func failStuck(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Sessio
 }
 
 // waitsPastDeadline reports whether a snooze or a rate limit would delay a task's next attempt
-// beyond its retry deadline. It does not apply while another copy of the attempt runs.
+// beyond its retry deadline. It is false while the task has a speculative attempt.
 func waitsPastDeadline(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, c *fsmpb.FailTask) bool {
 	deadline, wait := j.Plan.Steps[ref.Step].Retry.DeadlineMS, min(c.RateLimitedMs, maxPauseMS)
 	if c.Snooze {
@@ -90,16 +92,17 @@ func waitsPastDeadline(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, 
 	return deadline > 0 && wait > 0 && t.Now+wait > tk.FirstLeaseMS+deadline && tk.Speculative.Session == 0 && t.Since(meta.VersionQueueRules)
 }
 
-// failedAttempt says how an attempt failed, and what its function asked for.
+// failedAttempt says how an attempt failed, and what its handler asked for.
 type failedAttempt struct {
 	why       job.AttemptEnd
 	err       *fsmpb.Error
-	permanent bool  // no further attempt
-	discard   bool  // the task is not wanted any more
-	after     int64 // ms before the next attempt; 0 = the policy's
+	permanent bool  // do not retry
+	discard   bool  // discard the task
+	after     int64 // delay of the next attempt in ms; 0 means the retry policy's
 }
 
-// failAttempt charges an attempt whose lease is over, and decides what becomes of its task.
+// failAttempt records a failed attempt whose lease has been dropped or revoked, and then retries,
+// discards or kills its task.
 func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, a failedAttempt) {
 	retry := &j.Plan.Steps[ref.Step].Retry
 	if a.discard || slices.Contains(retry.DiscardOn, a.err.Type) {
@@ -132,6 +135,8 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	lease.EnterRetry(t, j, ref, tk, t.Now+delay)
 }
 
+// answerLateFailure answers a failure whose lease has ended: as Duplicate if it repeats the task's
+// last failure, and otherwise as STALE.
 func answerLateFailure(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
 	if j := t.Job(ref.Job); j != nil {
 		if tk := t.Task(j, ref); tk != nil && tk.Fence == f && (tk.State == record.TaskRetry || tk.State == record.TaskDead) {
@@ -142,13 +147,16 @@ func answerLateFailure(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer
 	return RejectStale(t, ref, f)
 }
 
-// jitterSeed spreads the retries of tasks that failed together; it depends on ids alone.
+// jitterSeed returns the seed for a task's backoff jitter, which spreads out the retries of tasks
+// that failed together. It depends only on the task's reference and the job's round, so all
+// replicas agree.
 func jitterSeed(j *job.Job, ref record.TaskRef) uint64 {
 	return record.BigEndian.Uint64(ref.Job[8:]) ^ uint64(ref.Step)<<40 ^ ref.Shard ^ uint64(j.Round)<<56
 }
 
-// markDead ends a task for good; e was its last attempt's error. A plain step fails its job; an item of a map
-// does so when the map's tolerance is used up, and is a value when the map is settled.
+// markDead handles a task that will not be retried; e is its last error. With the option Settled,
+// the error becomes the result of the step or item. A map continues without the item if it uses
+// RunAll or can tolerate another dead item. Otherwise the step fails.
 func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	if workflow.CancelIfJobFailing(t, j, ref, tk) {
 		return
@@ -194,7 +202,7 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 	continueWithoutItem(t, j, ref, g)
 }
 
-// continueWithoutItem goes on without an item of a map.
+// continueWithoutItem counts a dead or discarded item, and lets the map and its folds continue.
 func continueWithoutItem(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group) {
 	g.Dead++
 	workflow.RemoveLiveTask(t, j, ref, g)
@@ -202,8 +210,10 @@ func continueWithoutItem(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group
 	workflow.FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// discardTask ends a task that is not wanted any more: its job is CANCELED and not among the dead. An item of a
-// map is missing in the results (a settled map has its error), without a charge to the map's tolerance.
+// discardTask cancels a task that its handler or retry policy has discarded. A map continues
+// without the item, which does not count against its tolerance; a Settled map gets the error as the
+// item's result. Any other task ends its job as CANCELED, outside the dead-letter queue, unless a
+// race can do without the step.
 func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	if workflow.CancelIfJobFailing(t, j, ref, tk) {
 		return
@@ -219,7 +229,8 @@ func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsm
 			payload.StoreError(t, j, ref, tk.Fence, e)
 		}
 		payload.DropCheckpoints(t, ref, tk)
-		t.DropTask(ref) // a canceled item would run again when its job is retried
+		// Delete the record, or a retry of the job would run the canceled item again.
+		t.DropTask(ref)
 		g := t.Group(j, ref.Step)
 		g.Discarded++
 		continueWithoutItem(t, j, ref, g)
@@ -247,18 +258,18 @@ func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsm
 	workflow.Abort(t, j, job.CauseFailed, record.JobCanceled)
 }
 
-// truncateError cuts an error to what is stored of it.
+// truncateError returns a copy of e that is cut to the sizes that are stored.
 func truncateError(e *fsmpb.Error) *fsmpb.Error {
 	return &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255),
 		Message: refusal.Truncate(e.GetMessage(), 4<<10), Stack: refusal.Truncate(e.GetStack(), 16<<10)}
 }
 
-// maxPauseMS bounds how long a handler can hold back its kind.
+// maxPauseMS limits how long a handler's report of a rate limit can pause its kind of task.
 const maxPauseMS = 24 * 3_600_000
 
-// requeueRateLimited hands an attempt back because something that it needs is at its own limit (an answer 429):
-// the task keeps its place, nothing is charged, and its kind grants nothing in its partition for a while.
-// Of several such answers the latest end counts.
+// requeueRateLimited requeues a task whose handler has hit an external rate limit, such as an HTTP
+// 429. The task keeps its position, and the attempt does not count. No task of the same kind and
+// partition is granted for ms milliseconds; of several such pauses, the one that ends last applies.
 func requeueRateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence, l *dispatch.Lease, ms int64) {
 	t.M.State.RateLimited++
 	t.M.PauseKind(l.Kind, l.Part, t.Now+min(ms, maxPauseMS, dag.MaxDurationMS))

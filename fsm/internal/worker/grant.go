@@ -13,7 +13,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Granter leases the tasks that the dispatcher chooses.
+// Granter implements dispatch.Granter, where its methods are documented. It leases the tasks that
+// the dispatcher chooses.
 type Granter struct{ *txn.Tx }
 
 // maxGrants limits the grants of one entry. The rest follow in the next.
@@ -62,19 +63,21 @@ func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []w
 	return items
 }
 
+// grantTask leases the task at the head of a lane to a slot of g, and adds the grant to the entry's
+// result. If the head is a group, it leases the group's next task.
 func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *dispatch.SlotGroup) {
 	t.Spend(txn.GrantCost)
 	ref := head.Ref
 	sp := &j.Plan.Steps[ref.Step]
 	var tk *job.Task
 	var input []byte
-	made := false
+	created := false
 	if ref.Shard == meta.GroupShard {
 		if g := t.Group(j, ref.Step); g.Left > 0 {
 			ref, tk = workflow.NextRetriedItem(t, j, ref.Step, g)
 		} else {
-			ref, tk, input, made = workflow.NextShard(t, j, ref.Step, g)
-			if !made {
+			ref, tk, input, created = workflow.NextShard(t, j, ref.Step, g)
+			if !created {
 				return
 			}
 		}
@@ -92,42 +95,45 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	lease.WatchForSlowItems(t, j, ref.Step)
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input
-	gr.Large = input == nil && made
+	gr.Large = input == nil && created
 	if input == nil {
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
 	}
 	t.Result.Grants = append(t.Result.Grants, gr)
 }
 
-// RangesPerPrefetch is how many stretches a session's room beyond its slots is for, at least: one is reported while others are worked on.
-var RangesPerPrefetch = new(uint32(8)) // a variable for tests
+// RangesPerPrefetch is the minimum number of lease ranges into which a session's prefetch allowance
+// is divided, so that a worker can report one range while it works on others. It is a variable for
+// tests.
+var RangesPerPrefetch = new(uint32(8))
 
-// grantRange grants a session items of the map at the head of a lane, as many as may wait in it, and reports whether it did. What fills slots,
-// and all that limits and partitions have a say in, goes one by one.
+// grantRange leases consecutive items of the map at the head of a lane as one txn.LeaseRange, and
+// reports whether it did. Only prefetched items go into ranges. Items that fill a slot, or that
+// limits or partitions have to count, are granted one by one.
 func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *dispatch.SlotGroup) bool {
 	if head.Ref.Shard != meta.GroupShard || !t.M.MayGrantRange(q, g) || !t.Since(meta.VersionItems) {
 		return false
 	}
 	step := head.Ref.Step
 	sp, group := &j.Plan.Steps[step], t.Group(j, step)
-	most := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.MaxRangeItems, uint64(g.Free()),
+	maxItems := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.MaxRangeItems, uint64(g.Free()),
 		group.Limit-group.Next, uint64(group.MaxParallel(sp)-group.Live), uint64(maxGrants-t.GrantCount()))
-	if most < 2 || group.Left > 0 || !sp.AllowsRanges() {
+	if maxItems < 2 || group.Left > 0 || !sp.AllowsRanges() {
 		return false
 	}
 	l, err := payload.OpenList(t, j, step)
 	if err != nil {
-		return false // the next grant says what is wrong with it
+		return false // grantTask reports the error
 	}
 	x := &txn.LeaseRange{Ref: record.TaskRef{Job: j.ID, Step: step, Shard: group.Next},
 		Fence: record.Fence{Index: t.Index, Pos: t.NextFencePos}, Session: g.Session, Queue: q.ID, Kind: sp.Kind, GrantedMS: t.Now,
-		Cursors: make([]dag.Cursor, 0, most)}
-	inputs := make([][]byte, 0, most)
-	for size := 0; len(inputs) < int(most) && size < txn.MaxRangeBytes; {
+		Cursors: make([]dag.Cursor, 0, maxItems)}
+	inputs := make([][]byte, 0, maxItems)
+	for size := 0; len(inputs) < int(maxItems) && size < txn.MaxRangeBytes; {
 		input, next, more, err := l.Pass(group.Cursor, job.MaxInline, workflow.MaxChunkBytes)
 		t.Spend(int(l.Taken() / txn.ReadBytesPerCost))
 		if err != nil || !more || input == nil {
-			break // as above; a large one goes alone
+			break // grantTask handles errors and large items
 		}
 		x.Cursors, inputs = append(x.Cursors, group.Cursor), append(inputs, input)
 		group.Cursor = next

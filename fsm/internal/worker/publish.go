@@ -17,19 +17,24 @@ import (
 )
 
 const (
-	// MaxAttributes is how many attributes a job may have, and MaxAttributeBytes what they may have together: each change of a job writes them.
+	// MaxAttributes and MaxAttributeBytes limit the number and the total size of a job's
+	// attributes. They are small because the attributes are rewritten with every change to the
+	// job's record.
 	MaxAttributes     = 32
 	MaxAttributeBytes = 4 << 10
-	// MaxViewBytes bounds what a job may show under one name, in bytes, and MaxViews under how many.
+	// MaxViewBytes limits the size of one published view, and MaxViews the number of views of a
+	// job.
 	MaxViewBytes = 64 << 10
 	MaxViews     = 16
 )
 
-// TellJob keeps what a task says of its job: attributes that it is found by, which are a part of its options, and what it shows to those who
-// follow it. Proposed for sdk.SetAttributes and View.Publish.
+// TellJob stores what a running task publishes about its job: search attributes, which are part of
+// the job's options, and a view, a named document that clients can read. It implements
+// sdk.SetAttributes and sdk.View.Publish.
 //
-// Refusals: STALE, CANCELED, INVALID, as for SaveTask; TOO_LARGE.
-// Again: the same is there already, and changes nothing.
+// Refusals: STALE, CANCELED and INVALID as for SaveTask, TOO_LARGE.
+//
+// If repeated: the same values are stored again.
 func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 	ref, fence, _, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if r := txn.RequireVersion(t, meta.VersionSteer, "job attributes and views need"); r != nil {
@@ -77,7 +82,7 @@ func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// CheckAttributes refuses attributes that a job may not have.
+// CheckAttributes checks the names, number and total size of a job's attributes.
 func CheckAttributes(all map[string]string) *refusal.Refusal {
 	if len(all) > MaxAttributes {
 		return refusal.New(refusal.CodeTooLarge,
@@ -101,7 +106,7 @@ func keyView(id record.JobID, name string) []byte {
 	return append(record.KeyData(id, record.PartShown), name...)
 }
 
-// publishView keeps a document that the job shows under a name.
+// publishView stores doc as the job's view with the given name, replacing an earlier one.
 func publishView(t *txn.Tx, j *job.Job, name string, doc []byte) *refusal.Refusal {
 	k := keyView(j.ID, name)
 	switch {
@@ -126,7 +131,7 @@ func publishView(t *txn.Tx, j *job.Job, name string, doc []byte) *refusal.Refusa
 	return nil
 }
 
-// PublishedView is what a job shows under a name.
+// PublishedView is a named document that a job has published.
 type PublishedView struct {
 	Name string
 	AtMS int64

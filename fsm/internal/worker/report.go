@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// FindReported reads what every report names: the task, the fence, and the lease that it is under; l is nil
-// when that is over.
+// FindReported decodes the task and fencing token of a worker's report, and finds the lease in
+// session id. s and l are nil if that lease does not exist.
 func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef,
 	fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
 	ref, ok := record.TaskRefOf(task)
@@ -23,7 +23,8 @@ func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (re
 	return ref, fence, s, l, nil
 }
 
-// leaseOf finds the lease that a report names, or nil.
+// leaseOf returns the session and lease that a report names, or nils. It splits the lease range
+// that contains the task, if there is one.
 func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatch.Session, *dispatch.Lease) {
 	s := t.M.Session(id)
 	if s == nil {
@@ -38,12 +39,14 @@ func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatc
 	return nil, nil
 }
 
+// RejectStale counts and refuses a report whose lease is no longer valid.
 func RejectStale(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
 	t.M.State.Stale++
 	return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
 }
 
-// RejectRevoked answers a report under a lease of which only the slot was left.
+// RejectRevoked refuses a report whose lease was revoked: as STALE if the attempt timed out, and
+// otherwise as CANCELED.
 func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Lease) txn.Answer {
 	if l.Cause == job.CauseTimeout {
 		return RejectStale(t, ref, f)
@@ -51,10 +54,10 @@ func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Le
 	return txn.Reject(refusal.CodeCanceled, "job %s has ended: the result is not needed", ref.Job)
 }
 
-// ReleaseTask hands an attempt back unfinished: the task returns to its place, nothing is charged.
-// Proposed when a draining worker gives up what it could not finish.
+// ReleaseTask requeues a task that its worker gives up unfinished, for example while it shuts down.
+// The task keeps its position in the queue, and the attempt does not count.
 //
-// Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
+// Refusals: STALE, CANCELED and INVALID as for CompleteTask.
 func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
@@ -72,7 +75,8 @@ func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// requeueReleased returns an unfinished task to its place; no attempt is charged.
+// requeueReleased records a released attempt, without counting it, and returns the task to its
+// position in the queue.
 func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	t.M.State.Releases++
 	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)

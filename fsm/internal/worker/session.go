@@ -13,19 +13,21 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// The limits on what one session may declare.
 const (
-	maxQueues = 1_000  // of a session
-	maxKinds  = 10_000 // of a session
+	maxQueues = 1_000
+	maxKinds  = 10_000
 	maxLabels = 64
-	minTTLMS  = 1_000     // ms
-	maxTTLMS  = 3_600_000 // ms
+	minTTLMS  = 1_000
+	maxTTLMS  = 3_600_000
 )
 
-// OpenSession registers a worker and leases waiting tasks to it in the same entry. Proposed when a
-// worker connects.
+// OpenSession registers a worker that has connected. The same entry can already lease tasks to it.
 //
-// Refusals: INVALID, TOO_LARGE (too many names), TYPE_MISMATCH (a task of that name is in use with other types).
-// Again: the same nonce answers the living session.
+// Refusals: INVALID, TOO_LARGE (the cluster would have too many queue or task names), TYPE_MISMATCH
+// (a task of that name is in use with other types).
+//
+// If repeated: the same nonce returns the existing session.
 func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	if r := checkSession(t, c); r != nil {
 		return txn.Answer{Refusal: r}
@@ -109,7 +111,8 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 	return nil
 }
 
-// DrainSession stops grants to a session; what it holds goes on. Proposed when a worker shuts down.
+// DrainSession stops grants to the session of a worker that is shutting down. Its leases stay
+// valid.
 func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
@@ -119,12 +122,14 @@ func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	return txn.Answer{Session: s.ID}
 }
 
-// SetConnected stops grants to a session whose connection has ended, and lets them go on when its worker is back. What it
-// holds goes on meanwhile. Proposed by the engine, from version2 on: granted to a program that has just ended, a task would
-// wait there until the session is closed, while the next program is idle.
+// SetConnected stops grants to a session whose worker has disconnected, or resumes them when it has
+// reconnected. Its leases stay valid meanwhile. Without this, tasks would be granted to a process
+// that has exited, and wait there until the session expires while its replacement is idle. The
+// engine proposes it from VersionConnected on.
 //
 // Refusals: NOT_FOUND (the session has ended).
-// Again: nothing changes.
+//
+// If repeated: nothing changes.
 func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
@@ -134,58 +139,61 @@ func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
 	return txn.Answer{Session: s.ID}
 }
 
-// SetPrefetch says how many tasks of a queue a session may hold beyond its slots there. Proposed when a worker
-// measures that its tasks are done in less time than the next ones take to come (or no longer are). Where it
-// falls, what the session holds goes on: the worker hands back what it has not begun.
+// SetPrefetch sets how many tasks of a queue a session may hold beyond its slots. A worker raises
+// the number when its tasks finish faster than new ones arrive, and lowers it when they no longer
+// do. Lowering it revokes nothing: the worker releases the tasks that it has not started.
 //
-// Refusals: NOT_FOUND (the session has ended, or does not take from that queue), INVALID (its queues share slots,
-// or it would have more than dispatch.MaxSlots with it).
-// Again: the same number changes nothing.
+// Refusals: NOT_FOUND (the session has ended, or does not serve that queue), INVALID (its queues
+// share slots, or its slots and prefetched tasks would exceed dispatch.MaxSlots).
+//
+// If repeated: nothing changes.
 func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
 		return unknownSession(c.Session)
 	}
-	var all uint64
-	var of *dispatch.SlotGroup
+	var total uint64
+	var group *dispatch.SlotGroup
 	for _, g := range s.Slots {
 		if t.M.Names.Queues[g.Queue].Name == c.Queue {
-			of = g
-			all += uint64(c.Tasks)
+			group = g
+			total += uint64(c.Tasks)
 		} else {
-			all += uint64(g.Prefetch)
+			total += uint64(g.Prefetch)
 		}
-		all += uint64(g.Slots)
+		total += uint64(g.Slots)
 	}
 	switch {
-	case of == nil:
+	case group == nil:
 		return txn.Reject(refusal.CodeNotFound, "session %d does not take tasks from queue %q", c.Session, c.Queue)
 	case s.Shared > 0:
 		return txn.Reject(refusal.CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
-	case all > dispatch.MaxSlots && c.Tasks > of.Prefetch:
-		return txn.Reject(refusal.CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", all, dispatch.MaxSlots)
+	case total > dispatch.MaxSlots && c.Tasks > group.Prefetch:
+		return txn.Reject(refusal.CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", total, dispatch.MaxSlots)
 	}
-	t.M.SetPrefetch(of, c.Tasks)
+	t.M.SetPrefetch(group, c.Tasks)
 	return txn.Answer{Session: s.ID}
 }
 
-// CloseSession ends a session: its leases return to PENDING in this entry and are granted elsewhere
-// at once. Proposed by the engine when a worker has fallen silent for its TTL (lost: each lease counts
-// as a crash), or when a worker says goodbye (its leases are handed back). What a lost worker held beyond its slots
-// had not begun there, for it begins tasks in the order of their leases: it is handed back. Else a task that kills its
-// workers would take hundreds with it. A worker that has announced isolation gets the finer rules of worker/crash_isolation.go.
+// CloseSession ends a session and requeues its tasks, which the same entry can grant to other
+// workers. If the worker has shut down in order, the tasks are released.
 //
-// Again: a session that is not there has been closed; nothing changes.
+// If it is lost, because it sent no heartbeat for its TTL, each task that it had started counts a
+// crash. A worker starts tasks in the order of their leases, so those beyond its slots were only
+// prefetched, and are released; otherwise a task that crashes its workers would kill hundreds of
+// others. For a worker that has announced isolation, the rules of crash_isolation.go apply instead.
+//
+// If repeated: closing an unknown session succeeds and changes nothing.
 func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
 		return txn.Answer{Session: c.Session}
 	}
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Session == s })
-	held := make(map[uint32]uint32) // by queue: looked up only
-	fences, suspects := s.Fences(), c.Lost && s.Isolates()
+	held := make(map[uint32]uint32) // leases seen so far, by queue; never iterated
+	fences, isolate := s.Fences(), c.Lost && s.Isolates()
 	var verdict sessionLoss
-	if suspects {
+	if isolate {
 		verdict = analyzeLoss(t, s, fences)
 	}
 	for _, f := range fences {
@@ -200,7 +208,7 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 		held[l.Queue]++
 		begun := s.Shared > 0 || held[l.Queue] <= s.Group(l.Queue).Slots
 		switch {
-		case suspects && j.CrashLimit(l.Ref) > 1:
+		case isolate && j.CrashLimit(l.Ref) > 1:
 			retrySuspect(t, j, l.Ref, tk, s, f, l, verdict)
 		case c.Lost && begun:
 			countCrash(t, j, l.Ref, tk, s, f, l)
@@ -217,8 +225,9 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	return txn.Answer{Session: s.ID}
 }
 
-// countCrash returns a task whose worker was lost to its place in the queue, or declares it dead: a task
-// that kills its workers must not wander through the fleet.
+// countCrash counts a crash for a task whose worker was lost, and returns the task to its position
+// in the queue. At its crash limit the task dies instead, so that it cannot crash one worker after
+// another.
 func countCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	t.M.State.Crashes++
 	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}

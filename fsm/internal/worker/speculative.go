@@ -9,20 +9,24 @@ import (
 )
 
 const (
-	// slowFactor is how many times the mean time of an item another one has to take.
+	// slowFactor defines a slow item: one that has run for this many times the mean duration of the
+	// map's successful attempts.
 	slowFactor = 2
-	// maxSpeculationItems bounds the live items among which is looked.
+	// maxSpeculationItems is the most live items that a map can have and still be checked for slow
+	// ones.
 	maxSpeculationItems = 1_000
 )
 
-// FireSpeculation leaves the map to the end of the entry: only then is known which slots nobody else needs.
+// FireSpeculation handles the timer that checks a map for slow items. It leaves the check to
+// Speculate, after dispatch, because only then is it known which slots are spare.
 func FireSpeculation(t *txn.Tx, ref record.TaskRef) {
 	g := t.Group(t.Job(ref.Job), ref.Step)
 	g.SpeculateAtMS, g.Dirty = 0, true
 	t.SpeculativeMaps = append(t.SpeculativeMaps, ref)
 }
 
-// Speculate looks at the maps whose time to do so has come.
+// Speculate starts second attempts for the slow items of the maps whose timers have fired in this
+// entry.
 func Speculate(t *txn.Tx) {
 	for _, ref := range t.SpeculativeMaps {
 		t.Enter(txn.Site{Phase: txn.PhaseSpeculate, Ref: ref})
@@ -31,7 +35,7 @@ func Speculate(t *txn.Tx) {
 			continue
 		}
 		g := t.Group(j, ref.Step)
-		lease.ClearSpeculationTimer(t, j, ref.Step, g) // a lease of this very entry may have set it
+		lease.ClearSpeculationTimer(t, j, ref.Step, g) // a grant in this entry may have set it again
 		if next := speculateItems(t, j, ref.Step, g); next > 0 && g.Waiting() == 0 {
 			lease.SetSpeculationTimer(t, j, ref.Step, g, next)
 		}
@@ -39,8 +43,8 @@ func Speculate(t *txn.Tx) {
 	t.SpeculativeMaps = t.SpeculativeMaps[:0]
 }
 
-// maySpeculate reports whether a step is a running map with speculative execution. The job of the timer
-// may have been purged in this entry, and its ID reused for another graph.
+// maySpeculate reports whether a step is a running map with speculative execution. It checks the
+// graph again, because the job may have been purged since its timer fired, and its ID reused.
 func maySpeculate(t *txn.Tx, j *job.Job, step uint32) bool {
 	if int(step) >= len(j.Steps) || j.Plan.Steps[step].Plain() || j.Steps[step].State != record.TaskStarted {
 		return false
@@ -48,7 +52,9 @@ func maySpeculate(t *txn.Tx, j *job.Job, step uint32) bool {
 	return j.Plan.Steps[step].Opts.CopySlow || !t.Since(meta.VersionReusedIDs)
 }
 
-// speculateItems has slow items run a second time, and returns when to look again, 0 if the next lease decides.
+// speculateItems starts a second attempt for each slow item of a map, once half of its items have
+// succeeded. It returns when to check again, or 0 if no check is needed before the map's next
+// grant.
 func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int64) {
 	if 2*g.Ok < g.Total || g.Live > maxSpeculationItems || t.Result.More || t.Spent() {
 		return t.Now + lease.MinSlowMS
@@ -61,7 +67,8 @@ func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int6
 		if tk.State != record.TaskStarted || tk.Saves > 0 || tk.Speculative.Fence != (record.Fence{}) {
 			return
 		}
-		if t.M.Session(tk.Session).Trial() == tk.Fence { // a copy could crash a second worker
+		// The item is suspected of crashing workers, so a second attempt could crash another one.
+		if t.M.Session(tk.Session).Trial() == tk.Fence {
 			return
 		}
 		due := t.M.Session(tk.Session).Lease(tk.Fence).GrantedMS + slow
@@ -78,7 +85,8 @@ func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int6
 	return next
 }
 
-// speculateItem leases an item a second time, if a slot is free for it.
+// speculateItem leases an item to a second session, and reports whether it did. That needs a free
+// slot, and no pause or limit may hold the item back.
 func speculateItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	sp := &j.Plan.Steps[ref.Step]
 	q := t.M.Names.Queues[sp.Queue]

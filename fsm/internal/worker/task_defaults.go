@@ -12,11 +12,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// Announce applies the announcement of a worker whose session was opened before VersionAnnounce.
-// Later sessions bring it in OpenSession.
+// Announce stores a worker's task defaults, and whether it supports crash isolation. It is for
+// sessions that were opened below VersionAnnounce; later ones send their announcement in
+// OpenSession.
 //
 // Refusals: NOT_FOUND (the session has ended), INVALID.
-// Again: a session announces once; nothing changes.
+//
+// If repeated: nothing changes, because only a session's first announcement counts.
 func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
 	if r := txn.RequireVersion(t, meta.VersionAnnounce, "announcing task defaults needs"); r != nil {
 		return txn.Answer{Refusal: r}
@@ -54,7 +56,9 @@ func parseDefaults(c *fsmpb.Announce) (all []dag.Options, r *refusal.Refusal) {
 	return all, nil
 }
 
-// announce remembers the defaults of the tasks that the session offers.
+// announce marks a session as announced, and stores the defaults of the tasks that it offers.
+// defaults[i] is the parsed form of c.Defaults[i]. A new default queue is ignored unless the
+// session serves it.
 func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.Options) {
 	s.SetAnnounced(c.Isolate)
 	m := t.M
@@ -68,7 +72,8 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 		k, o := m.Names.Kinds[id], defaults[i]
 		old := current.Options[[2]string{s.Namespace, d.Task}]
 		home := cmp.Or(old.Queue, dag.DefaultQueue)
-		// A token that is limited to some queues must not divert a task that runs in another one.
+		// A worker whose token is scoped to some queues must not change the defaults of a task that
+		// runs in another queue.
 		if c.Scoped && !m.Serves(s, home) && m.Offered(k, home) {
 			continue
 		}
@@ -90,7 +95,8 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 	m.DefaultsChanged(changed)
 }
 
-// ForgetDefaults drops the defaults of a namespace's tasks, except those of connected workers.
+// ForgetDefaults deletes the defaults of a namespace's tasks, except for tasks that a session still
+// offers.
 func ForgetDefaults(t *txn.Tx, namespace string) {
 	var changed []*dispatch.Kind
 	for _, k := range t.M.Names.Kinds[1:] {

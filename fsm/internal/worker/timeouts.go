@@ -14,8 +14,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// FireAttemptTimeout ends an attempt that has run for too long. Invariant: the timer exists only while the lease does. Of two attempts of an item the
-// first is out of time first.
+// FireAttemptTimeout fails an attempt that has run for too long. If the task also has a speculative
+// attempt, the timer belongs to the original one, which started first. Invariant: the timer exists
+// only while its lease is valid.
 func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
@@ -25,11 +26,11 @@ func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
 		fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.Millis(t.Now-l.GrantedMS)))
 }
 
-// TimeOutTask ends an attempt whose function has given no sign of life for the step's heartbeat limit.
-// Proposed by the engine, which hears of the functions and is the only one to: like a session's
-// heartbeats theirs are not in the log.
+// TimeOutTask fails an attempt whose handler has missed its heartbeat timeout. The engine proposes
+// it, because heartbeats of tasks, like those of sessions, are not written to the log and only the
+// engine sees them.
 //
-// Refusals: STALE (the attempt is over), INVALID.
+// Refusals: STALE (the attempt has ended), INVALID.
 func TimeOutTask(t *txn.Tx, c *fsmpb.TimeOutTask) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
@@ -49,16 +50,19 @@ func TimeOutTask(t *txn.Tx, c *fsmpb.TimeOutTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// timeOutAttempt withdraws the lease of an attempt and charges it as a failure. The slot stays taken until the
-// worker lets go of the attempt; what it reports then is stale.
+// timeOutAttempt revokes the lease of an attempt and counts it as a failure. The slot stays in use
+// until the worker reports or releases the attempt, and that report is refused as STALE.
 func timeOutAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task,
 	s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, message string) {
 	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, message)
 	failAttempt(t, j, ref, tk, s, f, l, failedAttempt{why: why, err: &fsmpb.Error{Type: "fanfold.Timeout", Message: message}})
 }
 
-// FireQueueWait ends a job of which a task has waited for too long. Invariant: the timer exists only while the
-// task is PENDING.
+// FireQueueWait handles a task that has waited too long in its queue. At its retry deadline the
+// task dies. A suspect that waits for a trial is requeued without one. Otherwise the task has
+// missed the limit for its first attempt, and its job expires.
+//
+// Invariant: the timer exists only while the task is PENDING.
 func FireQueueWait(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
@@ -76,7 +80,8 @@ func FireQueueWait(t *txn.Tx, ref record.TaskRef) {
 	workflow.ExpireJob(t, j, fmt.Sprintf("EXPIRED: step %s waited in its queue for %v, its limit", sp.Step.Name, workflow.Millis(sp.Opts.QueueWaitMS)))
 }
 
-// expireRetry makes a PENDING task dead if its retry deadline has passed, and reports whether it has.
+// expireRetry makes a PENDING task dead if its retry deadline has passed, and reports whether it
+// has.
 func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	due := j.Plan.Steps[ref.Step].RetryExpiry(tk)
 	if due == 0 || due > t.Now || !t.Since(meta.VersionQueueRules) {

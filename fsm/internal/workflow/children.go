@@ -31,8 +31,9 @@ func Child(t *txn.Tx, at record.TaskRef) *job.Job {
 	return c
 }
 
-// Parent returns the parent of c and c's place in it. It returns nil if c has no parent, or if the
-// parent was purged, has continued as new or has replaced c.
+// Parent returns the parent of c, and the step or item for which it created c. It returns nil if c
+// has no parent, or if the parent was purged, has continued as new or has replaced c with another
+// child.
 func Parent(t *txn.Tx, c *job.Job) (parent *job.Job, at record.TaskRef) {
 	at, ok := c.PlaceInParent()
 	if !ok || !bytes.HasPrefix(t.Get(record.KeyChild(at)), c.ID[:]) {
@@ -41,8 +42,8 @@ func Parent(t *txn.Tx, c *job.Job) (parent *job.Job, at record.TaskRef) {
 	return t.Job(at.Job), at
 }
 
-// EachChild calls f for the places of a job that have a link to a child, in order and starting at
-// from, until f returns false.
+// EachChild calls f for each step or item of a job that has a link to a child, in order and
+// starting at from, until f returns false.
 func EachChild(t *txn.Tx, from record.TaskRef, f func(at record.TaskRef) bool) {
 	low, high := record.KeyChild(from), record.PrefixEnd(record.KeyData(from.Job, record.PartChild))
 	for {
@@ -71,16 +72,18 @@ func CompensationOf(t *txn.Tx, j *job.Job) *job.Job {
 	return nil
 }
 
-// AdvanceChildren makes a step look at its child jobs in the next entry.
+// AdvanceChildren schedules a step to check its child jobs in the next entry.
 func AdvanceChildren(t *txn.Tx, step record.TaskRef) { t.SetTimerSoon(record.DutyMany, step) }
 
-// ParentOf returns the job that submitted a child job, or nil if there is none any more. Job ids
-// can be reused after a purge; a job that is younger than the child is not its parent.
+// ParentOf returns the job that submitted a child job, or nil if it no longer exists. Unlike
+// Parent, it does not require that the parent still links to the child.
 func ParentOf(t *txn.Tx, child *job.Job) *job.Job {
 	return VerifyParent(t.Lookup(child.Opts.Parent), child)
 }
 
-// VerifyParent returns p, which has the id of the child's parent, if it is that parent.
+// VerifyParent returns p, the job with the ID of the child's parent, if it really is that parent,
+// and otherwise nil. IDs can be reused after a purge, so p must not be younger than the child, and
+// its step must be one that runs child jobs.
 func VerifyParent(p, child *job.Job) *job.Job {
 	if i := child.Opts.ParentStep; p == nil || p.CreatedMS > child.CreatedMS || int(i) >= len(p.Steps) || !p.Plan.Steps[i].Step.Child() {
 		return nil
@@ -88,11 +91,12 @@ func VerifyParent(p, child *job.Job) *job.Job {
 	return p
 }
 
-// AttachedParent is ParentOf for a child job that is not detached.
+// AttachedParent is like ParentOf, but returns nil for a detached child.
 func AttachedParent(t *txn.Tx, child *job.Job) *job.Job {
 	return UnlessDetached(ParentOf(t, child), child)
 }
 
+// UnlessDetached returns the parent p, or nil if p is nil or the child is detached from it.
 func UnlessDetached(p, child *job.Job) *job.Job {
 	if p != nil && !p.Plan.Steps[child.Opts.ParentStep].Opts.Detached {
 		return p

@@ -39,8 +39,8 @@ func Compensating(t *txn.Tx, j *job.Job) bool {
 	return u != nil && u.State == job.CompensationRunning
 }
 
-// Compensated reports whether an ended job's steps were compensated, so that its result, if it
-// has one, no longer stands.
+// Compensated reports whether the steps of an ended job were compensated, which invalidates any
+// result that it has.
 func Compensated(t *txn.Tx, j *job.Job) bool {
 	if !j.Plan.Graph.Compensable() {
 		return false
@@ -52,8 +52,8 @@ func Compensated(t *txn.Tx, j *job.Job) bool {
 // Settle tells the features that an ended job's compensation has finished or is stuck.
 func Settle(t *txn.Tx, j *job.Job) { t.M.Hooks.JobSettled(t, j) }
 
-// TakeLosers returns the losing steps of the races that were decided since the last call, by step.
-// It returns nil if there are no such races.
+// TakeLosers returns, indexed by step, the compensable losers of the races that were decided since
+// the last call, and marks them as handled. It returns nil if no race was decided.
 func TakeLosers(t *txn.Tx, j *job.Job) (lost []bool) {
 	var history []dag.StepHistory
 	t.CountSteps(len(j.Steps))
@@ -67,7 +67,8 @@ func TakeLosers(t *txn.Tx, j *job.Job) (lost []bool) {
 		}
 		t.MarkStep(j, uint32(i), job.MarkLosersHandled)
 		for _, loser := range j.Plan.Graph.Losers(dag.StepID(i), history) {
-			// An outer race has the losers of its inner races again.
+			// The losers of an outer race include those of its inner races, which may be handled
+			// already.
 			if j.Plan.Steps[loser].Step.Compensable() && !j.Steps[loser].Marked(job.MarkLosersHandled) {
 				t.MarkStep(j, uint32(loser), job.MarkLosersHandled)
 				lost[loser] = true
@@ -78,11 +79,13 @@ func TakeLosers(t *txn.Tx, j *job.Job) (lost []bool) {
 }
 
 // Draining reports whether a worker still runs a canceled or timed-out attempt of a job or of one
-// of its child jobs. What such an attempt does must not come after the job's compensation.
+// of its attached descendants. Compensation waits for such attempts, so that their effects cannot
+// come after it.
 func Draining(t *txn.Tx, id record.JobID) bool { return len(DrainingJobs(t, id)) > 0 }
 
-// DrainingJobs lists the jobs that make Draining true. Whoever waits for them across a purge has to
-// keep this list, because the link from a child to its parent is purged too.
+// DrainingJobs lists the jobs whose attempts make Draining true. A caller that keeps waiting after
+// a purge must save this list, because a purge also deletes the links from children to their
+// parents.
 func DrainingJobs(t *txn.Tx, id record.JobID) []record.JobID {
 	return slices.DeleteFunc(t.M.JobsWithRevokedLeases(), func(holder record.JobID) bool {
 		if holder == id {
@@ -97,14 +100,17 @@ func DrainingJobs(t *txn.Tx, id record.JobID) []record.JobID {
 	})
 }
 
-// HasLeases reports whether a worker still runs a part of a job that has ended.
+// HasLeases reports whether a job has any lease, revoked or not. For an ended job, that means that
+// a worker may still be running one of its tasks.
 func HasLeases(t *txn.Tx, id record.JobID) bool {
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Ref.Job == id })
 	return t.M.HasLeases(id)
 }
 
-// HadEffect reports whether a task has had an effect, as far as the cluster knows. known: it has succeeded. A task of which every attempt has
-// returned an error has had none.
+// HadEffect reports whether a task may have had side effects, and known whether that is certain. A
+// task that succeeded certainly had them. One may have had them if an attempt of the current round
+// was interrupted: it timed out, lost its worker, or was released or canceled. An attempt that
+// returned an error is assumed to have had none.
 func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 	if b := j.ResultOf(t, ref); b != nil {
 		if r := job.DecodeResult(b); !r.Dead {
@@ -125,7 +131,7 @@ func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 	return effect, false
 }
 
-// EachBegun calls f for the items of a map that were begun, with their inputs, until f returns false.
+// EachBegun calls f with the input of each item of a map that has started, until f returns false.
 func EachBegun(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRef, item []byte) bool) error {
 	g := t.Group(j, step)
 	if g == nil {
@@ -151,14 +157,15 @@ func EachBegun(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRef, it
 	return nil
 }
 
-// FinallyDue reports whether the compensation job of an ended job has to run one of its finally
-// steps. As with Go's defer, the job must have got as far as the step's inputs.
+// FinallyDue reports whether the compensation job of an ended job has to run finally step i. As
+// with Go's defer, the step runs only if the job got far enough to produce its inputs.
 func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
 	if s.Waiting > 0 || s.State == record.TaskSuccess || s.State == record.TaskDead || s.Compensated() {
 		return false
 	}
-	if j.Failed && j.Reason != "" && j.FailedAt.Step == i && j.State == record.JobCanceled { // it discarded the job
+	// This step discarded the job, so it has already run.
+	if j.Failed && j.Reason != "" && j.FailedAt.Step == i && j.State == record.JobCanceled {
 		return false
 	}
 	if step.Lacks(func(d dag.StepID) bool { return j.Steps[d].State != record.TaskSuccess }) {
@@ -168,8 +175,8 @@ func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {
 	return holds && err == nil
 }
 
-// HasBegunOrFailed reports whether a job has failed or any of its steps has begun. A job that is canceled
-// before that has nothing to clean up.
+// HasBegunOrFailed reports whether a job has failed or any of its steps has started. A job that is
+// canceled before either happens has nothing to clean up.
 func HasBegunOrFailed(t *txn.Tx, j *job.Job) bool {
 	if j.State == record.JobFailure {
 		return true

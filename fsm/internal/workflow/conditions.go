@@ -9,37 +9,41 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SkipIfNotNeeded passes over a step of which all dependencies are done, when one of its conditions does not hold, or its input needs the result of
-// a step that was passed over itself. It reports whether it did, or the job has failed by it. In a job that runs, SKIPPED is as good as
-// done: what waits for the step goes on.
+// SkipIfNotNeeded skips a step whose dependencies are done if it has lost a race, one of its
+// conditions is false, or it needs the result of a skipped step. In a running job SKIPPED counts as
+// done, so the step's dependents proceed.
+//
+// The step fails instead if a condition cannot be evaluated, or if it is a race that has no value
+// and one of its branches has failed. SkipIfNotNeeded reports whether the step was skipped or has
+// failed.
 func SkipIfNotNeeded(t *txn.Tx, j *job.Job, i uint32) bool {
 	if !j.Plan.Graph.Chooses() {
 		return false
 	}
 	s := j.Plan.Steps[i].Step
 	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
-	needless := j.LostRace(i)
-	over := needless || s.Input.Lacks(skipped) || s.Until != nil && s.Until.Lacks(skipped)
-	if over && !needless && j.Plan.Graph.HasSpared(dag.StepID(i), j.Progress) {
+	lostRace := j.LostRace(i)
+	skip := lostRace || s.Input.Lacks(skipped) || s.Until != nil && s.Until.Lacks(skipped)
+	if skip && !lostRace && j.Plan.Graph.HasSpared(dag.StepID(i), j.Progress) {
 		failStep(t, j, j.Ref(i), tooFew(s, 0))
 		return true
 	}
-	if !over && len(s.When) > 0 {
+	if !skip && len(s.When) > 0 {
 		taken, err := evaluateConditions(t, j, i)
 		if err != nil {
 			failStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadCondition", Message: "step " + s.Name + " has a condition: " + err.Error()})
 			return true
 		}
-		over = !taken
+		skip = !taken
 	}
-	if over {
+	if skip {
 		FinishStep(t, j, i, record.TaskSkipped)
 	}
-	return over
+	return skip
 }
 
-// evaluateConditions evaluates the conditions of a step. The decision is remembered, so that a changed input
-// cannot make a retry take the other branch as well.
+// evaluateConditions reports whether all conditions of a step hold. The decision is stored in the
+// step, so that a retry after a change of input cannot take the other branch as well.
 func evaluateConditions(t *txn.Tx, j *job.Job, i uint32) (taken bool, err error) {
 	when := j.Plan.Steps[i].Step.When
 	taken, decided := j.Steps[i].Decided()

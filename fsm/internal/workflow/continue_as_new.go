@@ -12,14 +12,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A job may start itself anew when its steps are done. The naive way, a job that submits the next one, loses the signals that come between the
-// two, and whoever knows its id. So it stays the same job: with another input, and without anything of before but signals and links.
+// Continue-as-new (dag.Graph.Again) restarts a job with a new input when all of its steps are done.
+// Submitting a successor job instead would lose the signals that arrive between the two, and would
+// change the ID that clients know. So the job keeps its ID, its buffered signals and its approval
+// links, and the data of the finished run is deleted.
 
-// minRunIntervalMS is the minimum interval between the starts of two runs, unless the first consumed a signal.
-// It keeps a loop that waits for nothing from filling the log; senders pace a loop over signals.
+// minRunIntervalMS is the minimum interval between the starts of two runs, so that a loop that
+// never waits cannot flood the log. It does not apply after a run that consumed a signal, because
+// the senders then set the pace.
 const minRunIntervalMS = 100
 
-// continueOrSucceed starts such a job anew, or ends it.
+// continueOrSucceed is called when a run of a job with continue-as-new is done. It starts the next
+// run if the graph's conditions hold, and otherwise ends the job with success.
 func continueOrSucceed(t *txn.Tx, j *job.Job) {
 	input, yes, err := nextRunInput(t, j)
 	switch {
@@ -37,7 +41,7 @@ func continueOrSucceed(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// nextRunInput decides whether a job starts itself anew, and with what.
+// nextRunInput reports whether a job continues as new, and returns the input of its next run.
 func nextRunInput(t *txn.Tx, j *job.Job) (input job.Value, yes bool, err error) {
 	a := j.Plan.Graph.Again
 	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
@@ -86,7 +90,7 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 		j.DeadlineMS = 0
 	}
 	if t.Since(meta.VersionPromptAgain) {
-		clearStartBy(t, j) // it is for the first run only
+		clearStartBy(t, j) // the start deadline applies only to the first run
 	}
 	j.Round++
 	last := run.SinceMS
@@ -97,7 +101,8 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	switch {
 	case !consumed:
 		j.NotBefore = max(last+minRunIntervalMS, t.Now+1)
-	case byRange: // what a range tombstone covers can still be read in this entry
+	// Wait for the next entry: in this one, keys under a range tombstone can still be read.
+	case byRange:
 		j.NotBefore = t.Now + 1
 	default:
 		j.NotBefore = t.Now
@@ -122,7 +127,8 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	Start(t, j)
 }
 
-// isFirstRound reports whether a job runs for the first time, or for the first time since it started itself anew: delays are for these alone.
+// isFirstRound reports whether the job's current run has not been retried. Below VersionRerun, step
+// delays apply only then.
 func isFirstRound(t *txn.Tx, j *job.Job) bool {
 	return j.Round == 0 || j.Plan.Graph.Again != nil && job.ReadRunInfo(t, j.ID).Round == j.Round
 }

@@ -8,21 +8,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// deferStep leaves the beginning of a step of a job that starts to the next entry if it would read much. The first in an entry never waits.
+// deferStep postpones a step of a starting job to the next entry, if the entry's budget is spent
+// and activating the step would read its input, to count a list or to find a fairness key. It
+// reports whether it did. An entry starts with a full budget, so its first step is never postponed.
 func deferStep(t *txn.Tx, j *job.Job, i uint32) bool {
 	sp := &j.Plan.Steps[i]
 	switch {
 	case !t.Spent(), sp.Plain() && sp.Opts.PartitionBy == "":
 		return false
-	case !sp.Plain() && (t.Memo(j).Lists.Has(&sp.Step.Input) || t.Group(j, i) != nil): // a group of before is not counted again
+	// The list has already been counted, in this entry or for an existing group.
+	case !sp.Plain() && (t.Memo(j).Lists.Has(&sp.Step.Input) || t.Group(j, i) != nil):
 		return false
 	}
 	t.DeferToNextEntry(j)
 	return true
 }
 
-// DeferJobEnd leaves the end of a job to the next entry: the task at is dead, or discarded, and its step ends in state s. Until then the job is
-// failed and RUNNING.
+// DeferJobEnd postpones the end of a failing job to the next entry if the budget is spent, and
+// reports whether it did. at is the task that died or was discarded; its step moves to state s at
+// once. Until ContinueDeferred ends the job, it is still RUNNING, with j.Failed set.
 func DeferJobEnd(t *txn.Tx, j *job.Job, at record.TaskRef, s record.TaskState) bool {
 	if !t.Spent() || j.ToleratesFailure(at.Step) {
 		return false
@@ -33,7 +37,9 @@ func DeferJobEnd(t *txn.Tx, j *job.Job, at record.TaskRef, s record.TaskState) b
 	return true
 }
 
-// CancelIfJobFailing cancels a task that dies while the end of its job is left over: one task has ended the job, and a retry goes by that one.
+// CancelIfJobFailing cancels a task that would die or be discarded while its job's end is deferred
+// (DeferJobEnd), and reports whether it did. Only the first failure may count, because a retry
+// relies on j.FailedAt.
 func CancelIfJobFailing(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	if !j.Failed || j.State.Ended() {
 		return false
@@ -45,19 +51,20 @@ func CancelIfJobFailing(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task)
 	return true
 }
 
-// ContinueDeferred goes on with a job of which something was left over.
+// ContinueDeferred resumes the work that was postponed for a job: ending it, continuing it as new,
+// or activating its ready steps. It handles the timer record.DutyBegin.
 func ContinueDeferred(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	switch {
 	case j == nil || j.State.Ended():
 		return
-	case j.Failed && j.Steps[j.FailedAt.Step].State == record.TaskCanceled: // discarded
+	case j.Failed && j.Steps[j.FailedAt.Step].State == record.TaskCanceled: // the task was discarded
 		endAsFailed(t, j)
 		return
 	case j.Failed:
 		failStep(t, j, j.FailedAt, nil)
 		return
-	case t.Since(meta.VersionRerun) && j.Waits(&t.M.State): // the timer is from before a retry
+	case t.Since(meta.VersionRerun) && j.Waits(&t.M.State): // the timer was set before a retry
 		return
 	case j.Left == 0:
 		switch {
@@ -91,14 +98,14 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 		}
 	}
 	if j.Left > 0 {
-		finishRun(t, j) // for its finally steps
+		finishRun(t, j) // starts the finally steps, if only they are left
 	}
 }
 
 // endAsFailed ends a job whose end DeferJobEnd has deferred.
 func endAsFailed(t *txn.Tx, j *job.Job) {
 	state := record.JobFailure
-	if j.Steps[j.FailedAt.Step].State == record.TaskCanceled { // discarded
+	if j.Steps[j.FailedAt.Step].State == record.TaskCanceled { // the task was discarded
 		state = record.JobCanceled
 	}
 	Abort(t, j, job.CauseFailed, state)

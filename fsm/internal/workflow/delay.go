@@ -13,10 +13,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A step of which all dependencies are done may have to wait for a time: so long, or until a date, by the wall clock. It is SCHEDULED, and
-// holds nothing but a timer.
+// A step whose dependencies are done may have to wait for a duration, or until a date on the wall
+// clock. Meanwhile it is SCHEDULED and uses only a timer.
 
-// Delay has a step wait if its options say so, and reports whether it does, or has failed.
+// Delay starts the delay of a step, if it has one that has not passed. It returns true if the step
+// now waits or has failed because its date is invalid, and false if the caller should activate it.
 func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 	sp := &j.Plan.Steps[i]
 	due, byWall := t.Now+sp.Opts.DelayMS, sp.Step.Until != nil
@@ -45,7 +46,8 @@ func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 			return false
 		}
 	}
-	if s.State != record.TaskScheduled { // as all steps of a job are that had to wait for its start time
+	// A step that waited for the job's start time is SCHEDULED already.
+	if s.State != record.TaskScheduled {
 		s.SetState(ref, record.TaskScheduled)
 	}
 	s.Due = due
@@ -59,17 +61,17 @@ func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 	return true
 }
 
-// delayAtStart is delay for a step that starts with its job. Below VersionRerun a retry waits only
-// for dates.
+// delayAtStart is Delay for a step that is ready when its job starts. Below VersionRerun, a retried
+// job waits for dates but not for durations.
 func delayAtStart(t *txn.Tx, j *job.Job, i uint32) bool {
 	if t.Since(meta.VersionRerun) {
-		// A step that was skipped a moment ago may have started this one's delay already.
+		// Skipping an earlier step may have started this step's delay already.
 		return j.Delayed(i) && t.Get(j.DelayKey(i)) != nil || Delay(t, j, i)
 	}
 	return (isFirstRound(t, j) || j.Plan.Steps[i].Step.Until != nil) && Delay(t, j, i)
 }
 
-// DropDelay removes the timer of a step that is not to begin any more.
+// DropDelay removes the timer of a step's delay, if it has one.
 func DropDelay(t *txn.Tx, j *job.Job, i uint32) {
 	if !j.Delayed(i) {
 		return
@@ -79,11 +81,12 @@ func DropDelay(t *txn.Tx, j *job.Job, i uint32) {
 	}
 }
 
-// FireDelay starts a step whose delay is over.
+// FireDelay activates a step whose delay has passed.
 //
-// Below VersionRerun a retry could leave the timer of a step that had already started. Such a timer
-// does nothing. In an old log that holds only where the step could not be started again, which
-// stopped the node; the other cases have to keep their effect.
+// Below VersionRerun, a retry could leave behind the timer of a step that had already started. From
+// that version on, such a timer is ignored. Below it, the timer is ignored only where activating
+// the step again would panic, which used to stop the node; all other old entries must keep their
+// effect.
 func FireDelay(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	if j == nil || int(ref.Step) >= len(j.Steps) {

@@ -12,9 +12,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// maxStepsDeletedByKey is up to how many plain steps a job's data is removed key by key; above, by one range.
+// maxStepsDeletedByKey is the most steps that a job can have for its data to be deleted key by key.
 const maxStepsDeletedByKey = 8
 
+// DeletableByKey reports whether a job is small and simple enough that all of its data keys follow
+// from its record. They can then be deleted without a scan or a range tombstone.
 func DeletableByKey(t *txn.Tx, j *job.Job) bool {
 	if j.Quarantined() { // its record may not account for all of its keys
 		return false
@@ -41,8 +43,8 @@ func DeleteByKey(t *txn.Tx, j *job.Job) {
 	payload.DropInput(t, j)
 }
 
-// deleteRun deletes the data of a run, and reports whether that took range tombstones. Buffered
-// signals and links stay.
+// deleteRun deletes the data of a finished run before the job continues as new, and reports whether
+// it used range tombstones. Buffered signals and approval links are kept.
 func deleteRun(t *txn.Tx, j *job.Job) (byRange bool) {
 	payload.DropBlobs(t, j)
 	if DeletableByKey(t, j) {
@@ -61,20 +63,22 @@ func deleteRun(t *txn.Tx, j *job.Job) (byRange bool) {
 	return byRange
 }
 
-// maxRunKeys is up to how many keys of one kind a finished run is deleted key by key.
+// maxRunKeys is the most keys under one prefix, and the most task records, that dropRunKeys deletes
+// one by one.
 const maxRunKeys = 512
 
 // dropRunKeys deletes the data of a finished run key by key. It deletes nothing and returns false
-// when there are too many keys.
+// if there are too many keys.
 //
-// Range tombstones would force a commit per run and slow down every read until the next flush. Keys
-// that every run writes are deleted by name, because a scan steps over all their older versions.
+// Range tombstones would force a commit for each run and slow down every read until the next flush.
+// Keys that every run writes are deleted directly, because a scan would step over all their older
+// versions.
 func dropRunKeys(t *txn.Tx, j *job.Job) bool {
 	var prefixes, keys [][]byte
 	for _, part := range record.PartsOfRun {
 		switch part {
-		case record.PartInput, record.PartLog: // the log is deleted by its feature
-		case record.PartTask: // counted below: a scan would see only the records that are written
+		case record.PartInput, record.PartLog: // the input is deleted below, and the log by its feature
+		case record.PartTask: // handled below, because a scan would miss the records that are only in memory
 		case record.PartResult:
 			for i := range j.Steps {
 				if sp := &j.Plan.Steps[i]; !sp.Plain() || sp.Step.Kind == dag.StepJobs {

@@ -11,9 +11,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// finishRun ends a run whose regular steps are done, in this order: the losers of its races are
-// compensated, its finally steps run, and it succeeds. It reports whether only the last is left.
-// Whatever it waits for calls it again.
+// finishRun advances the end of a run, and reports whether the job can now succeed. Once the
+// regular steps are done, it waits for the losers of races to be compensated, and then starts the
+// finally steps. It is called again whenever one of those finishes.
 func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 	g := j.Plan.Graph
 	if !g.Compensable() {
@@ -37,11 +37,11 @@ func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 			Activate(t, j, uint32(i))
 		}
 	}
-	return left == 0 // else the last finally step to end comes here again
+	return left == 0 // otherwise the last finally step calls finishRun again
 }
 
-// succeed ends a job whose steps are all done. One that may continue as new does so by a timer,
-// because the callers may still be looking at the steps of this run.
+// succeed ends a job whose steps are all done. A job that may continue as new is left to a timer,
+// because callers up the stack may still be using the steps of this run.
 func succeed(t *txn.Tx, j *job.Job) {
 	switch {
 	case j.Plan.Graph.Again == nil:
@@ -53,18 +53,20 @@ func succeed(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// Abort cancels the unfinished tasks of a job for a cause, and ends the job in a state.
+// Abort cancels a job's unfinished tasks with the given cause, and ends the job in the given state.
 func Abort(t *txn.Tx, j *job.Job, cause string, state record.JobState) {
 	CancelLive(t, j, cause)
 	End(t, j, state)
 }
 
+// The default retention of an ended job. RetainFailureMS also applies to canceled jobs.
 const (
 	retainSuccessMS = 24 * 3_600_000
 	RetainFailureMS = 7 * 24 * 3_600_000
 )
 
-// End moves a job into a terminal state. What it was and its results stay until they are purged.
+// End moves a job to a terminal state and schedules its purge. Its records and results are kept
+// until then.
 func End(t *txn.Tx, j *job.Job, s record.JobState) {
 	if j.State.Ended() && t.Since(meta.VersionEndOnce) {
 		panic("fsm: job " + j.ID.String() + " has ended as " + j.State.String() + " and cannot end again as " + s.String())
@@ -104,8 +106,9 @@ func NotifyEnded(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// CancelLive takes every task of a job out of work: queued tasks leave their lanes, leases are
-// revoked. A revoked lease keeps its slot until the worker says that it is done with it.
+// CancelLive ends all unfinished tasks of a job: it removes their lane entries and timers, and
+// revokes their leases. A revoked lease keeps its slot until the worker reports or releases the
+// attempt.
 func CancelLive(t *txn.Tx, j *job.Job, cause string) {
 	t.SpendSteps(j)
 	for i := range j.Steps {
@@ -128,7 +131,7 @@ func CancelLive(t *txn.Tx, j *job.Job, cause string) {
 	ClearStartTimer(t, j)
 }
 
-// EndReason is why a job has ended, "" when it is not known any more.
+// EndReason returns why a job was canceled or has failed, or "" if the job no longer exists.
 func EndReason(t *txn.Tx, id record.JobID) string {
 	if j := t.Job(id); j != nil {
 		return j.EndReason(j.Plan.Graph)

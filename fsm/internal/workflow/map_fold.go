@@ -11,9 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// activateMap begins a map step: it counts the items of its list and puts the group, one object
-// however many items there are, into its lane. Folds over the map that wait for nothing else begin
-// with it, so that they fold as results land.
+// activateMap starts a map step, or resumes it after a retry. It counts the input list and enqueues
+// one group that stands for all items. Streaming folds over the map start with it.
 func activateMap(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
 	g := t.Group(j, ref.Step)
 	if g != nil {
@@ -38,11 +37,11 @@ func activateMap(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
 	lease.AddPending(t, j, sp, int64(total))
 }
 
-// maxStreams bounds the folds that take a map's results as they land: each of them costs something with every item. Where there are
-// more, those above it begin when the map is done, as other steps do.
+// maxStreams limits the streaming folds of one map, because each adds work to every item. Further
+// folds start when the map is done, like other steps.
 const maxStreams = 16
 
-// activateStreams begins the folds that take a map's results as they land.
+// activateStreams starts the streaming folds over a map.
 func activateStreams(t *txn.Tx, j *job.Job, step uint32) {
 	n := 0
 	for _, d := range j.Plan.Graph.Dependents(dag.StepID(step)) {
@@ -50,7 +49,8 @@ func activateStreams(t *txn.Tx, j *job.Job, step uint32) {
 			continue
 		}
 		n++
-		if n > maxStreams && t.Since(meta.VersionEntryCost) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
+		// The limit does not apply to a fold that had started before a retry.
+		if n > maxStreams && t.Since(meta.VersionEntryCost) && t.Group(j, uint32(d)) == nil {
 			continue
 		}
 		if t.Since(meta.VersionRerun) && !mayStream(t, j, step, uint32(d)) {
@@ -78,15 +78,17 @@ func skipStreams(t *txn.Tx, j *job.Job, step uint32) {
 	}
 }
 
-// IsStreamingFold reports whether a step is a fold that takes a map's results as they land.
+// IsStreamingFold reports whether a step is a fold that depends only on a map, and consumes the
+// map's results as they arrive.
 func IsStreamingFold(t *txn.Tx, j *job.Job, step uint32) bool {
 	return j.Plan.Graph.Streams(dag.StepID(step)) && len(j.Plan.Graph.Dependencies(dag.StepID(step))) == 1
 }
 
-// activateFold begins a fold step. Over a map its leaves come one by one (arrived); over a stored list
-// a cursor makes the leaf nodes, as in a map.
+// activateFold starts a fold step, or resumes it after a retry. A streaming fold gets its leaves
+// one by one from NotifyFolds. A fold over a complete list enqueues a group, whose cursor creates
+// the lowest level of nodes as a map's cursor creates items.
 func activateFold(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
-	pauseIfRequested(t, j, ref.Step) // activateStreams comes here by itself
+	pauseIfRequested(t, j, ref.Step) // needed because activateStreams bypasses Activate
 	s := &j.Steps[ref.Step]
 	if g := t.Group(j, ref.Step); g != nil {
 		resumeGroup(t, j, sp, ref, g)
@@ -119,29 +121,31 @@ func activateFold(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
 }
 
 func newGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *job.Group {
-	t.Group(j, step) // makes room
+	t.Group(j, step) // allocates j.Groups
 	g.Seq = t.NextSeq()
 	g.Dirty = true
 	j.Groups[step] = g
 	return g
 }
 
-// MaxChunkBytes bounds an item that chunk makes of others, in bytes: four of the largest values.
+// MaxChunkBytes limits the size of one item of a chunked list, which combines several items of
+// another list.
 const MaxChunkBytes = 4 * job.MaxBlob
 
-// NextShard makes the record of the next shard of a group that is at the head of its lane, and
-// returns its input, nil when it is large. ok is false when the input list turned out to be damaged: the job has failed.
+// NextShard creates the next task of a map or fold whose group is at the head of its lane. The task
+// is PENDING and in no lane. input is nil if it exceeds job.MaxInline. If the input list turns out
+// to be invalid, NextShard fails the step and returns false.
 func NextShard(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.TaskRef, tk *job.Task, input []byte, ok bool) {
 	sp := &j.Plan.Steps[step]
 	l, err := payload.OpenList(t, j, step)
 	if err == nil {
 		var more bool
 		tk = &job.Task{ListCursor: g.Cursor, Part: g.Part}
-		most := uint64(0)
+		maxChunk := uint64(0)
 		if t.Since(meta.VersionEntryCost) {
-			most = MaxChunkBytes
+			maxChunk = MaxChunkBytes
 		}
-		input, g.Cursor, more, err = l.Pass(g.Cursor, job.MaxInline, most)
+		input, g.Cursor, more, err = l.Pass(g.Cursor, job.MaxInline, maxChunk)
 		if err == nil && !more {
 			err = dag.ErrNotList
 		}
@@ -166,7 +170,8 @@ func NextShard(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.Tas
 	return ref, tk, input, true
 }
 
-// ShardDone counts a shard or node that succeeded, and tells the folds that wait for it.
+// ShardDone handles the success of a map item or fold node: it deletes the task's record, notifies
+// the folds that consume its result, and finishes the step if nothing is left.
 func ShardDone(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	g := t.Group(j, ref.Step)
 	g.Ok++
@@ -176,14 +181,16 @@ func ShardDone(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// RemoveLiveTask counts a task out of its group's live ones.
+// RemoveLiveTask decrements a group's count of live tasks. That may bring the group below its
+// parallelism limit, and so back into its lane.
 func RemoveLiveTask(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group) {
 	g.Live--
 	g.Dirty = true
 	lease.EnqueueGroup(t, j, ref.Step, g)
 }
 
-// FinishGroupIfDone ends the step when nothing of its group is left to do.
+// FinishGroupIfDone finishes a map or fold step that has no work left, or a map that has all the
+// results that it needs. A RunAll map with dead items fails at this point.
 func FinishGroupIfDone(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	sp := &j.Plan.Steps[step]
 	if j.State.Ended() || j.Steps[step].State.Ended() {
@@ -211,8 +218,8 @@ func FinishGroupIfDone(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	StepDone(t, j, step)
 }
 
-// NotifyFolds tells whoever folds over a shard or node that it is there (or, dead and tolerated, will
-// never be): the node whose last child it is becomes a task.
+// NotifyFolds tells the folds that consume a map item or fold node that it has finished, with a
+// result or as a tolerated failure.
 func NotifyFolds(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	if j.Plan.Steps[ref.Step].Step.Kind == dag.StepFold {
 		foldInputDone(t, j, ref.Step, dag.NodeOf(ref.Shard))
@@ -229,7 +236,8 @@ func foldInputDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node) {
 	FoldInputsDone(t, j, step, child, 1)
 }
 
-// FoldInputsDone counts n children of one node of a fold, from the given one on; level 0 are the leaves.
+// FoldInputsDone counts n finished inputs of one fold node, starting at child. Level 0 of the tree
+// is the leaves. When all of its inputs have finished, the node becomes a task.
 func FoldInputsDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node, n uint32) {
 	sp, g := &j.Plan.Steps[step], t.Group(j, step)
 	if g == nil {
@@ -241,7 +249,7 @@ func FoldInputsDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node, n uint32
 	}
 	tree := g.Tree(&sp.Opts)
 	if child.Level >= tree.Levels() {
-		return // the root
+		return // the root has no parent
 	}
 	parent := dag.Node{Level: child.Level + 1, Index: child.Index / uint64(sp.Opts.FanIn)}
 	key := record.KeyNode(record.TaskRef{Job: j.ID, Step: step, Shard: parent.Shard()})
@@ -258,7 +266,7 @@ func FoldInputsDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node, n uint32
 	makeNode(t, j, sp, j.Ref(step), g, parent)
 }
 
-// makeNode makes a fold's node a task: its children are there.
+// makeNode creates and enqueues the task of a fold node whose inputs have all finished.
 func makeNode(t *txn.Tx, j *job.Job, sp *job.StepPlan, step record.TaskRef, g *job.Group, n dag.Node) {
 	ref := step
 	ref.Shard = n.Shard()
@@ -268,7 +276,7 @@ func makeNode(t *txn.Tx, j *job.Job, sp *job.StepPlan, step record.TaskRef, g *j
 	lease.MakePending(t, j, ref, tk)
 }
 
-// failBadInput fails a job because a step's input is no list.
+// failBadInput fails a map or fold step whose input is not a list.
 func failBadInput(t *txn.Tx, j *job.Job, ref record.TaskRef, err error) {
 	t.MarkStep(j, ref.Step, job.MarkBegan)
 	failStep(t, j, ref, &fsmpb.Error{

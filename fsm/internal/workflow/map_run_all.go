@@ -14,29 +14,31 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A map that runs all (dag.Options.RunAll) goes on when an item is dead, and fails when there is nothing left to run. A dead item keeps its
-// record, and the folds over the map wait for it. When the job is retried, the map's cursor goes over these records before it makes
-// further items: as many at a time as MaxParallel allows, while the rest waits as one object.
+// A map with dag.Options.RunAll continues when an item dies, and fails only when nothing is left to
+// run. A dead item keeps its record, and the folds over the map keep waiting for it. When the job
+// is retried, the map runs these items again before it creates new ones. At most MaxParallel of
+// them run at a time, and the group's single lane entry stands for the rest.
 
-// MaxFailedItems is how many items may fail before the map does so at once: canceling or retrying it goes over their records. A
-// variable for tests.
+// MaxFailedItems is the number of dead items at which a RunAll map fails at once, because canceling
+// or retrying the map reads all their records. It is a variable for tests.
 var MaxFailedItems = new(uint64(100_000))
 
 const (
-	// maxFailureKinds is how many different errors of items are counted apart.
+	// maxFailureKinds is how many distinct errors a map counts separately.
 	maxFailureKinds = 4
-	// maxFailureText bounds each of them in the error of the step.
+	// maxFailureText limits the length of each of those errors in the step's error message.
 	maxFailureText = 150
 )
 
-// ItemFailed goes on after the death of an item.
+// ItemFailed counts a dead item of a RunAll map under its error. The map fails if it has reached
+// MaxFailedItems or has nothing left to run.
 func ItemFailed(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group, e *fsmpb.Error) {
 	g.Dead++
-	print := job.Fingerprint(e)
-	if i := slices.IndexFunc(g.Failures, func(f job.ItemError) bool { return f.Fingerprint == print }); i >= 0 {
+	fingerprint := job.Fingerprint(e)
+	if i := slices.IndexFunc(g.Failures, func(f job.ItemError) bool { return f.Fingerprint == fingerprint }); i >= 0 {
 		g.Failures[i].N++
 	} else if len(g.Failures) < maxFailureKinds {
-		g.Failures = append(g.Failures, job.ItemError{Fingerprint: print, Shard: ref.Shard, N: 1})
+		g.Failures = append(g.Failures, job.ItemError{Fingerprint: fingerprint, Shard: ref.Shard, N: 1})
 	}
 	RemoveLiveTask(t, j, ref, g)
 	if g.Dead-g.Discarded >= *MaxFailedItems {
@@ -46,8 +48,8 @@ func ItemFailed(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group, e *fsmp
 	FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// failMap ends a job with a map that has dead items, unless the end of the job is left over already (DeferJobEnd): a retry goes by the
-// task that was the first.
+// failMap fails a RunAll map that has dead items. It does nothing if the job is already failing
+// (DeferJobEnd), because a retry relies on the first failure.
 func failMap(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	if j.Failed {
 		return
@@ -57,7 +59,8 @@ func failMap(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	FailStepOrDefer(t, j, at)
 }
 
-// summarizeFailures sums up why items died. Its type is that of the most frequent error.
+// summarizeFailures builds the step's error from the errors of its dead items. Its type is that of
+// the most frequent one.
 func summarizeFailures(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.Error {
 	all := slices.Clone(g.Failures)
 	slices.SortStableFunc(all, func(x, y job.ItemError) int { return cmp.Compare(y.N, x.N) })
@@ -82,14 +85,16 @@ func summarizeFailures(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.
 	return sum
 }
 
-// resetFailedItems has the items of a retried job that ended without a result run again.
+// resetFailedItems schedules the items of a retried RunAll map that ended without a result to run
+// again.
 func resetFailedItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	g.ItemRetries = job.ItemRetries{Left: uint64(len(t.TaskRefs(j.ID, step)))}
 	t.Spend(txn.KeyCost * int(g.Left))
 	g.Dead = g.Discarded
 }
 
-// NextRetriedItem makes the next of these items runnable, which is at the head of its lane.
+// NextRetriedItem moves the next item that resetFailedItems has scheduled to PENDING, and returns
+// it. It is called instead of NextShard while g.Left is positive.
 func NextRetriedItem(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.TaskRef, tk *job.Task) {
 	if len(g.Page) == 0 {
 		g.Page = nextPage(t, j, step, g)
@@ -102,7 +107,9 @@ func NextRetriedItem(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref reco
 	g.Left--
 	g.From = ref.Shard + 1
 	if g.Left == 0 {
-		g.From = 0 // encode may leave it out: a replica that restarts would not have it
+		// Group.Encode may omit From when Left is 0, and memory must match what a restart would
+		// load.
+		g.From = 0
 	}
 	g.Live++
 	g.Dirty = true
@@ -115,7 +122,7 @@ func NextRetriedItem(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref reco
 // retryPage is how many shards NextRetriedItem looks up at once.
 const retryPage = 1024
 
-// nextPage finds the next records from g.from on.
+// nextPage returns the shards of the step's next task records, starting at g.From.
 func nextPage(t *txn.Tx, j *job.Job, step uint32, g *job.Group) []uint64 {
 	refs := t.TaskPage(record.TaskRef{Job: j.ID, Step: step, Shard: g.From}, retryPage)
 	shards := make([]uint64, len(refs))

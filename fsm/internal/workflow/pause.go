@@ -12,11 +12,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// SetPauseState stores a job's pause record.
 func SetPauseState(t *txn.Tx, j *job.Job, h *job.PauseState) {
 	j.HasPauseRecord, j.Dirty = true, true
 	t.Set(record.KeyData(j.ID, record.PartHalt), h.Encode())
 }
 
+// DropPauseState deletes a job's pause record, if it has one.
 func DropPauseState(t *txn.Tx, j *job.Job) {
 	if j.HasPauseRecord {
 		j.HasPauseRecord, j.Dirty = false, true
@@ -24,6 +26,7 @@ func DropPauseState(t *txn.Tx, j *job.Job) {
 	}
 }
 
+// InsertStep adds i to a sorted set of step indexes.
 func InsertStep(steps []uint32, i uint32) []uint32 {
 	if n, ok := slices.BinarySearch(steps, i); !ok {
 		return slices.Insert(steps, n, i)
@@ -31,7 +34,8 @@ func InsertStep(steps []uint32, i uint32) []uint32 {
 	return steps
 }
 
-// Pause takes the tasks of a job that wait for a worker out of their lanes. at is the step that it was to stop before.
+// Pause pauses a job: its PENDING tasks leave their lanes, and its timeout stops counting. Running
+// tasks continue. at names the step before which the pause was requested, or is "".
 func Pause(t *txn.Tx, j *job.Job, reason, at string) {
 	lease.DequeueJob(t, j)
 	h := j.HaltOf(t)
@@ -40,7 +44,8 @@ func Pause(t *txn.Tx, j *job.Job, reason, at string) {
 	}
 	h.SinceMS, h.Reason, h.At = t.Now, refusal.Truncate(reason, 1024), at
 	j.State = record.JobPaused
-	if j.DeadlineMS > 0 { // its time stands still: below zero is what is left of it
+	// While the job is paused, DeadlineMS holds the remaining time as a negative number.
+	if j.DeadlineMS > 0 {
 		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
 		j.DeadlineMS = min(ClockStart(t, j)-j.DeadlineMS, -1)
 	}
@@ -48,7 +53,8 @@ func Pause(t *txn.Tx, j *job.Job, reason, at string) {
 	t.MarkChanged(j)
 }
 
-// ClockStart is the moment from which the rest of a job's timeout counts: now, or its start time.
+// ClockStart returns the time from which the rest of a job's timeout counts: now, or the job's
+// start time if that is later.
 func ClockStart(t *txn.Tx, j *job.Job) int64 {
 	if t.Since(meta.VersionFamily) && !j.ByWall {
 		return max(t.Now, j.NotBefore)
@@ -56,7 +62,8 @@ func ClockStart(t *txn.Tx, j *job.Job) int64 {
 	return t.Now
 }
 
-// pauseIfRequested pauses a job that was to stop before a step, which begins now.
+// pauseIfRequested is called when step i is about to start. It pauses the job if a pause was
+// requested before that step.
 func pauseIfRequested(t *txn.Tx, j *job.Job, i uint32) {
 	if !j.HasPauseRecord {
 		return
@@ -73,7 +80,8 @@ func pauseIfRequested(t *txn.Tx, j *job.Job, i uint32) {
 	}
 }
 
-// deferUntilResume has a step that is a job begin when the job around it goes on.
+// deferUntilResume postpones a step that would start child jobs until its paused job is resumed,
+// and reports whether it did. Signal waits start even while the job is paused.
 func deferUntilResume(t *txn.Tx, j *job.Job, i uint32) bool {
 	if j.State != record.JobPaused || j.Plan.Steps[i].Step.Kind == dag.StepSignal {
 		return false
@@ -84,7 +92,8 @@ func deferUntilResume(t *txn.Tx, j *job.Job, i uint32) bool {
 	return true
 }
 
-// DeferWaitTimeout has a step whose time to wait is over hear of it when its job goes on. Until then it may still get what it waits for.
+// DeferWaitTimeout postpones the timeout of a WAITING step until its paused job is resumed, and
+// reports whether it did. Until then the wait can still succeed.
 func DeferWaitTimeout(t *txn.Tx, j *job.Job, i uint32) bool {
 	if j.State != record.JobPaused {
 		return false

@@ -12,20 +12,21 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// decideRace ends a step of the kind some with the values that are there.
+// decideRace finishes a race (a step of kind dag.StepSome) with the values that have arrived, or
+// fails it if there are too few.
 func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 	step := j.Plan.Steps[i].Step
-	there, _ := j.RaceValues(i)
-	if len(there) < step.Enough() {
-		failStep(t, j, j.Ref(i), tooFew(step, len(there)))
+	arrived, _ := j.RaceValues(i)
+	if len(arrived) < step.Enough() {
+		failStep(t, j, j.Ref(i), tooFew(step, len(arrived)))
 		return
 	}
-	there = there[:step.Enough()]
+	arrived = arrived[:step.Enough()]
 	t.FlushGroups(j)
 	w := &job.CappedBuffer{Max: job.MaxBlob}
 	w.Buf = append(w.Buf, `{"values":[`...)
 	var err error
-	for n, at := range there {
+	for n, at := range arrived {
 		if n > 0 {
 			w.Buf = append(w.Buf, ',')
 		}
@@ -34,7 +35,7 @@ func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 		}
 	}
 	w.Buf = append(w.Buf, `],"of":[`...)
-	for n, at := range there {
+	for n, at := range arrived {
 		if n > 0 {
 			w.Buf = append(w.Buf, ',')
 		}
@@ -54,15 +55,16 @@ func tooFew(s *dag.Step, n int) *fsmpb.Error {
 		" values, and only " + strconv.Itoa(n) + " can be had"}
 }
 
-// advanceRaces looks whether steps of the kind some have enough now that a step is over.
-func advanceRaces(t *txn.Tx, j *job.Job, over uint32) {
+// advanceRaces is called when a step has finished. If the step is a race, its losers are canceled.
+// Races that depend on the step are activated if they can now be decided.
+func advanceRaces(t *txn.Tx, j *job.Job, finished uint32) {
 	if !j.Plan.Graph.Races() {
 		return
 	}
-	if j.Plan.Steps[over].Step.Kind == dag.StepSome {
-		cancelRaceLosers(t, j, over)
+	if j.Plan.Steps[finished].Step.Kind == dag.StepSome {
+		cancelRaceLosers(t, j, finished)
 	}
-	for _, d := range j.Plan.Graph.Dependents(dag.StepID(over)) {
+	for _, d := range j.Plan.Graph.Dependents(dag.StepID(finished)) {
 		i := uint32(d)
 		switch s := &j.Steps[i]; {
 		case j.State.Ended():
@@ -76,7 +78,8 @@ func advanceRaces(t *txn.Tx, j *job.Job, over uint32) {
 	}
 }
 
-// cancelRaceLosers cancels what nobody needs now that a step of the kind some is over. What has not begun is skipped when its turn comes (needless).
+// cancelRaceLosers cancels the steps that a finished race no longer needs. Losers that are still
+// BLOCKED are skipped later, by SkipIfNotNeeded.
 func cancelRaceLosers(t *txn.Tx, j *job.Job, race uint32) {
 	for i := range race {
 		s := &j.Steps[i]
@@ -93,9 +96,10 @@ func cancelRaceLosers(t *txn.Tx, j *job.Job, race uint32) {
 	}
 }
 
-// leaveRunning marks the steps that a race which is about to end must not cancel, and unmarks the
-// others in its branches. It runs before the race has its state, so needless still reports what
-// other races have decided.
+// leaveRunning marks the steps that a finishing race must not cancel, because a race with the
+// option LetRun depends on them (dag.Graph.LeftRunning). It unmarks the other steps of its
+// branches. It runs before the race's state is set, so that Job.LostRace reflects only the
+// decisions of other races.
 func leaveRunning(t *txn.Tx, j *job.Job, race uint32, how record.TaskState) {
 	g := j.Plan.Graph
 	won := how == record.TaskSuccess
@@ -122,7 +126,8 @@ func leaveRunning(t *txn.Tx, j *job.Job, race uint32, how record.TaskState) {
 	}
 }
 
-// CancelAndSkipStep cancels a step that has begun, or waits for its delay, and skips it.
+// CancelAndSkipStep cancels a step that has started or is waiting for its delay, and finishes it as
+// SKIPPED.
 func CancelAndSkipStep(t *txn.Tx, j *job.Job, i uint32) {
 	s, ref := &j.Steps[i], j.Ref(i)
 	t.Spend(txn.StepCost)
@@ -139,8 +144,8 @@ func CancelAndSkipStep(t *txn.Tx, j *job.Job, i uint32) {
 	FinishStep(t, j, i, record.TaskSkipped)
 }
 
-// notifyRaceWaits tells the features, for each signal wait that succeeded in the region of a race that
-// is being decided, whether the decision interrupts the work that its signal started.
+// notifyRaceWaits is called when a race is decided. For each successful signal wait in the race's
+// branches, it tells the features whether the decision interrupts the work that the signal started.
 func notifyRaceWaits(t *txn.Tx, j *job.Job, race uint32) {
 	g := j.Plan.Graph
 	step := g.Step(dag.StepID(race))
@@ -164,8 +169,8 @@ func notifyRaceWaits(t *txn.Tx, j *job.Job, race uint32) {
 		}
 	}
 	values := step.Input.Any
-	there, _ := j.RaceValues(race)
-	for _, n := range there[:step.Enough()] {
+	arrived, _ := j.RaceValues(race)
+	for _, n := range arrived[:step.Enough()] {
 		values[n].EachStep(func(d dag.StepID) { visit(d, false) })
 	}
 	for n := range values {
@@ -173,7 +178,8 @@ func notifyRaceWaits(t *txn.Tx, j *job.Job, race uint32) {
 			values[n].EachStep(func(d dag.StepID) { visit(d, true) })
 		}
 	}
-	for _, d := range g.Dependencies(dag.StepID(race)) { // branches that failed keep their signals
+	// The remaining branches have failed, so their signals stay consumed.
+	for _, d := range g.Dependencies(dag.StepID(race)) {
 		visit(d, false)
 	}
 }

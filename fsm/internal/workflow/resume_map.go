@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// resumeGroup goes on with the group of a retried job: canceled tasks and the one that failed run again.
+// resumeGroup resumes a map or fold when its job is retried. Its canceled and expired tasks run
+// again, and so does the task that failed it.
 func resumeGroup(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef, g *job.Group) {
 	j.Steps[ref.Step].SetState(ref, record.TaskPending)
 	j.Touch(ref.Step)
@@ -44,7 +45,8 @@ func fatalTask(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (fatal record.T
 		g.Fatal = 0
 		return fatal
 	}
-	// Below VersionRerun a group did not record it. It is the one dead task that is not counted.
+	// Below VersionRerun, groups did not record that task. It is the one dead task that g.Dead does
+	// not count.
 	var dead uint64
 	var last record.Fence
 	t.EachTask(j.ID, step, func(ref record.TaskRef, tk *job.Task) {
@@ -62,11 +64,14 @@ func fatalTask(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (fatal record.T
 	return fatal
 }
 
+// KeyOverrides returns the key that holds a map's SetMap settings between the deletion of its group
+// and the creation of the next.
 func KeyOverrides(step record.TaskRef) []byte {
 	return append(job.KeyInputOverride(step.Job, step.Step), 't')
 }
 
-// restoreOverrides gives a new group the settings that clearGroup has kept.
+// restoreOverrides gives a new group the SetMap settings that package manage has saved under
+// KeyOverrides.
 func restoreOverrides(t *txn.Tx, j *job.Job, i uint32, g *job.Group) {
 	if j.Steps[i].Epoch == 0 && !j.InputChanged {
 		return
@@ -77,8 +82,8 @@ func restoreOverrides(t *txn.Tx, j *job.Job, i uint32, g *job.Group) {
 	}
 }
 
-// SkipGroup records whether a map or fold that began was skipped, so that expressions do not take
-// its partial results for its result.
+// SkipGroup records whether a map or fold that had started was skipped, so that expressions do not
+// mistake its partial results for a complete result.
 func SkipGroup(t *txn.Tx, j *job.Job, i uint32, skipped bool) {
 	if g := t.GroupOf(j, j.Ref(i)); g != nil && g.Skipped != skipped {
 		g.Skipped, g.Dirty = skipped, true

@@ -8,12 +8,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// When a job may begin: at a date, by the wall clock, or when some time has elapsed. From when its time has come, its start time
-// is an elapsed time like all others, and stays in the past whatever becomes of the clocks.
+// A job's start time, Job.NotBefore, is either a date on the wall clock (Job.ByWall) or an elapsed
+// time; txn/timers.go describes the two clocks. Once the date is reached, MayStart converts it to
+// an elapsed time, so that it stays in the past even if the wall clock is set back.
 //
-// Before version 2 there was one time for both.
+// Below VersionTwoClocks there is only one clock.
 
-// SetStart says when a new job may begin.
+// SetStart sets the start time of a new job, from the delay in its options or else from the date in
+// j.NotBefore.
 func SetStart(t *txn.Tx, j *job.Job) {
 	if !t.Since(meta.VersionTwoClocks) {
 		return
@@ -26,7 +28,8 @@ func SetStart(t *txn.Tx, j *job.Job) {
 	MayStart(t, j)
 }
 
-// StartDelayMS is how long a job is to wait. Programs of before version 2 do not know it, and go by the date beside it.
+// StartDelayMS returns the start delay in a job's options. Below VersionTwoClocks it returns 0,
+// because older binaries do not know that field and use the date that is submitted with it.
 func StartDelayMS(t *txn.Tx, o *fsmpb.JobOptions) int64 {
 	if !t.Since(meta.VersionTwoClocks) {
 		return 0
@@ -34,7 +37,8 @@ func StartDelayMS(t *txn.Tx, o *fsmpb.JobOptions) int64 {
 	return o.StartInMs
 }
 
-// MayStart reports whether the start time of a job has come.
+// MayStart reports whether a job's start time has come. It converts a date that has been reached to
+// an elapsed time.
 func MayStart(t *txn.Tx, j *job.Job) bool {
 	if j.ByWall && j.NotBefore <= t.Wall {
 		j.NotBefore, j.ByWall, j.Dirty = max(0, t.M.State.Elapsed(j.NotBefore)), false, true
@@ -51,7 +55,7 @@ func setStartTimer(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// ClearStartTimer removes it.
+// ClearStartTimer removes the timer that starts a delayed job.
 func ClearStartTimer(t *txn.Tx, j *job.Job) {
 	switch {
 	case j.ByWall:
@@ -61,18 +65,20 @@ func ClearStartTimer(t *txn.Tx, j *job.Job) {
 	}
 }
 
+// FireStart starts a delayed job whose start time has come.
 func FireStart(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	if j == nil || j.State.Ended() {
 		return
 	}
 	if j.ByWall && MayStart(t, j) {
-		SetJobTimeouts(t, j) // limits that count from here
+		SetJobTimeouts(t, j) // these timeouts count from the start time
 	}
 	Start(t, j)
 }
 
-// Postpone moves the start of a job that waits for its time. The timer is the caller's.
+// Postpone changes the start time of a job that has not started. The caller replaces the start
+// timer.
 func Postpone(t *txn.Tx, j *job.Job, due int64) {
 	j.NotBefore = due
 	j.Dirty = true

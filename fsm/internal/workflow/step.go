@@ -10,24 +10,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Start begins a job, or a retried one, or waits for its time: every step without an unfinished
-// dependency becomes runnable.
+// Start starts a new, retried or continued job by activating every step whose dependencies are
+// done. If the job's start time has not come, it moves those steps to SCHEDULED and sets a timer
+// that calls Start again.
 func Start(t *txn.Tx, j *job.Job) {
 	due := MayStart(t, j)
 	if !due {
 		setStartTimer(t, j)
 	} else if t.M.Hooks.JobDue(t, j) {
-		return // the end of another job starts it
+		return // a feature holds the job back, and starts it when another job ends
 	}
 	t.SpendSteps(j)
 	for i := range j.Steps {
 		s := &j.Steps[i]
 		switch {
 		case j.State.Ended():
-			return // a bad input ended it
+			return // an earlier step has failed the job, for example by an invalid input
 		case s.State != record.TaskBlocked && s.State != record.TaskScheduled || !isReady(t, j, uint32(i)):
 		case due && j.HasConditionOrDate(uint32(i)) && t.Spent():
-			s.Due = 0 // it waits for no time any more
+			s.Due = 0 // the start time has come; the step waits only for the next entry
 			j.Touch(uint32(i))
 			t.DeferToNextEntry(j)
 		case due:
@@ -40,14 +41,18 @@ func Start(t *txn.Tx, j *job.Job) {
 			j.Touch(uint32(i))
 		}
 	}
-	if due && finishRun(t, j) && !(j.State.Ended() && t.Since(meta.VersionExactCounts)) { // its last step may have ended it; until version 3 such a job was counted twice
+	// The last step may have ended the job already. Below VersionExactCounts, such a job is ended
+	// and counted a second time.
+	if due && finishRun(t, j) && !(j.State.Ended() && t.Since(meta.VersionExactCounts)) {
 		succeed(t, j)
 	}
 }
 
-// Activate makes a step runnable: its dependencies are done, or it is a fold that streams.
+// Activate starts a step whose dependencies are done, according to its kind: it enqueues a task or
+// a group, begins a wait, or decides a race.
 func Activate(t *txn.Tx, j *job.Job, i uint32) {
-	if j.Plan.Graph.Races() && t.Since(meta.VersionRerun) && j.LostRace(i) { // it lost while a pause held it back
+	// The step may have lost a race while a pause held it back.
+	if j.Plan.Graph.Races() && t.Since(meta.VersionRerun) && j.LostRace(i) {
 		FinishStep(t, j, i, record.TaskSkipped)
 		return
 	}
@@ -72,11 +77,12 @@ func Activate(t *txn.Tx, j *job.Job, i uint32) {
 	}
 }
 
-// isReady reports whether a step can begin: what it needs is done, or as much of it as it takes.
+// isReady reports whether a step can start: all of its dependencies are done, or it is a race whose
+// outcome is already certain.
 func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
 	if s.Waiting == 0 || step.Kind != dag.StepSome || s.State.Ended() {
-		return s.Waiting == 0 && !step.Finally // finishRun starts those
+		return s.Waiting == 0 && !step.Finally // finishRun starts the finally steps
 	}
 	for c := range step.When {
 		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return job.IsDone(j.Steps[d].State) }) {
@@ -84,21 +90,23 @@ func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 		}
 	}
 	t.CountSteps(len(step.Input.Any))
-	there, open := j.RaceValues(i)
-	return len(there) >= step.Enough() || len(there)+open < step.Enough()
+	arrived, open := j.RaceValues(i)
+	return len(arrived) >= step.Enough() || len(arrived)+open < step.Enough()
 }
 
-// StepDone ends a step with success.
+// StepDone finishes a step with success.
 func StepDone(t *txn.Tx, j *job.Job, i uint32) { FinishStep(t, j, i, record.TaskSuccess) }
 
-// FinishStep ends a step with success, or passes it over, and makes runnable what waited for it. The whole of it costs
-// the out-degree of the step.
+// FinishStep moves a step to the state how, SUCCESS or SKIPPED, and starts the dependents that
+// become ready, leaving to the next entry those that exceed the budget. If it was the last step,
+// the job succeeds. The work is proportional to the number of dependents.
 func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 	if j.Plan.Graph.Races() && j.Plan.Steps[i].Step.Kind == dag.StepSome && t.Since(meta.VersionNestedSagas) {
 		leaveRunning(t, j, i, how)
 	}
 	s := &j.Steps[i]
-	if s.State != how { // what has not begun is SKIPPED by its cancel
+	// Canceling a step that had not started has made it SKIPPED already.
+	if s.State != how {
 		s.SetState(j.Ref(i), how)
 	}
 	j.Touch(i)
@@ -117,25 +125,26 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 			return int(j.Steps[d].Waiting)
 		},
 		func(d dag.StepID) { ready = append(ready, d) })
-	later := false
+	deferred := false
 	for _, d := range ready {
-		if s := &j.Steps[d]; j.State.Ended() || s.State != record.TaskBlocked { // a fold that streams runs already
+		// A streaming fold is not BLOCKED, because it started with its map.
+		if s := &j.Steps[d]; j.State.Ended() || s.State != record.TaskBlocked {
 			continue
 		}
 		if j.Plan.Steps[d].Step.Finally { // finishRun starts it
 			continue
 		}
-		if !j.HasConditionOrDate(uint32(d)) || !later && !t.Spent() {
+		if !j.HasConditionOrDate(uint32(d)) || !deferred && !t.Spent() {
 			if SkipIfNotNeeded(t, j, uint32(d)) || Delay(t, j, uint32(d)) {
 				continue
 			}
 		}
-		if later {
+		if deferred {
 			continue
 		}
 		if t.Spent() {
 			t.DeferToNextEntry(j)
-			later = true
+			deferred = true
 			continue
 		}
 		t.Spend(txn.StepCost)
@@ -150,11 +159,12 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 	}
 }
 
-// failStep ends a job because one of its tasks is dead. e is an error that no attempt has, nil when the last
-// attempt says what was wrong.
+// failStep fails the step of task at, and with it the job, unless a race tolerates the failure. e
+// is stored as the step's error; it is nil if the task's last attempt already has the error.
 func failStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	if j.Failed && j.FailedAt != at && t.Since(meta.VersionRerun) {
-		// The job is about to end by an earlier failure (DeferJobEnd), which a race must not forgive.
+		// The job is already failing (DeferJobEnd), so it must end even if a race could tolerate
+		// this second failure.
 		endAsFailed(t, j)
 		return
 	}
@@ -172,8 +182,8 @@ func failStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	Abort(t, j, job.CauseFailed, record.JobFailure)
 }
 
-// FailStepOrDefer is failStep for a task whose error is stored. It leaves the end of the job to the
-// next entry if the budget is spent.
+// FailStepOrDefer calls failStep for a task whose error is already stored. If the entry's budget is
+// spent, it leaves the end of the job to the next entry.
 func FailStepOrDefer(t *txn.Tx, j *job.Job, at record.TaskRef) {
 	if !DeferJobEnd(t, j, at, record.TaskDead) {
 		failStep(t, j, at, nil)

@@ -13,14 +13,18 @@ import (
 // name and input are equal. The rest of the graph may differ, because a deploy changes timeouts,
 // retry policies and steps between a submission and its repetition.
 
-// WorkflowSum identifies a submission by its workflow's name and its input.
+// WorkflowSum returns a hash of a submission's workflow name and input.
 func WorkflowSum(workflow string, input *fsmpb.Value) [16]byte {
 	e := record.NewEncoder(80 + len(workflow) + len(input.GetInline()))
-	e.Raw(make([]byte, len(record.GraphHash{}))) // no graph has this hash, so old sums differ
+	// Older sums start with the graph's hash. No graph has the zero hash, so the two kinds never
+	// collide.
+	e.Raw(make([]byte, len(record.GraphHash{})))
 	e.Str(workflow)
 	return SumWithInput(e, input)
 }
 
+// SumWithInput returns a hash of e followed by an input. A blob is represented by its size and
+// SHA-256.
 func SumWithInput(e record.Encoder, input *fsmpb.Value) (sum [16]byte) {
 	if b := input.GetBlob(); b != nil {
 		e.Byte(1)
@@ -35,7 +39,8 @@ func SumWithInput(e record.Encoder, input *fsmpb.Value) (sum [16]byte) {
 	return sum
 }
 
-// inputSum is what a job keeps of its first input when it continues as new.
+// inputSum returns the hash of a job's input. A job that continues as new keeps that of its first
+// input, to recognize a repeated submission.
 func inputSum(t *txn.Tx, j *job.Job) [16]byte {
 	v := j.InputOf(t, j.ID)
 	if v.Blob != nil {

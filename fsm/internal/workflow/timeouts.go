@@ -12,7 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SetJobTimeouts sets the timers of a job that begins, or begins again.
+// SetJobTimeouts sets the timers for a job's start deadline and, unless a feature holds the job
+// back, for its run timeout.
 func SetJobTimeouts(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	if by, byWall := j.StartBy(); byWall {
@@ -25,7 +26,9 @@ func SetJobTimeouts(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// SetRunTimeout bounds the time of a job from now on, or from its start.
+// SetRunTimeout starts a job's run timeout, which counts from now or from the job's start time,
+// whichever is later. It does nothing while the job waits for a date. For a paused job it only
+// stores the remaining time, as Pause does.
 func SetRunTimeout(t *txn.Tx, j *job.Job) {
 	if ms := j.Opts.TimeoutMs; ms > 0 && !j.ByWall {
 		if j.State == record.JobPaused {
@@ -37,7 +40,8 @@ func SetRunTimeout(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// ClearJobTimeouts removes them when the job ends, or is put off.
+// ClearJobTimeouts removes the timers of SetJobTimeouts, when the job ends or its start time
+// changes.
 func ClearJobTimeouts(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	clearStartBy(t, j)
@@ -50,27 +54,29 @@ func ClearJobTimeouts(t *txn.Tx, j *job.Job) {
 // clearStartBy removes the timer that expires a job which has not started.
 func clearStartBy(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
-	if by, byWall := j.StartBy(); byWall { // one that is due may not have fired yet
+	if by, byWall := j.StartBy(); byWall { // a timer that is due may not have fired yet
 		t.ClearWallTimer(by, record.DutyStartBy, at)
 	} else if by > 0 {
 		t.ClearTimer(by, record.DutyStartBy, at)
 	}
 }
 
+// FireStartBy expires a job that has not started by its start deadline.
 func FireStartBy(t *txn.Tx, id record.JobID) {
 	if j := t.Job(id); j != nil && !j.State.Ended() && !hasStarted(t, j) {
 		ExpireJob(t, j, "EXPIRED: nothing of the job had started by the time given at its submission")
 	}
 }
 
-// hasStarted reports whether any task of a job was ever leased, or a step with child jobs has begun.
+// hasStarted reports whether any task of a job was ever leased, or a step with child jobs has
+// begun.
 func hasStarted(t *txn.Tx, j *job.Job) bool {
 	t.CountSteps(len(j.Steps))
 	if j.Plan.Graph.Again != nil && job.ReadRunInfo(t, j.ID).Number > 0 {
 		return true
 	}
 	for i := range j.Steps {
-		if j.Plan.Steps[i].Step.Child() && j.Steps[i].Marked(job.MarkBegan) { // marks are from VersionRerun on
+		if j.Plan.Steps[i].Step.Child() && j.Steps[i].Marked(job.MarkBegan) { // steps have marks from VersionRerun on
 			return true
 		}
 		if j.Plan.Steps[i].Plain() {
@@ -86,14 +92,16 @@ func hasStarted(t *txn.Tx, j *job.Job) bool {
 	return false
 }
 
-// ExpireJob ends a job that has come too late to be wanted.
+// ExpireJob cancels a job that has waited too long to start, or whose task has waited too long in
+// its queue.
 func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
 	t.M.State.JobsExpired++
 	j.Reason = reason
 	Abort(t, j, job.CauseExpired, record.JobCanceled)
 }
 
-// FireJobTimeout ends a job that is out of time. Its error names the first step that was not done.
+// FireJobTimeout fails a job that has exceeded its run timeout. The error names the first
+// unfinished step.
 func FireJobTimeout(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	if j == nil || j.State.Ended() {
@@ -106,7 +114,7 @@ func FireJobTimeout(t *txn.Tx, id record.JobID) {
 			break
 		}
 	}
-	j.DeadlineMS = 0 // this very timer
+	j.DeadlineMS = 0 // its timer has just fired, and needs no clearing
 	j.Failed, j.FailedAt = true, at
 	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done",
 		Millis(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
@@ -114,5 +122,5 @@ func FireJobTimeout(t *txn.Tx, id record.JobID) {
 	Abort(t, j, job.CauseFailed, record.JobFailure)
 }
 
-// Millis writes milliseconds as people do.
+// Millis converts milliseconds to a Duration, for formatting in messages.
 func Millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }

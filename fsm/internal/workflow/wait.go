@@ -11,10 +11,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A step that waits for something other than a worker is WAITING: it is in no lane, and holds a record of its job and at most two keys.
-// What it waits for is a matter of features (StepWaits), which end the wait by Arrived.
+// A step that waits for a signal or for child jobs, rather than for a worker, is WAITING. It is in
+// no lane, and needs at most two keys besides its job's record. A feature learns of the wait
+// through the hook StepWaits, and ends it with CompleteWait, CompleteWaitWithError or FailWait.
 
-// beginWait has a step wait, unless what it waits for is there.
+// beginWait moves a step to WAITING, sets its timeout and tells the features, which may complete
+// the wait at once.
 func beginWait(t *txn.Tx, j *job.Job, i uint32) {
 	s, ref, ms := &j.Steps[i], j.Ref(i), j.Plan.Steps[i].Opts.WithinMS
 	s.SetState(ref, record.TaskWaiting)
@@ -29,7 +31,7 @@ func beginWait(t *txn.Tx, j *job.Job, i uint32) {
 	t.M.Hooks.StepWaits(t, j, i)
 }
 
-// FailWait ends a wait that has come to nothing, and the job with it.
+// FailWait ends a wait by failing the step with e.
 func FailWait(t *txn.Tx, j *job.Job, i uint32, e *fsmpb.Error) {
 	s := &j.Steps[i]
 	lease.ClearWaitTimeout(t, j.Ref(i), &s.Task)
@@ -37,12 +39,14 @@ func FailWait(t *txn.Tx, j *job.Job, i uint32, e *fsmpb.Error) {
 	failStep(t, j, j.Ref(i), e)
 }
 
-// CompleteWait ends the wait of a step: doc is its result, as the cluster itself has written it.
+// CompleteWait finishes a waiting step or a race with the result doc, which the state machine has
+// built.
 func CompleteWait(t *txn.Tx, j *job.Job, i uint32, doc []byte) {
 	s, ref := &j.Steps[i], j.Ref(i)
 	lease.ClearWaitTimeout(t, ref, &s.Task)
 	kind := j.Plan.Steps[i].Step.Kind
-	if kind != dag.StepSignal || !t.Since(meta.VersionSignalBuffers) { // see chosen
+	// A signal wait keeps its Seq, from which job.Job.Progress tells that a select has chosen it.
+	if kind != dag.StepSignal || !t.Since(meta.VersionSignalBuffers) {
 		s.Seq = 0
 	}
 	v, r := payload.StoreDocument(t, j, ref, doc)
@@ -58,13 +62,14 @@ func CompleteWait(t *txn.Tx, j *job.Job, i uint32, doc []byte) {
 	StepDone(t, j, i)
 }
 
-// WaitTimedOut notes that the timeout timer of a waiting step is gone.
+// WaitTimedOut clears the due time of a waiting step whose timeout timer has fired.
 func WaitTimedOut(t *txn.Tx, j *job.Job, i uint32) {
 	j.Steps[i].Due = 0
 	j.Touch(i)
 }
 
-// CompleteWaitWithError ends the wait of a settled step whose child failed. The error becomes the step's result.
+// CompleteWaitWithError finishes a waiting step with the option Settled whose child job has failed.
+// The error becomes the step's result.
 func CompleteWaitWithError(t *txn.Tx, j *job.Job, i uint32, e *fsmpb.Error) {
 	j.Steps[i].Seq = 0
 	payload.StoreError(t, j, j.Ref(i), record.Fence{Index: t.Index}, e)
