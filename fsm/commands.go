@@ -162,7 +162,8 @@ func core[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn
 	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(&t.Tx, get(c)) }}
 }
 
-// feature declares a command whose handler is a method of a feature's transaction, which in returns.
+// feature declares a command whose handler is a method of a feature's transaction, which in
+// returns.
 func feature[M proto.Message, T any](
 	o ordering, get func(*fsmpb.Command) M, in func(*kernel.Tx) T, run func(T, M) kernel.Answer,
 ) command {

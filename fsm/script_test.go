@@ -12,9 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestScripts runs testdata/scripts, one file per command: each directive applies one log
-// entry or prints a part of the state, and is followed by its expected output. Regenerate the output
-// with `go test ./fsm -run Scripts -rewrite`, and review the diff.
+// TestScripts runs testdata/scripts, one file per command: each directive applies one log entry or
+// prints a part of the state, and is followed by its expected output. Regenerate the output with
+// `go test ./fsm -run Scripts -rewrite`, and review the diff.
 //
 //	graph NAME            the JSON of a graph, or its two-line text form
 //	submit JOB graph= input= [key=] [delay=]     open NAME slots= tasks=a,b     close SESSION [lost]

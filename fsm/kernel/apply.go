@@ -61,7 +61,7 @@ func (m *Machine) Apply(entries []txn.LogEntry) (results []*txn.Result, err erro
 			m.begin()
 		}
 	}
-	m.endCall()
+	m.endApply()
 	completed = true
 	return results, nil
 }

@@ -64,7 +64,7 @@ func (m *Machine) commit() {
 	m.Writes.SetLast(record.KeyState(), m.State.Encode())
 	record.Must(m.Store.Commit(&m.Writes))
 	if f := m.feed.Load(); f != nil {
-		f.note(t)
+		f.addCommitted(t)
 	}
 	m.TrimJobs(t)
 	m.activity.observe(t.Jobs)
@@ -113,9 +113,9 @@ func (s *namespaceActivity) observe(jobs []*job.Job) {
 	}
 }
 
-// endCall ends a call of Apply and publishes the applied index. If the buffer is full, it commits
+// endApply ends a call of Apply and publishes the applied index. If the buffer is full, it commits
 // it, or asks Options.OnFull to have that done while the results are delivered.
-func (m *Machine) endCall() {
+func (m *Machine) endApply() {
 	full := m.bufferFull(1) || worthEarlyCommit(m.Tx, &m.activity)
 	switch {
 	case m.Opts.CheckInvariants || m.bufferFull(maxBatches) || m.Opts.OnFull == nil && full:

@@ -19,9 +19,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// This file forwards the names that releases up to 0.3 exported to the packages that now declare and
-// document them. The feature packages still use many. New code imports those packages directly, so
-// nothing is added here.
+// This file forwards the names that releases up to 0.3 exported to the packages that now declare
+// and document them. The feature packages still use many. New code imports those packages directly,
+// so nothing is added here.
 
 type (
 	Code    = refusal.Code
@@ -43,23 +43,23 @@ type (
 	Limiter   = dispatch.Limiter
 	Began     = dispatch.WindowBucket
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	Expiry    = dispatch.Expiry
-	Session   = dispatch.Session
-	Throttle  = dispatch.Throttle
-	Lease     = dispatch.Lease
-	Queue     = dispatch.Queue
-	Kind      = dispatch.Kind
+	Expiry   = dispatch.Expiry
+	Session  = dispatch.Session
+	Throttle = dispatch.Throttle
+	Lease    = dispatch.Lease
+	Queue    = dispatch.Queue
+	Kind     = dispatch.Kind
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	Space     = dispatch.NamespaceUsage
-	Tally     = dispatch.Usage
+	Space = dispatch.NamespaceUsage
+	Tally = dispatch.Usage
 
-	Turn      = job.RunInfo
-	End       = job.AttemptEnd
-	Run       = job.Run
-	Decision  = job.Decision
-	Group     = job.Group
-	Job       = job.Job
-	Step      = job.Step
+	Turn     = job.RunInfo
+	End      = job.AttemptEnd
+	Run      = job.Run
+	Decision = job.Decision
+	Group    = job.Group
+	Job      = job.Job
+	Step     = job.Step
 	// Deprecated: This is internal to the state machine, and has no replacement.
 	Halt      = job.PauseState
 	Plan      = job.Plan
@@ -68,8 +68,8 @@ type (
 	UndoState = job.CompensationState
 	Undoing   = job.Compensation
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	Undone    = job.CompensationCount
-	Value     = job.Value
+	Undone = job.CompensationCount
+	Value  = job.Value
 
 	Declarations = txn.Declarations
 	LogEntry     = txn.LogEntry
@@ -78,10 +78,10 @@ type (
 	Action       = txn.Action
 	Incident     = txn.Incident
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	Incidents    = txn.Incidents
-	Reading      = txn.MeterReading
-	Arrival      = txn.VersionedWorker
-	Options      = txn.Options
+	Incidents = txn.Incidents
+	Reading   = txn.MeterReading
+	Arrival   = txn.VersionedWorker
+	Options   = txn.Options
 	// Deprecated: This is internal to the state machine, and has no replacement.
 	ReleasedTask = txn.ReleasedTask
 	Result       = txn.Result
@@ -110,16 +110,16 @@ const (
 	CodeQueueDraining = refusal.CodeQueueDraining
 	CodeOverBudget    = refusal.CodeOverBudget
 
-	GroupShard             = meta.GroupShard
+	GroupShard = meta.GroupShard
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	Version1               = meta.Version1
-	Version2               = meta.Version2
-	Version3               = meta.Version3
-	Version4               = meta.Version4
-	Version5               = meta.Version5
-	VersionByValue         = meta.VersionByValue
-	VersionConnected       = meta.VersionConnected
-	VersionEntryCost       = meta.VersionEntryCost
+	Version1         = meta.Version1
+	Version2         = meta.Version2
+	Version3         = meta.Version3
+	Version4         = meta.Version4
+	Version5         = meta.Version5
+	VersionByValue   = meta.VersionByValue
+	VersionConnected = meta.VersionConnected
+	VersionEntryCost = meta.VersionEntryCost
 	// Deprecated: This is internal to the state machine, and has no replacement.
 	VersionEvolvingTypes   = meta.VersionEvolvingTypes
 	VersionRetentionGrace  = meta.VersionRetentionGrace
@@ -133,35 +133,35 @@ const (
 	VersionAudit           = meta.VersionAudit
 	VersionBounds          = meta.VersionBounds
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionExactCounts     = meta.VersionExactCounts
-	VersionNamespaces      = meta.VersionNamespaces
-	VersionSignals         = meta.VersionSignals
-	VersionSteer           = meta.VersionSteer
-	VersionTokenRenewal    = meta.VersionTokenRenewal
-	VersionItems           = meta.VersionItems
-	VersionAnnounce        = meta.VersionAnnounce
-	VersionEndOnce         = meta.VersionEndOnce
-	VersionEventPatterns   = meta.VersionEventPatterns
-	VersionFamily          = meta.VersionFamily
+	VersionExactCounts   = meta.VersionExactCounts
+	VersionNamespaces    = meta.VersionNamespaces
+	VersionSignals       = meta.VersionSignals
+	VersionSteer         = meta.VersionSteer
+	VersionTokenRenewal  = meta.VersionTokenRenewal
+	VersionItems         = meta.VersionItems
+	VersionAnnounce      = meta.VersionAnnounce
+	VersionEndOnce       = meta.VersionEndOnce
+	VersionEventPatterns = meta.VersionEventPatterns
+	VersionFamily        = meta.VersionFamily
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionGraphSize       = meta.VersionGraphSize
-	VersionNamespaceIDs    = meta.VersionNamespaceIDs
-	VersionNestedSagas     = meta.VersionNestedSagas
+	VersionGraphSize    = meta.VersionGraphSize
+	VersionNamespaceIDs = meta.VersionNamespaceIDs
+	VersionNestedSagas  = meta.VersionNestedSagas
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionPromptAgain     = meta.VersionPromptAgain
-	VersionQueueRules      = meta.VersionQueueRules
-	VersionRangeHash       = meta.VersionRangeHash
-	VersionRemovedNodes    = meta.VersionRemovedNodes
+	VersionPromptAgain  = meta.VersionPromptAgain
+	VersionQueueRules   = meta.VersionQueueRules
+	VersionRangeHash    = meta.VersionRangeHash
+	VersionRemovedNodes = meta.VersionRemovedNodes
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionRepeats         = meta.VersionRepeats
-	VersionRerun           = meta.VersionRerun
-	VersionRetryNow        = meta.VersionRetryNow
-	VersionReusedIDs       = meta.VersionReusedIDs
-	VersionSettled         = meta.VersionSettled
-	VersionSignalBuffers   = meta.VersionSignalBuffers
+	VersionRepeats       = meta.VersionRepeats
+	VersionRerun         = meta.VersionRerun
+	VersionRetryNow      = meta.VersionRetryNow
+	VersionReusedIDs     = meta.VersionReusedIDs
+	VersionSettled       = meta.VersionSettled
+	VersionSignalBuffers = meta.VersionSignalBuffers
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	VersionWording         = meta.VersionWording
-	Version                = meta.Version
+	VersionWording = meta.VersionWording
+	Version        = meta.Version
 
 	SampleMS = meter.SampleMS
 
@@ -184,66 +184,66 @@ const (
 	AttemptsKept    = job.AttemptsKept
 	StepErrorNumber = job.StepErrorNumber
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	CarryInputMax   = job.MaxInlineInput
+	CarryInputMax = job.MaxInlineInput
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	CarryResultMax  = job.MaxInlineResult
-	CausePurged     = job.CausePurged
-	CauseTimeout    = job.CauseTimeout
-	UndoRuns        = job.CompensationRunning
-	UndoDone        = job.CompensationDone
-	UndoStuck       = job.CompensationStuck
-	UndoSuffix      = job.CompensationSuffix
-	InlineMax       = job.MaxInline
-	ChunkBytes      = job.ChunkBytes
-	BlobMax         = job.MaxBlob
+	CarryResultMax = job.MaxInlineResult
+	CausePurged    = job.CausePurged
+	CauseTimeout   = job.CauseTimeout
+	UndoRuns       = job.CompensationRunning
+	UndoDone       = job.CompensationDone
+	UndoStuck      = job.CompensationStuck
+	UndoSuffix     = job.CompensationSuffix
+	InlineMax      = job.MaxInline
+	ChunkBytes     = job.ChunkBytes
+	BlobMax        = job.MaxBlob
 
-	KeyCost           = txn.KeyCost
-	ReadPerCost       = txn.ReadBytesPerCost
-	WritePerCost      = txn.WriteBytesPerCost
-	MemoryWebhooks    = txn.MemoryWebhooks
-	MemorySchedules   = txn.MemorySchedules
-	MemoryBatches     = txn.MemoryBatches
-	MemoryUnique      = txn.MemoryUnique
-	MemoryDead        = txn.MemoryDead
-	MemoryTokens      = txn.MemoryTokens
-	MemoryAudit       = txn.MemoryAudit
-	MemoryNamespaces  = txn.MemoryNamespaces
-	MemorySignals     = txn.MemorySignals
-	OfCluster         = txn.FromCluster
-	OfCaller          = txn.FromCaller
-	OfMessage         = txn.FromWebhook
+	KeyCost          = txn.KeyCost
+	ReadPerCost      = txn.ReadBytesPerCost
+	WritePerCost     = txn.WriteBytesPerCost
+	MemoryWebhooks   = txn.MemoryWebhooks
+	MemorySchedules  = txn.MemorySchedules
+	MemoryBatches    = txn.MemoryBatches
+	MemoryUnique     = txn.MemoryUnique
+	MemoryDead       = txn.MemoryDead
+	MemoryTokens     = txn.MemoryTokens
+	MemoryAudit      = txn.MemoryAudit
+	MemoryNamespaces = txn.MemoryNamespaces
+	MemorySignals    = txn.MemorySignals
+	OfCluster        = txn.FromCluster
+	OfCaller         = txn.FromCaller
+	OfMessage        = txn.FromWebhook
 	// Deprecated: This is internal to the state machine, and has no replacement.
 	ActionQuarantined = txn.ActionQuarantined
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionRejected    = txn.ActionRejected
+	ActionRejected = txn.ActionRejected
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionDropped     = txn.ActionDropped
+	ActionDropped = txn.ActionDropped
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionDisabled    = txn.ActionDisabled
+	ActionDisabled = txn.ActionDisabled
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionPaused      = txn.ActionPaused
+	ActionPaused = txn.ActionPaused
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionRecounted   = txn.ActionRecounted
+	ActionRecounted = txn.ActionRecounted
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ActionRetried     = txn.ActionRetried
+	ActionRetried = txn.ActionRetried
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	RepeatedReleases  = txn.RepeatedReleases
-	FireMax           = txn.MaxTimersPerEntry
+	RepeatedReleases = txn.RepeatedReleases
+	FireMax          = txn.MaxTimersPerEntry
 
 	// Deprecated: This is internal to the state machine, and has no replacement.
 	DeadPerCost = lease.DeadTasksPerCost
 
-	SaveMax         = worker.MaxCheckpointBytes
-	SavedMax        = worker.MaxSavedBytes
-	SavedSlots      = worker.MaxSubSteps
+	SaveMax    = worker.MaxCheckpointBytes
+	SavedMax   = worker.MaxSavedBytes
+	SavedSlots = worker.MaxSubSteps
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	AttributesMax   = worker.MaxAttributes
+	AttributesMax = worker.MaxAttributes
 	// Deprecated: This is internal to the state machine, and has no replacement.
 	AttributesBytes = worker.MaxAttributeBytes
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ShownMax        = worker.MaxViewBytes
+	ShownMax = worker.MaxViewBytes
 	// Deprecated: This is internal to the state machine, and has no replacement.
-	ShownNames      = worker.MaxViews
+	ShownNames = worker.MaxViews
 
 	UserKeyMS = submit.KeyTTLMS
 
@@ -468,14 +468,14 @@ func (t *Tx) Start(j *Job) { workflow.Start(&t.Tx, j) }
 
 func (t *Tx) End(j *Job, s record.JobState) { workflow.End(&t.Tx, j, s) }
 
-func (t *Tx) CancelLive(j *Job, cause string) { workflow.CancelLive(&t.Tx, j, cause) }
+func (t *Tx) CancelLive(j *Job, cause string) { workflow.CancelUnfinished(&t.Tx, j, cause) }
 
 // Deprecated: This is internal to the state machine, and has no replacement.
 func (t *Tx) FireBegin(id record.JobID) { workflow.ContinueDeferred(&t.Tx, id) }
 
 func (t *Tx) ParentOf(child *Job) *Job { return workflow.ParentOf(&t.Tx, child) }
 
-func (t *Tx) Postpone(j *Job, due int64) { workflow.Postpone(&t.Tx, j, due) }
+func (t *Tx) Postpone(j *Job, due int64) { workflow.SetStartTime(&t.Tx, j, due) }
 
 func (t *Tx) MayStart(j *Job) bool { return workflow.MayStart(&t.Tx, j) }
 
@@ -501,20 +501,22 @@ func (t *Tx) Compensating(j *Job) bool { return workflow.Compensating(&t.Tx, j) 
 
 func (t *Tx) Compensated(j *Job) bool { return workflow.Compensated(&t.Tx, j) }
 
-func (t *Tx) Settle(j *Job) { workflow.Settle(&t.Tx, j) }
+func (t *Tx) Settle(j *Job) { workflow.NotifySettled(&t.Tx, j) }
 
 func (t *Tx) TakeLosers(j *Job) []bool { return workflow.TakeLosers(&t.Tx, j) }
 
-func (t *Tx) Draining(id record.JobID) bool { return workflow.Draining(&t.Tx, id) }
+func (t *Tx) Draining(id record.JobID) bool { return workflow.HasRevokedAttempts(&t.Tx, id) }
 
-func (t *Tx) DrainingJobs(id record.JobID) []record.JobID { return workflow.DrainingJobs(&t.Tx, id) }
+func (t *Tx) DrainingJobs(id record.JobID) []record.JobID {
+	return workflow.JobsWithRevokedAttempts(&t.Tx, id)
+}
 
 func (t *Tx) Loose(id record.JobID) bool { return workflow.HasLeases(&t.Tx, id) }
 
 func (t *Tx) Took(j *Job, ref record.TaskRef) (bool, bool) { return workflow.HadEffect(&t.Tx, j, ref) }
 
 func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []byte) bool) error {
-	return workflow.EachBegun(&t.Tx, j, step, f)
+	return workflow.EachStartedItem(&t.Tx, j, step, f)
 }
 
 // Forwarders to package worker.
@@ -587,14 +589,14 @@ func (t *Tx) AdmitPartition(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
 	return submit.AdmitPartition(&t.Tx, c, o)
 }
 
-func (t *Tx) Resubmit(c *fsmpb.SubmitJob) Answer { return submit.Resubmit(&t.Tx, c) }
+func (t *Tx) Resubmit(c *fsmpb.SubmitJob) Answer { return submit.SubmitFromCluster(&t.Tx, c) }
 
 func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	return submit.SubmitJob(&t.Tx, c, from)
 }
 
 func (t *Tx) CheckKinds(g *dag.Graph, namespace string) *Refusal {
-	return submit.CheckKinds(&t.Tx, g, namespace)
+	return submit.CheckTaskTypes(&t.Tx, g, namespace)
 }
 
 func (t *Tx) CheckTimes(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
@@ -680,8 +682,8 @@ func SetMap(t *Tx, c *fsmpb.SetMap) Answer { return manage.SetMap(&t.Tx, c) }
 // Deprecated: This is internal to the state machine, and has no replacement.
 func StartJob(t *Tx, c *fsmpb.StartJob) Answer { return manage.StartJob(&t.Tx, c) }
 
-// JobResultBytes returns the result of a job from the last committed state, or large when it has more
-// than max bytes.
+// JobResultBytes returns the result of a job from the last committed state, or large when it has
+// more than max bytes.
 //
 // Deprecated: Use Render, which streams the result.
 func (m *Machine) JobResultBytes(id record.JobID, max int) (doc []byte, large bool, err error) {

@@ -31,9 +31,9 @@ func (m *Machine) NewFeed() *Feed {
 	return f
 }
 
-// note adds the jobs of a committed transaction. It runs after the write, so a caller of Take can
-// read the changes.
-func (f *Feed) note(t *txn.Tx) {
+// addCommitted adds the jobs of a committed transaction. It runs after the write, so a caller of
+// Take can read the changes.
+func (f *Feed) addCommitted(t *txn.Tx) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.lost || len(f.ids)+len(t.Jobs) > maxFeed {

@@ -69,7 +69,7 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 // MayRetryAlone returns the refusal that RetryJob would give for a child job that only its parent
 // may retry, or nil. It reads only from d.
 func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
-	return manage.MayRetryAlone(manage.StoredAncestry{Reader: d, Graphs: &m.Graphs}, j)
+	return manage.MayRetryChild(manage.StoredAncestry{Reader: d, Graphs: &m.Graphs}, j)
 }
 
 // Render writes the value of an expression over a job's input and results to w. expr selects the

@@ -40,7 +40,7 @@ func (m *Machine) tryApply(e txn.LogEntry) (res *txn.Result, f *txn.Failure) {
 		if v == nil {
 			return
 		}
-		if _, fault := v.(record.Fault); fault || m.strict() || inStore() {
+		if _, fault := v.(record.Fault); fault || m.passesPanicsOn() || panicIsFromStore() {
 			panic(v)
 		}
 		f = &txn.Failure{Op: m.Tx.Op, Value: v, Stack: string(debug.Stack())}
@@ -48,9 +48,9 @@ func (m *Machine) tryApply(e txn.LogEntry) (res *txn.Result, f *txn.Failure) {
 	return m.applyEntry(e), nil
 }
 
-// inStore reports whether the current panic began in Pebble. Such a panic is local to this node, so
-// no job may be blamed for it.
-func inStore() bool {
+// panicIsFromStore reports whether the current panic began in Pebble. Such a panic is local to this
+// node, so no job may be blamed for it.
+func panicIsFromStore() bool {
 	var callers [64]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
 	for {
@@ -124,10 +124,10 @@ func (m *Machine) reload() {
 	m.begin()
 }
 
-// strict reports whether Apply passes a panic on instead of isolating it. That is the case in every
-// test binary, including a user's, unless Options.OnIncident is set. A bug then always fails the
-// test, instead of hiding as a failed job that the test would have to check for.
-func (m *Machine) strict() bool { return m.Opts.OnIncident == nil && testing.Testing() }
+// passesPanicsOn reports whether Apply passes a panic on instead of isolating it. That is the case
+// in every test binary, including a user's, unless Options.OnIncident is set. A bug then always
+// fails the test, instead of hiding as a failed job that the test would have to check for.
+func (m *Machine) passesPanicsOn() bool { return m.Opts.OnIncident == nil && testing.Testing() }
 
 // noteTransient records an incident for a panic that did not recur after a reload, and so depended
 // on this node's memory.
@@ -142,7 +142,7 @@ func (m *Machine) reportIncidents() {
 	for _, i := range m.Tx.Incidents {
 		m.Opts.Logger.Error("internal error in the state machine", "action", i.Action.String(), "subject", i.Subject,
 			"operation", i.Operation, "index", i.Index, "panic", i.Panic, "stack", i.Stack)
-		if m.strict() {
+		if m.passesPanicsOn() {
 			panic("fsm: unexpected internal error: " + i.String())
 		}
 		if m.Opts.OnIncident != nil {

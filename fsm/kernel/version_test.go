@@ -24,8 +24,9 @@ const lastClosedVersion = kernel.Version5
 
 // TestVersion_OldLogsLeadToTheSameState replays logs that the last commit of each cluster version
 // applied, and compares the state hashes with those that it computed. The logs come from that
-// commit's tests: every command, and random histories. A failure means that this binary gives an old
-// entry another effect, so replicas would diverge during an upgrade. Gate the change with Tx.Since.
+// commit's tests: every command, and random histories. A failure means that this binary gives an
+// old entry another effect, so replicas would diverge during an upgrade. Gate the change with
+// Tx.Since.
 //
 // The archive of version 4 also has histories that end with a wrong result (a retry that keeps a
 // compensated item, for example): they must stay wrong at that version. A history is cut before the

@@ -20,12 +20,12 @@ var IndexThreshold = new(16) // a variable for tests
 // A dispatch still visits the classes ahead of its choice whose workers are all busy, or whose own
 // limit is full. Classes that no worker offers are set aside until a worker connects.
 type classIndex struct {
-	trees   [dag.MaxPriority + 1][orderCount]ordered.Set[classEntry] // nil until needed
-	changed []*class                                                 // classes whose entries are out of date
-	aside   []*class
-	plain   int      // number of classes with a task in their plain lane
-	limited []*class // classes whose kind has a limit
-	epoch   uint64   // Dispatcher.epoch when aside and limited were reset
+	trees     [dag.MaxPriority + 1][orderCount]ordered.Set[classEntry] // nil until needed
+	changed   []*class                                                 // classes whose entries are out of date
+	unoffered []*class
+	plain     int      // number of classes with a task in their plain lane
+	limited   []*class // classes whose kind has a limit
+	epoch     uint64   // Dispatcher.epoch when unoffered and limited were reset
 
 	candidates []*class
 }
@@ -52,11 +52,11 @@ func (x classEntry) less(y classEntry) bool {
 
 // indexedClass is the state of one class in a classIndex.
 type indexedClass struct {
-	index   *classIndex
-	entries [orderCount]classEntry
-	changed bool
-	aside   bool   // no worker offers it, so its entries are not in the trees
-	offered uint64 // 1 + the epoch in which a worker was last found to offer it
+	index     *classIndex
+	entries   [orderCount]classEntry
+	changed   bool
+	unoffered bool   // no worker offers it, so its entries are not in the trees
+	offered   uint64 // 1 + the epoch in which a worker was last found to offer it
 }
 
 // touch marks the class's index entries as out of date.
@@ -102,11 +102,11 @@ func (d *Dispatcher) indexOf(q *Queue) *classIndex {
 // reconsider restores the classes that were set aside and rebuilds limited, after the workers or
 // the limits have changed.
 func (x *classIndex) reconsider(d *Dispatcher, q *Queue) {
-	for _, c := range x.aside {
-		c.indexed.aside = false
+	for _, c := range x.unoffered {
+		c.indexed.unoffered = false
 		c.touch()
 	}
-	x.epoch, x.aside, x.limited = d.epoch, x.aside[:0], x.limited[:0]
+	x.epoch, x.unoffered, x.limited = d.epoch, x.unoffered[:0], x.limited[:0]
 	if d.crossQueueLimits == 0 {
 		return
 	}
@@ -138,7 +138,7 @@ func (x *classIndex) update(d *Dispatcher, c *class) {
 		if old := c.indexed.entries[order]; old.c != nil && *tree != nil {
 			(*tree).Delete(old)
 		}
-		if e.c != nil && !c.indexed.aside {
+		if e.c != nil && !c.indexed.unoffered {
 			if *tree == nil {
 				*tree = ordered.New(16, classEntry.less)
 			}
@@ -213,12 +213,12 @@ func (d *Dispatcher) firstUnthrottledEntry(q *Queue, e classEntry, order int) (c
 
 func (x *classIndex) setAsideUnlessOffered(q *Queue, c *class) {
 	switch in := c.indexed; {
-	case in.aside || in.offered == x.epoch+1:
+	case in.unoffered || in.offered == x.epoch+1:
 	case slices.ContainsFunc(q.slotGroups, func(g *SlotGroup) bool { return g.Session.offersLane(c.kind) }):
 		in.offered = x.epoch + 1
 	default:
-		in.aside = true
-		x.aside = append(x.aside, c)
+		in.unoffered = true
+		x.unoffered = append(x.unoffered, c)
 		c.touch()
 	}
 }

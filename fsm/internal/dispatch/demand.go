@@ -15,7 +15,7 @@ const maxDemandLanes = 20_000
 // EstimateDemand returns a function that estimates how many tasks of a queue could start now. All
 // calls of that function share one allowance of maxDemandLanes.
 func (d *Dispatcher) EstimateDemand() func(*Queue) uint64 {
-	return (&demand{dispatcher: d, lanes: maxDemandLanes, room: map[limiterKey]uint64{}}).runnable
+	return (&demand{dispatcher: d, lanes: maxDemandLanes, remaining: map[limiterKey]uint64{}}).runnable
 }
 
 // demand estimates how many waiting tasks would start if there were enough workers. It reads only
@@ -25,7 +25,7 @@ type demand struct {
 	lanes      int // how many more lanes may be inspected
 
 	q           *Queue
-	room        map[limiterKey]uint64 // how many more tasks of q each limiter allows
+	remaining   map[limiterKey]uint64 // how many more tasks of q each limiter allows
 	rateLimited bool                  // a rate limit or a pause is delaying tasks of q
 }
 
@@ -41,7 +41,7 @@ func (d *demand) runnable(q *Queue) uint64 {
 	case len(q.limits)+d.dispatcher.crossQueueLimits+len(d.dispatcher.pauses) == 0:
 		return q.Pending
 	}
-	clear(d.room)
+	clear(d.remaining)
 	d.q, d.rateLimited = q, false
 	var n uint64
 	for _, c := range q.classes {
@@ -98,14 +98,14 @@ func (d *demand) take(limits []*Limit, partition string, n uint64) uint64 {
 	}
 	for _, l := range limits {
 		k := key(l)
-		if _, known := d.room[k]; !known {
-			d.room[k] = d.allowed(l, l.States[k.partition])
+		if _, known := d.remaining[k]; !known {
+			d.remaining[k] = d.allowed(l, l.States[k.partition])
 		}
-		n = min(n, d.room[k])
-		d.rateLimited = d.rateLimited || d.room[k] == 0 && l.Kind != fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
+		n = min(n, d.remaining[k])
+		d.rateLimited = d.rateLimited || d.remaining[k] == 0 && l.Kind != fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
 	}
 	for _, l := range limits {
-		d.room[key(l)] -= n
+		d.remaining[key(l)] -= n
 	}
 	return n
 }

@@ -58,8 +58,8 @@ type Granter interface {
 	Grant(from *Lane, head window.Item, g *SlotGroup)
 	// GrantSome is like Grant, but may lease several items of a map at once.
 	GrantSome(q *Queue, from *Lane, head window.Item, g *SlotGroup)
-	// GrantedEnough reports whether further grants have to wait for the next entry.
-	GrantedEnough() bool
+	// AtGrantLimit reports whether further grants have to wait for the next entry.
+	AtGrantLimit() bool
 	// UpcomingFence returns the fencing token that the next grant will have.
 	UpcomingFence() record.Fence
 	// TrialLengthMS returns how long the suspect at the head of a lane has to run alone.

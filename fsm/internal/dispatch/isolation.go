@@ -138,7 +138,7 @@ func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Sessi
 		if l == nil {
 			return needed
 		}
-		if d.granter.GrantedEnough() {
+		if d.granter.AtGrantLimit() {
 			d.grantsLeft = true
 			return append(needed, d.trialHosts...)
 		}

@@ -80,7 +80,7 @@ func (d *Dispatcher) matchQueue(q *Queue) bool {
 		if l == nil {
 			return true
 		}
-		if d.granter.GrantedEnough() {
+		if d.granter.AtGrantLimit() {
 			return false
 		}
 		d.granter.GrantSome(q, l, i, g)
@@ -125,7 +125,7 @@ func (d *Dispatcher) matchAcrossQueues() bool {
 		if d.state.Version >= meta.VersionQueueRules {
 			best = d.oldestWithShared(best)
 		}
-		if d.granter.GrantedEnough() {
+		if d.granter.AtGrantLimit() {
 			return false
 		}
 		l := best.lane
@@ -136,7 +136,7 @@ func (d *Dispatcher) matchAcrossQueues() bool {
 		// the grant may have filled a limit of other queues
 		if space := d.names.Queues[queue].Space; len(kind.limits) > 0 || space.atLeaseLimit() {
 			for _, id := range ids {
-				if _, ok := picks[id]; ok && id != queue && (kind.waitsIn(id) || d.names.Queues[id].Space == space) {
+				if _, ok := picks[id]; ok && id != queue && (kind.hasClassIn(id) || d.names.Queues[id].Space == space) {
 					look(id)
 				}
 			}
@@ -147,8 +147,8 @@ func (d *Dispatcher) matchAcrossQueues() bool {
 	}
 }
 
-// waitsIn reports whether tasks of the kind may wait in a queue.
-func (k *Kind) waitsIn(queue uint32) bool {
+// hasClassIn reports whether tasks of the kind may wait in a queue.
+func (k *Kind) hasClassIn(queue uint32) bool {
 	_, found := slices.BinarySearch(k.queues, queue)
 	return found
 }

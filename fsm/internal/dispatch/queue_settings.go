@@ -135,7 +135,7 @@ func (k *Retention) Bounded() bool { return k.Count > 0 || k.Bytes > 0 }
 
 // Exceeded reports whether the usage n exceeds the limit on number or size.
 func (k *Retention) Exceeded(n *Usage) bool {
-	return k.over(n, 0, 0)
+	return k.exceedsBy(n, 0, 0)
 }
 
 const (
@@ -151,10 +151,10 @@ var GraceJobs = new(uint64(100_000)) // a variable for tests
 // Overfull reports whether the usage n exceeds a limit by so much that the grace period does not
 // apply.
 func (k *Retention) Overfull(n *Usage) bool {
-	return k.over(n, *GraceJobs, graceBytes)
+	return k.exceedsBy(n, *GraceJobs, graceBytes)
 }
 
-// over reports whether the jobs that are not set aside exceed a limit by more than a margin.
-func (k *Retention) over(n *Usage, jobs, bytes uint64) bool {
+// exceedsBy reports whether the jobs that are not set aside exceed a limit by more than a margin.
+func (k *Retention) exceedsBy(n *Usage, jobs, bytes uint64) bool {
 	return k.Count > 0 && n.Jobs > k.Count+k.Aside.Jobs+jobs || k.Bytes > 0 && n.Bytes > k.Bytes+k.Aside.Bytes+bytes
 }

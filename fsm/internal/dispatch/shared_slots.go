@@ -24,7 +24,7 @@ func (d *Dispatcher) matchShared() bool {
 		g, l, i := d.nextForShared(s)
 		switch {
 		case g == nil:
-		case d.granter.GrantedEnough():
+		case d.granter.AtGrantLimit():
 			return false
 		default:
 			d.granter.Grant(l, i, g)

@@ -23,23 +23,23 @@ type Checker struct {
 
 	// What the records imply. runnable, Timers and ended are sets of expected keys.
 
-	runnable       map[string]bool
-	Timers         map[string]bool
-	leases         map[string]bool       // attempts of STARTED tasks, by task and fencing token
-	optionalTimers map[string]bool       // timers that are allowed but not required
-	deferred       map[record.JobID]bool // jobs with work that is deferred to a later entry
-	pending        map[uint32]uint64
-	started        map[uint32]uint64
-	liveSteps      map[uint32]uint64
-	waiting        map[uint64]uint64 // lane entries, by partition
-	leased         map[uint64]uint64
-	noPrefetch     map[uint32]uint64 // lane entries that must not be prefetched, by queue
-	limited        map[uint32]bool   // queues with a runnable task under a limit
-	pinned         map[uint32]uint64 // unfinished jobs, by pinned version
-	Refs           map[record.GraphHash]uint64
-	checkpoints    map[record.TaskRef]checkpointCount // of the job that is being checked
-	Tallies        map[uint32]*dispatch.Queue         // expected usage, by queue
-	ended          map[string]bool
+	runnable           map[string]bool
+	Timers             map[string]bool
+	leases             map[string]bool       // attempts of STARTED tasks, by task and fencing token
+	optionalTimers     map[string]bool       // timers that are allowed but not required
+	deferred           map[record.JobID]bool // jobs with work that is deferred to a later entry
+	pending            map[uint32]uint64
+	started            map[uint32]uint64
+	liveSteps          map[uint32]uint64
+	waitingByPartition map[uint64]uint64 // lane entries, by partition
+	leasedByPartition  map[uint64]uint64
+	noPrefetch         map[uint32]uint64 // lane entries that must not be prefetched, by queue
+	limited            map[uint32]bool   // queues with a runnable task under a limit
+	pinned             map[uint32]uint64 // unfinished jobs, by pinned version
+	Refs               map[record.GraphHash]uint64
+	checkpoints        map[record.TaskRef]checkpointCount // of the job that is being checked
+	Tallies            map[uint32]*dispatch.Queue         // expected usage, by queue
+	retentionKeys      map[string]bool
 }
 
 // Run checks the committed state of m and returns the violations. checkJob checks the features'
@@ -49,11 +49,11 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 	defer record.Catch(&err)
 	*c = Checker{
 		M: m, checkFeaturesOf: checkJob, runnable: make(map[string]bool), Timers: make(map[string]bool), leases: make(map[string]bool),
-		Tallies: make(map[uint32]*dispatch.Queue), ended: make(map[string]bool),
+		Tallies: make(map[uint32]*dispatch.Queue), retentionKeys: make(map[string]bool),
 		optionalTimers: make(map[string]bool), deferred: make(map[record.JobID]bool),
 		pending: make(map[uint32]uint64), started: make(map[uint32]uint64), liveSteps: make(map[uint32]uint64), Refs: make(map[record.GraphHash]uint64),
-		checkpoints: make(map[record.TaskRef]checkpointCount),
-		waiting:     make(map[uint64]uint64), leased: make(map[uint64]uint64),
+		checkpoints:        make(map[record.TaskRef]checkpointCount),
+		waitingByPartition: make(map[uint64]uint64), leasedByPartition: make(map[uint64]uint64),
 		noPrefetch: make(map[uint32]uint64), pinned: make(map[uint32]uint64), limited: make(map[uint32]bool),
 	}
 	c.findDeferred()
@@ -66,12 +66,12 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 	c.Index("runnable key", record.TagRunnable, c.runnable)
 	c.Index("timer", record.TagTimer, byTag(c.Timers, record.TagTimer))
 	c.Index("wall timer", record.TagWall, byTag(c.Timers, record.TagWall))
-	c.Index("ended key", record.TagEnded, c.ended)
+	c.Index("ended key", record.TagEnded, c.retentionKeys)
 	c.checkRegistry()
 	m.CheckPins(m.Disk, c.pinned, c.Bad)
 	c.checkGraphRefs()
 	c.checkWorkConserving()
-	m.CheckLanes(m.Disk, c.waiting, c.leased, c.Bad)
+	m.CheckLanes(m.Disk, c.waitingByPartition, c.leasedByPartition, c.Bad)
 	m.CheckClassIndexes(c.Bad)
 	m.CheckLimits(c.Bad)
 	return errors.Join(c.errs...)
@@ -126,7 +126,7 @@ func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
 
 // ScalarOfInput is payload.ScalarOfInput on the committed state.
 func (c *Checker) ScalarOfInput(j *job.Job, i uint32, pointer string) string {
-	text, _ := job.ScalarOf(job.Source{InlineValues: j.InlineValues, R: c.M.Disk, ID: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.MaxPartitionInput)
+	text, _ := job.InputScalar(job.Source{InlineValues: j.InlineValues, R: c.M.Disk, ID: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.MaxPartitionInput)
 	return text
 }
 
@@ -149,7 +149,7 @@ func (c *Checker) checkLeases() {
 		l := dispatch.DecodeLease(b)
 		count++
 		c.started[l.Queue]++
-		c.leased[l.Part]++
+		c.leasedByPartition[l.Part]++
 		l.MarkStored()
 		if in := m.LeaseAt(id, f, l.Ref); in == nil || *in != *l {
 			c.Bad("lease %s of session %d is stored and not in memory", f, id)

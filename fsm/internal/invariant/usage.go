@@ -39,7 +39,7 @@ func (c *Checker) checkUsage(j *job.Job, home uint32) {
 		}
 		// While the retention index is being built, a job may not be in it yet.
 		if k.Listed || c.M.Disk.Get([]byte(key)) != nil {
-			c.ended[key] = true
+			c.retentionKeys[key] = true
 		}
 	}
 }

@@ -63,7 +63,7 @@ type ItemRetries struct {
 	From     uint64      // all task records from this shard on are such items; 0 if Left is 0
 	Failures []ItemError // errors of the dead items, in order of first occurrence
 
-	Page []uint64 // the next shards to run again; a cache, not stored
+	NextShards []uint64 // the next shards to run again; a cache, not stored
 }
 
 // ItemError counts the items that failed with errors of one fingerprint.

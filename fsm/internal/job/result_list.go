@@ -24,19 +24,19 @@ func (s Source) Results(step uint32, first, count uint64) elements {
 	e := elements{s: s, first: record.TaskRef{Job: s.ID, Step: step, Shard: first}, count: count,
 		settled: s.Graph.Step(dag.StepID(step)).Options.Settled}
 	if d, ok := s.R.(Committed); ok { // only outside Apply, which counts each read
-		e.ahead = &readAhead{Committed: d}
+		e.readAhead = &readAhead{Committed: d}
 	}
 	return e
 }
 
 // elements presents the results of consecutive shards as a list.
 type elements struct {
-	s       Source
-	first   record.TaskRef
-	count   uint64
-	settled bool
-	present uint64
-	ahead   *readAhead // nil: each result is a separate lookup
+	s         Source
+	first     record.TaskRef
+	count     uint64
+	settled   bool
+	present   uint64
+	readAhead *readAhead // nil: each result is a separate lookup
 }
 
 func (e elements) Len() uint64 { return e.count }
@@ -45,10 +45,10 @@ func (e elements) Len() uint64 { return e.count }
 func (e elements) record(i uint64) []byte {
 	ref := e.first
 	ref.Shard += i
-	if e.ahead != nil {
+	if e.readAhead != nil {
 		end := e.first
 		end.Shard += e.count
-		return e.ahead.get(ref, end)
+		return e.readAhead.get(ref, end)
 	}
 	return e.s.ResultOf(e.s.R, ref)
 }

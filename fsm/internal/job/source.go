@@ -162,10 +162,10 @@ func (s *SizedSource) Document(e *dag.Expr) (dag.Document, error) {
 // VersionQueueRules for a task's partition. A larger input yields "".
 const MaxPartitionInput = 1 << 20
 
-// ScalarOf returns the scalar at a JSON pointer in the input of a plain task, and the number of
+// InputScalar returns the scalar at a JSON pointer in the input of a plain task, and the number of
 // bytes that it rendered. The text is "" if there is no such scalar or the input has more than most
 // bytes.
-func ScalarOf(s Source, ref record.TaskRef, pointer string, most int) (text string, read int) {
+func InputScalar(s Source, ref record.TaskRef, pointer string, most int) (text string, read int) {
 	w := &CappedBuffer{Max: most}
 	if s.WriteTaskInput(w, ref, nil) == nil {
 		text = dag.PartitionOf(w.Buf, pointer)

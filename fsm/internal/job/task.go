@@ -27,7 +27,7 @@ type Task struct {
 	Due          int64        // SCHEDULED, RETRY, WAITING: when its timer fires, unix ms
 	ListCursor   []uint64     // the position of a shard's input in its step's list
 	FirstLeaseMS int64        // time of the first lease, unix ms; set only with a retry deadline
-	Speculative  Holder       // STARTED map item: a second attempt, whose fence stays until the next lease
+	Speculative  AttemptOwner // STARTED map item: a second attempt, whose fence stays until the next lease
 }
 
 // SetState changes the task's state. It panics, naming both states, if record.LegalMove does not
@@ -77,14 +77,14 @@ func DecodeTask(b []byte) *Task {
 	t := new(Task)
 	t.decode(d)
 	if len(d.B) > 0 && !d.Bad {
-		t.Speculative = Holder{d.Uint(), d.Fence()}
+		t.Speculative = AttemptOwner{d.Uint(), d.Fence()}
 	}
 	d.End()
 	return t
 }
 
-// StateOf decodes only the state from a task's record.
-func StateOf(b []byte) record.TaskState {
+// TaskStateOf decodes only the state from a task's record.
+func TaskStateOf(b []byte) record.TaskState {
 	d := record.NewDecoder("task", b)
 	s := record.TaskState(d.Byte())
 	d.End()
@@ -135,8 +135,8 @@ func (t *Task) decode(d *record.Decoder) {
 //
 // Speculative attempts use only slots that no other task can use, and count toward all limits.
 
-// Holder identifies an attempt by its session and its fencing token.
-type Holder struct {
+// AttemptOwner identifies an attempt by its session and its fencing token.
+type AttemptOwner struct {
 	Session uint64 // 0: the attempt has ended
 	Fence   record.Fence
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RunOf returns the number, worker and times of the attempt under lease l, which ends now.
-func RunOf(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.Lease) job.Run {
+// DescribeAttempt returns the number, worker and times of the attempt under lease l, which ends
+// now.
+func DescribeAttempt(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.Lease) job.Run {
 	return job.Run{Number: tk.Attempts + 1, Round: t.Job(l.Ref.Job).Round, Session: s.ID, Worker: s.Worker, Began: l.GrantedMS, Ended: t.Now}
 }
 
@@ -19,8 +20,8 @@ func RunOf(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.Lease) job.
 // Callers do not record snoozes and rate-limited attempts. Those are not failures, can repeat
 // without limit, and would push the failures out of the history.
 func RecordAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, e *fsmpb.Error) {
-	StoreAttempt(t, ref, tk, job.Attempt{Run: RunOf(t, tk, s, l), Fence: f, Why: why, Err: e})
-	t.MeterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // RunOf has loaded the job
+	StoreAttempt(t, ref, tk, job.Attempt{Run: DescribeAttempt(t, tk, s, l), Fence: f, Why: why, Err: e})
+	t.MeterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // DescribeAttempt has loaded the job
 }
 
 // StoreAttempt appends a to the task's history, which keeps the first attempt and the latest ones,
@@ -68,9 +69,9 @@ func JobError(t *txn.Tx, j *job.Job) *fsmpb.Error {
 	return LastError(t, j, j.FailedAt)
 }
 
-// NoteRelease logs a task for `fanfold doctor` if workers have released its last
+// LogRepeatedReleases logs a task for `fanfold doctor` if workers have released its last
 // txn.RepeatedReleases attempts. Precondition: the latest release is recorded.
-func NoteRelease(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+func LogRepeatedReleases(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	if tk.Tries < txn.RepeatedReleases {
 		return
 	}

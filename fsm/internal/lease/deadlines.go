@@ -46,7 +46,7 @@ func startQueueTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.
 		tk.Due = t.Now + sp.Opts.QueueWaitMS
 		t.SetTimer(tk.Due, record.DutyQueueWait, ref)
 	}
-	watchRetryDeadline(t, sp, ref, tk)
+	applyRetryDeadline(t, sp, ref, tk)
 }
 
 // clearQueueTimeout removes the timer that startQueueTimeout has set. Precondition: tk is PENDING.
@@ -57,9 +57,9 @@ func clearQueueTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	}
 }
 
-// watchRetryDeadline sets the queue timeout of a PENDING task to its retry deadline, unless an
+// applyRetryDeadline sets the queue timeout of a PENDING task to its retry deadline, unless an
 // earlier timeout is set.
-func watchRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
+func applyRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	due := sp.RetryExpiry(tk)
 	if due == 0 || !t.Since(meta.VersionQueueRules) || tk.Due > 0 && tk.Due <= due {
 		return

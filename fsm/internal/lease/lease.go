@@ -15,7 +15,7 @@ func NextFence(t *txn.Tx) record.Fence {
 
 // Create leases a task to the session h.Session, under the fencing token h.Fence and in a slot of
 // g. The caller updates the task's state.
-func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holder, g *dispatch.SlotGroup, part *dispatch.Partition) {
+func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.AttemptOwner, g *dispatch.SlotGroup, part *dispatch.Partition) {
 	sp := &j.Plan.Steps[ref.Step]
 	l := &dispatch.Lease{Ref: ref, Queue: sp.Queue, Kind: sp.KindOf(ref), Part: tk.Part}
 	startAttemptTimeout(t, sp, ref, tk, l)

@@ -37,15 +37,15 @@ func ClearSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	}
 }
 
-// HasOtherAttempt is called when attempt f has ended without a result. It reports whether
+// ContinueWithOtherAttempt is called when attempt f has ended without a result. It reports whether
 // speculative execution has left the task a second running attempt, and if so makes that the task's
 // only one.
-func HasOtherAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence) bool {
+func ContinueWithOtherAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence) bool {
 	if tk.Speculative.Session == 0 {
 		return false
 	}
 	if f == tk.Fence {
-		tk.Session, tk.Fence, tk.Speculative = tk.Speculative.Session, tk.Speculative.Fence, job.Holder{}
+		tk.Session, tk.Fence, tk.Speculative = tk.Speculative.Session, tk.Speculative.Fence, job.AttemptOwner{}
 		WatchForSlowItems(t, j, ref.Step)
 	} else {
 		tk.Speculative.Session = 0
@@ -62,7 +62,7 @@ func CancelOtherAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, f record.Fe
 	}
 	other := tk.Speculative
 	if f == other.Fence {
-		other = job.Holder{Session: tk.Session, Fence: tk.Fence}
+		other = job.AttemptOwner{Session: tk.Session, Fence: tk.Fence}
 		tk.Session, tk.Fence = tk.Speculative.Session, f
 	}
 	tk.Speculative.Session, tk.Dirty = 0, true

@@ -70,7 +70,7 @@ func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause s
 			cancelAttempt(t, j, ref, tk, tk.Speculative, cause)
 			tk.Speculative.Session = 0
 		}
-		cancelAttempt(t, j, ref, tk, job.Holder{Session: tk.Session, Fence: tk.Fence}, cause)
+		cancelAttempt(t, j, ref, tk, job.AttemptOwner{Session: tk.Session, Fence: tk.Fence}, cause)
 	case record.TaskWaiting:
 		StopWaiting(t, j, ref, tk)
 	}
@@ -79,7 +79,7 @@ func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause s
 	t.MarkTask(j, ref, tk)
 }
 
-func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holder, cause string) {
+func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.AttemptOwner, cause string) {
 	s := t.M.Session(h.Session)
 	l := s.Lease(h.Fence)
 	var e *fsmpb.Error

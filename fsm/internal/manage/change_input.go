@@ -22,7 +22,7 @@ import (
 // sdk.Client.ChangeInput.
 //
 // Refusals: NOT_FOUND (the job, the step or a blob), TOO_LARGE, INVALID (the step is not a single
-// task), CONFLICT (the job or step has ended, or mayChange refuses for a step that reads the
+// task), CONFLICT (the job or step has ended, or mayChangeInput refuses for a step that reads the
 // input).
 //
 // If repeated: it sets the same input again and returns the job's state.
@@ -67,17 +67,17 @@ func changeTaskInput(t *txn.Tx, j *job.Job, name string, input job.Value) *refus
 		return refusal.New(refusal.CodeConflict,
 			"step %s of job %s is %s: `fanfold job fork --from %s` runs it again in a new job", name, j.ID, j.Steps[i].State, name)
 	}
-	if r := mayChange(t, j, i); r != nil {
+	if r := mayChangeInput(t, j, i); r != nil {
 		return r
 	}
 	t.Set(job.KeyInputOverride(j.ID, i), job.EncodeValue(input))
 	return nil
 }
 
-// mayChange refuses to change the input of a step that still depends on its current one: the step
-// is running, has started on the input as a list, waits for a signal whose subject comes from it,
-// or may have to be compensated with it.
-func mayChange(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
+// mayChangeInput refuses to change the input of a step that still depends on its current one: the
+// step is running, has started on the input as a list, waits for a signal whose subject comes from
+// it, or may have to be compensated with it.
+func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	s, sp := &j.Steps[i], &j.Plan.Steps[i]
 	begun := s.Attempts+s.Crashes > 0
 	switch s.State {
@@ -149,7 +149,7 @@ func changeJobInput(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
 		if !readsInput(t, j, i) {
 			continue
 		}
-		if r := mayChange(t, j, i); r != nil {
+		if r := mayChangeInput(t, j, i); r != nil {
 			return r
 		}
 		switch {

@@ -81,7 +81,7 @@ func resume(t *txn.Tx, j *job.Job) {
 	h := j.HaltOf(t)
 	j.State, j.Dirty = record.JobRunning, true
 	if j.DeadlineMS < 0 {
-		j.DeadlineMS = workflow.ClockStart(t, j) - j.DeadlineMS
+		j.DeadlineMS = workflow.TimeoutStart(t, j) - j.DeadlineMS
 		t.SetTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
 	}
 	if len(h.Before) > 0 {
@@ -93,7 +93,7 @@ func resume(t *txn.Tx, j *job.Job) {
 	if j.Left == 0 { // the job was about to continue as new
 		t.DeferToNextEntry(j)
 	}
-	for _, i := range h.Late {
+	for _, i := range h.TimedOutWaits {
 		if s := &j.Steps[i]; s.State == record.TaskWaiting && s.Due == 0 {
 			s.Due = t.Now
 			j.Touch(i)
@@ -107,7 +107,7 @@ func resume(t *txn.Tx, j *job.Job) {
 			}
 		}
 	}
-	for _, i := range h.Begin {
+	for _, i := range h.DeferredChildren {
 		if s := j.Steps[i].State; !j.State.Ended() && (s == record.TaskBlocked || s == record.TaskScheduled) {
 			if t.Since(meta.VersionFamily) && j.LostRace(i) { // it has lost a race meanwhile
 				workflow.SkipIfNotNeeded(t, j, i)

@@ -11,9 +11,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// MayRetryAlone rejects the direct retry of a child job whose effects would no longer be part of
+// MayRetryChild rejects the direct retry of a child job whose effects would no longer be part of
 // its parent: they would build on compensated steps, or nothing would ever compensate them.
-func MayRetryAlone(t ancestry, j *job.Job) *refusal.Refusal {
+func MayRetryChild(t ancestry, j *job.Job) *refusal.Refusal {
 	for child, p := j, t.AttachedParent(j); p != nil; child, p = p, t.AttachedParent(p) {
 		i := child.Opts.ParentStep
 		name := p.Plan.Steps[i].Step.Name
@@ -53,7 +53,7 @@ func MayRetryAlone(t ancestry, j *job.Job) *refusal.Refusal {
 }
 
 // ancestry reads the ancestors of a job. It lets RetryJob and its dry run, which reads committed
-// state, share MayRetryAlone.
+// state, share MayRetryChild.
 type ancestry interface {
 	job.Reader
 	AttachedParent(child *job.Job) *job.Job

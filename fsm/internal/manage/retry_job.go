@@ -25,7 +25,7 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	}
 	r := j.MayRetry()
 	if r == nil && t.Since(meta.VersionRerun) {
-		r = MayRetryAlone(liveAncestry{t}, j)
+		r = MayRetryChild(liveAncestry{t}, j)
 	}
 	if r == nil {
 		r = Reopen(t, j)
@@ -40,7 +40,7 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 // child job, which may even have succeeded if the parent has compensated it since
 // (workflow.Compensated).
 func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
-	if r := submit.CheckKinds(t, j.Plan.Graph, j.Namespace); r != nil {
+	if r := submit.CheckTaskTypes(t, j.Plan.Graph, j.Namespace); r != nil {
 		return r
 	}
 	if r := lease.MayPin(t, j.Namespace, j.Opts.GetVersion()); r != nil {

@@ -48,9 +48,9 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 	workflow.ClearStartTimer(t, j)
 	j.ByWall = c.NotBeforeMs > 0 && !now
 	if j.ByWall {
-		workflow.Postpone(t, j, at)
+		workflow.SetStartTime(t, j, at)
 	} else {
-		workflow.Postpone(t, j, t.Now+c.StartInMs)
+		workflow.SetStartTime(t, j, t.Now+c.StartInMs)
 	}
 	workflow.SetJobTimeouts(t, j)
 	t.MarkChanged(j)

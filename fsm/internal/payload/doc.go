@@ -3,8 +3,8 @@
 //
 // A payload of up to job.MaxInline bytes travels inside its command. A larger one is first uploaded
 // as a blob (PutChunk). CheckValue validates either kind, Claim gives the blob to a job, and
-// SetInput or SetResult stores the value. OpenList, Count, InputDoc and ConditionHolds evaluate the
-// expressions of a job's graph on the stored values.
+// SetInput or SetResult stores the value. OpenList, CountList, InputDoc and ConditionHolds evaluate
+// the expressions of a job's graph on the stored values.
 //
 // Invariants:
 //   - A blob either belongs to one job, or has a timer that deletes it.

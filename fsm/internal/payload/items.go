@@ -16,7 +16,7 @@ import (
 
 // CountItems returns the length of the input list of step i.
 func CountItems(t *txn.Tx, j *job.Job, i uint32) (uint64, error) {
-	return Count(t, j, &j.Plan.Steps[i].Step.Input)
+	return CountList(t, j, &j.Plan.Steps[i].Step.Input)
 }
 
 // ItemAt returns the item at a cursor in the input list of step i, and the cursor of the next item.

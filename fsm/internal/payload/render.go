@@ -33,10 +33,10 @@ func CloseLists(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// Count counts the items of a list expression.
-func Count(t *txn.Tx, j *job.Job, e *dag.Expr) (uint64, error) {
+// CountList counts the items of a list expression.
+func CountList(t *txn.Tx, j *job.Job, e *dag.Expr) (uint64, error) {
 	t.FlushGroups(j)
-	n, read, err := t.Memo(j).Lists.Count(e, t.SourceFor(j, t))
+	n, read, err := t.EntryMemo(j).Lists.Count(e, t.SourceFor(j, t))
 	t.Spend(int(read / txn.ReadBytesPerCost))
 	return n, err
 }
@@ -78,15 +78,15 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 	}
 	key := job.PartitionKey{Op: e.Op, Step: e.StepID(), Pointer: sp.Opts.PartitionBy}
 	if shared {
-		if name, ok := t.Memo(j).Partitions[key]; ok {
+		if name, ok := t.EntryMemo(j).Partitions[key]; ok {
 			return name
 		}
 	}
-	name, read := job.ScalarOf(t.SourceFor(j, t), ref, sp.Opts.PartitionBy, maxBytes)
+	name, read := job.InputScalar(t.SourceFor(j, t), ref, sp.Opts.PartitionBy, maxBytes)
 	t.M.Did.Scanned(read)
 	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
 	if shared {
-		t.Memo(j).Partitions[key] = name
+		t.EntryMemo(j).Partitions[key] = name
 	}
 	return name
 }
@@ -95,7 +95,7 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 // none.
 func ScalarOfInput(t *txn.Tx, j *job.Job, i uint32, pointer string) string {
 	t.FlushGroups(j)
-	text, read := job.ScalarOf(t.SourceFor(j, t), j.Ref(i), pointer, job.MaxPartitionInput)
+	text, read := job.InputScalar(t.SourceFor(j, t), j.Ref(i), pointer, job.MaxPartitionInput)
 	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
 	return text
 }

@@ -53,7 +53,7 @@ func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
 	intact := t.BeginQuarantinePart(id, partCancel) && recordsIntact(t, j)
 	recordCause(t, j, r, intact)
 	if intact {
-		workflow.CancelLive(t, j, job.CauseFailed)
+		workflow.CancelUnfinished(t, j, job.CauseFailed)
 	} else {
 		tearDown(t, j)
 	}

@@ -53,7 +53,7 @@ func Escalate(m *txn.Env, r *txn.Recovery, f *txn.Failure, e *fsmpb.Entry) bool 
 		action = newAction(m, f, e)
 		r.Actions = append(r.Actions, action)
 	}
-	return escalate(action, f)
+	return advanceAction(action, f)
 }
 
 func countActions(r *txn.Recovery, p txn.Phase) (n int) {
@@ -96,8 +96,8 @@ func newAction(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 	return r
 }
 
-// escalate advances r to its next step in the order above. It returns false if there is none.
-func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
+// advanceAction advances r to its next step in the order above. It returns false if there is none.
+func advanceAction(r *txn.RecoveryAction, f *txn.Failure) bool {
 	if r.Exhausted {
 		if r.Pause || r.Phase != txn.PhaseGrant && r.Phase != txn.PhaseChoose {
 			return false
@@ -106,7 +106,7 @@ func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
 		return true
 	}
 	if f.Op.Part != "" {
-		r.BadPart = f.Op.Part
+		r.FailedPart = f.Op.Part
 	}
 	switch id := suspectJob(r, f); {
 	case !id.IsZero() && !slices.Contains(r.Suspects, id) && len(r.Suspects) < maxSuspects:
@@ -114,8 +114,8 @@ func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
 		r.Together = r.Together || len(r.Suspects) > suspectsAlone
 	case !r.Together && len(r.Suspects) > 1:
 		r.Together = true
-	case r.BadPart != "" && !slices.Contains(r.Omit, r.BadPart):
-		r.Omit, r.BadPart = append(r.Omit, r.BadPart), ""
+	case r.FailedPart != "" && !slices.Contains(r.Omit, r.FailedPart):
+		r.Omit, r.FailedPart = append(r.Omit, r.FailedPart), ""
 		r.Suspects, r.Together = r.Suspects[len(r.Suspects)-1:], false
 	default:
 		r.Jobs, r.Skip, r.Exhausted = nil, true, true

@@ -11,9 +11,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// workflow.CancelLive trusts a job's records: given a wrong one it panics, or lets a shared counter
-// wrap. The teardown of a damaged job trusts the leases and lanes instead, and removes what is
-// really there. Timers and lane entries that no record points to cannot be found without a full
+// workflow.CancelUnfinished trusts a job's records: given a wrong one it panics, or lets a shared
+// counter wrap. The teardown of a damaged job trusts the leases and lanes instead, and removes what
+// is really there. Timers and lane entries that no record points to cannot be found without a full
 // scan, so they are dropped when they come up (IsStaleTimer, txn.Tx.EnterGrant).
 
 // activeGroup returns the group of a map or fold that is PENDING or STARTED, or nil.
@@ -48,7 +48,7 @@ func recordsIntact(t *txn.Tx, j *job.Job) bool {
 			case record.TaskRetry:
 				ok = ok && t.Get(record.KeyTimer(tk.Due, record.DutyTask, ref)) != nil
 			case record.TaskStarted:
-				for _, h := range []job.Holder{{Session: tk.Session, Fence: tk.Fence}, tk.Speculative} {
+				for _, h := range []job.AttemptOwner{{Session: tk.Session, Fence: tk.Fence}, tk.Speculative} {
 					if l := t.M.LeaseAt(h.Session, h.Fence, ref); l != nil && !l.Revoked {
 						started++
 					} else if h != tk.Speculative {

@@ -62,8 +62,8 @@ func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Ref
 	return nil
 }
 
-// CheckKinds rejects a graph if one of its tasks is in use with other input or output types.
-func CheckKinds(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
+// CheckTaskTypes rejects a graph if one of its tasks is in use with other input or output types.
+func CheckTaskTypes(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
 	job.EachKind(g, func(name, types string) {
 		if r == nil {
 			r = t.M.CheckTypes(namespace, name, types)

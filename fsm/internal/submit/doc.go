@@ -3,8 +3,8 @@
 //
 // SubmitJob recognizes a repeated submission (duplicate.go, idempotency_key.go), validates the
 // graph and input, applies task defaults, and asks the features to admit the job. It then stores
-// the job and calls workflow.Start. Resubmit and SubmitDerived do the same for jobs that the
-// cluster creates itself, such as child jobs.
+// the job and calls workflow.Start. SubmitFromCluster and SubmitDerived do the same for jobs that
+// the cluster creates itself, such as child jobs.
 //
 // Invariants:
 //   - Every job is created by SubmitJob, and only after all checks have passed.

@@ -66,7 +66,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	if r := lease.MayPin(t, c.Namespace, opts.GetVersion()); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if r := CheckKinds(t, graph, c.Namespace); r != nil {
+	if r := CheckTaskTypes(t, graph, c.Namespace); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if r := resolveDefaults(t, c.Namespace, hash, graph, opts); r != nil {
@@ -124,9 +124,9 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	return txn.Answer{Job: id, State: j.State}
 }
 
-// Resubmit submits a job on behalf of the cluster itself. c's input must be inline; if it exceeds
-// job.MaxInline, Resubmit uploads it as a blob.
-func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
+// SubmitFromCluster submits a job on behalf of the cluster itself. c's input must be inline; if it
+// exceeds job.MaxInline, SubmitFromCluster uploads it as a blob.
+func SubmitFromCluster(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 	if doc := c.Input.GetInline(); len(doc) > job.MaxInline {
 		var r *refusal.Refusal
 		if c.Input, r = payload.Upload(t, record.JobID(c.Job), doc); r != nil {
@@ -151,7 +151,7 @@ func SubmitDerived(t *txn.Tx, origin *job.Job, id record.JobID, graph, input []b
 	if detached := len(o.Parent) > 0 && origin.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
 		c.RetainMs = origin.RetainMS
 	}
-	if a := Resubmit(t, c); a.Refusal != nil {
+	if a := SubmitFromCluster(t, c); a.Refusal != nil {
 		return a.Refusal
 	}
 	return nil

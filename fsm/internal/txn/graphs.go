@@ -146,9 +146,9 @@ func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
 // graphRefs is the reference count of a stored graph: the number of jobs and job sources, such as
 // schedules, that use it. A transaction counts in memory, and writes the count once.
 type graphRefs struct {
-	graph record.GraphHash
-	n     uint64
-	was   uint64 // the count in the store
+	graph  record.GraphHash
+	n      uint64
+	stored uint64 // the count in the store
 }
 
 // Refer increments the reference count of a graph. The first reference stores its encoding b.
@@ -180,7 +180,7 @@ func (t *Tx) refsOf(h record.GraphHash) *graphRefs {
 	if b := t.Get(record.KeyRefs(h)); b != nil {
 		r.n = record.DecodeCount("graph references", b)
 	}
-	r.was = r.n
+	r.stored = r.n
 	t.refs[h] = r
 	t.refList = append(t.refList, r)
 	return r
@@ -189,9 +189,9 @@ func (t *Tx) refsOf(h record.GraphHash) *graphRefs {
 func (t *Tx) flushRefs() {
 	for _, r := range t.refList {
 		switch {
-		case r.n > 0 && r.n != r.was:
+		case r.n > 0 && r.n != r.stored:
 			t.Set(record.KeyRefs(r.graph), record.EncodeCount(r.n))
-		case r.n == 0 && r.was > 0:
+		case r.n == 0 && r.stored > 0:
 			t.Del(record.KeyRefs(r.graph))
 		}
 	}

@@ -109,8 +109,8 @@ func (t *Tx) SourceFor(j *job.Job, r job.Reader) job.Source {
 	return job.Source{InlineValues: j.InlineValues, R: r, ID: j.ID, Graph: j.Plan.Graph, Work: &t.M.Did, Values: t.M.Values}
 }
 
-// Memo returns the job's memo for the current entry, and discards that of an earlier one.
-func (t *Tx) Memo(j *job.Job) *job.EntryMemo {
+// EntryMemo returns the job's memo for the current entry, and discards that of an earlier one.
+func (t *Tx) EntryMemo(j *job.Job) *job.EntryMemo {
 	if j.Memo == nil || j.Memo.Index != t.Index {
 		j.Memo = &job.EntryMemo{Index: t.Index, Lists: make(dag.Counts), Partitions: make(map[job.PartitionKey]string)}
 	}

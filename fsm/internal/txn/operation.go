@@ -45,8 +45,8 @@ type operation struct {
 	Quarantining *job.Job // the job being quarantined, or nil
 	Part         string   // the current part of that quarantine, or ""
 
-	cost int // total passed to Spend
-	idle int // weighted lookups since the last Spend
+	cost    int // total passed to Spend
+	lookups int // weighted lookups since the last Spend
 }
 
 // These limits stop an endless loop. The counts depend only on the state, not on a clock or a
@@ -88,7 +88,7 @@ func (t *Tx) LeaveGrant() {
 
 func (o *operation) spend(cost int) {
 	if cost > 0 {
-		o.idle = 0
+		o.lookups = 0
 	}
 	o.cost += cost
 	if o.cost > maxOperationCost {
@@ -97,8 +97,8 @@ func (o *operation) spend(cost int) {
 }
 
 func (o *operation) countLookup(weight int) {
-	o.idle += weight
-	if o.idle > maxIdle {
+	o.lookups += weight
+	if o.lookups > maxIdle {
 		panic(errEndless)
 	}
 }

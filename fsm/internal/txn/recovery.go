@@ -42,10 +42,10 @@ type RecoveryAction struct {
 
 	// The state of the search for an action that works.
 
-	Suspects  []record.JobID // jobs that may cause the panic, newest first
-	Together  bool           // quarantine all suspects, not only the newest
-	BadPart   string         // the part of a quarantine that panicked last
-	Exhausted bool           // quarantining did not help, and is not tried again
+	Suspects   []record.JobID // jobs that may cause the panic, newest first
+	Together   bool           // quarantine all suspects, not only the newest
+	FailedPart string         // the part of a quarantine that panicked last
+	Exhausted  bool           // quarantining did not help, and is not tried again
 }
 
 // Find returns the action for an operation, or nil. r may be nil.

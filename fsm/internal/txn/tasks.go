@@ -119,7 +119,7 @@ func (t *Tx) TaskPage(from record.TaskRef, limit int) []record.TaskRef {
 func (t *Tx) listTasks(from record.TaskRef, limit int, liveOnly bool) (refs []record.TaskRef) {
 	end := record.PrefixEnd(job.KeyStepPart(from.Job, record.PartTask, from.Step))
 	t.scanStored(record.KeyTask(from), end, func(k, v []byte) bool {
-		if ref := record.ParseTaskPart(k); t.tasks[ref] == nil && !(liveOnly && job.StateOf(v).Ended()) {
+		if ref := record.ParseTaskPart(k); t.tasks[ref] == nil && !(liveOnly && job.TaskStateOf(v).Ended()) {
 			refs = append(refs, ref)
 		}
 		return len(refs) < limit

@@ -40,7 +40,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	lease.Drop(t, s, fence, l)
 	tk := t.Task(j, ref)
 	lease.CancelOtherAttempt(t, ref, tk, fence)
-	payload.SetResult(t, j, ref, job.TaskResult{Fence: fence, Value: v, By: lease.RunOf(t, tk, s, l)})
+	payload.SetResult(t, j, ref, job.TaskResult{Fence: fence, Value: v, By: lease.DescribeAttempt(t, tk, s, l)})
 	tk.Attempts++
 	tk.Session = 0
 	payload.DropCheckpoints(t, ref, tk)

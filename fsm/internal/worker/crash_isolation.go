@@ -104,7 +104,7 @@ func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 		markDead(t, j, ref, tk, e)
 		return
 	}
-	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
 	delay := crashBackoff.DelayMS(tk.Crashes, jitterSeed(j, ref)) / crashBackoffStepMS * crashBackoffStepMS

@@ -50,7 +50,7 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	}
 	if c.Snooze {
 		t.M.State.Snoozes++
-		if lease.HasOtherAttempt(t, j, ref, tk, fence) {
+		if lease.ContinueWithOtherAttempt(t, j, ref, tk, fence) {
 			return txn.Answer{Job: j.ID, State: j.State}
 		}
 		lease.DecrementLeased(t, j, ref)
@@ -61,7 +61,7 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 		requeueRateLimited(t, j, ref, tk, fence, l, c.RateLimitedMs)
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
-	a := failedAttempt{why: job.EndError, err: truncateError(c.Error), permanent: c.Permanent, discard: c.Discard, after: after}
+	a := failedAttempt{why: job.EndError, err: truncateError(c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after}
 	if c.Timeout {
 		a.why = job.EndTimeout
 	}
@@ -94,11 +94,11 @@ func waitsPastDeadline(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, 
 
 // failedAttempt says how an attempt failed, and what its handler asked for.
 type failedAttempt struct {
-	why       job.AttemptEnd
-	err       *fsmpb.Error
-	permanent bool  // do not retry
-	discard   bool  // discard the task
-	after     int64 // delay of the next attempt in ms; 0 means the retry policy's
+	why          job.AttemptEnd
+	err          *fsmpb.Error
+	permanent    bool  // do not retry
+	discard      bool  // discard the task
+	retryAfterMS int64 // delay of the next attempt in ms; 0 means the retry policy's
 }
 
 // failAttempt records a failed attempt whose lease has been dropped or revoked, and then retries,
@@ -118,10 +118,10 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	t.M.State.Failures++
 	lease.RecordAttempt(t, ref, tk, s, f, l, a.why, a.err)
 	tk.Attempts++
-	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
-	delay := a.after
+	delay := a.retryAfterMS
 	if delay <= 0 {
 		delay = retry.DelayMS(tk.Attempts, jitterSeed(j, ref))
 	}
@@ -273,7 +273,7 @@ const maxPauseMS = 24 * 3_600_000
 func requeueRateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence, l *dispatch.Lease, ms int64) {
 	t.M.State.RateLimited++
 	t.M.PauseKind(l.Kind, l.Part, t.Now+min(ms, maxPauseMS, dag.MaxDurationMS))
-	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
 	lease.DecrementLeased(t, j, ref)

@@ -20,7 +20,7 @@ type Granter struct{ *txn.Tx }
 // maxGrants limits the grants of one entry. The rest follow in the next.
 const maxGrants = 2000
 
-func (t Granter) GrantedEnough() bool {
+func (t Granter) AtGrantLimit() bool {
 	return t.GrantCount() >= maxGrants || t.Spent() || t.Recovery.StopsGrants(t.GrantCount())
 }
 
@@ -87,11 +87,11 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		lease.DequeueTask(t, j, ref, tk)
 	}
 	tk.SetState(ref, record.TaskStarted)
-	tk.Session, tk.Fence, tk.Speculative = g.Session.ID, lease.NextFence(t), job.Holder{}
+	tk.Session, tk.Fence, tk.Speculative = g.Session.ID, lease.NextFence(t), job.AttemptOwner{}
 	t.MarkTask(j, ref, tk)
 	lease.CountGroupLease(t, j, ref)
 	t.M.Hooks.JobGranted(t, j)
-	lease.Create(t, j, ref, tk, job.Holder{Session: tk.Session, Fence: tk.Fence}, g, from.Partition())
+	lease.Create(t, j, ref, tk, job.AttemptOwner{Session: tk.Session, Fence: tk.Fence}, g, from.Partition())
 	lease.WatchForSlowItems(t, j, ref.Step)
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input

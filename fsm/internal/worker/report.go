@@ -80,8 +80,8 @@ func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	t.M.State.Releases++
 	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)
-	lease.NoteRelease(t, j, ref, tk)
-	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+	lease.LogRepeatedReleases(t, j, ref, tk)
+	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
 	lease.RestartRetryClock(t, tk, l)

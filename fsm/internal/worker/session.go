@@ -246,7 +246,7 @@ func countCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *disp
 		markDead(t, j, ref, tk, e)
 		return
 	}
-	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
 	lease.DecrementLeased(t, j, ref)

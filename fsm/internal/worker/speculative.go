@@ -97,7 +97,7 @@ func speculateItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool
 	if g == nil {
 		return false
 	}
-	tk.Speculative = job.Holder{Session: g.Session.ID, Fence: lease.NextFence(t)}
+	tk.Speculative = job.AttemptOwner{Session: g.Session.ID, Fence: lease.NextFence(t)}
 	t.MarkTask(j, ref, tk)
 	lease.Create(t, j, ref, tk, tk.Speculative, g, t.M.PartitionByID(tk.Part))
 	gr := lease.GrantOf(t, j, ref, tk)

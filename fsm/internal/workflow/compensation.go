@@ -49,8 +49,8 @@ func Compensated(t *txn.Tx, j *job.Job) bool {
 	return u != nil && u.State == job.CompensationDone && (u.Reverted || !u.Marked)
 }
 
-// Settle tells the features that an ended job's compensation has finished or is stuck.
-func Settle(t *txn.Tx, j *job.Job) { t.M.Hooks.JobSettled(t, j) }
+// NotifySettled tells the features that an ended job's compensation has finished or is stuck.
+func NotifySettled(t *txn.Tx, j *job.Job) { t.M.Hooks.JobSettled(t, j) }
 
 // TakeLosers returns, indexed by step, the compensable losers of the races that were decided since
 // the last call, and marks them as handled. It returns nil if no race was decided.
@@ -78,15 +78,17 @@ func TakeLosers(t *txn.Tx, j *job.Job) (lost []bool) {
 	return lost
 }
 
-// Draining reports whether a worker still runs a canceled or timed-out attempt of a job or of one
-// of its attached descendants. Compensation waits for such attempts, so that their effects cannot
-// come after it.
-func Draining(t *txn.Tx, id record.JobID) bool { return len(DrainingJobs(t, id)) > 0 }
+// HasRevokedAttempts reports whether a worker still runs a canceled or timed-out attempt of a job
+// or of one of its attached descendants. Compensation waits for such attempts, so that their
+// effects cannot come after it.
+func HasRevokedAttempts(t *txn.Tx, id record.JobID) bool {
+	return len(JobsWithRevokedAttempts(t, id)) > 0
+}
 
-// DrainingJobs lists the jobs whose attempts make Draining true. A caller that keeps waiting after
-// a purge must save this list, because a purge also deletes the links from children to their
-// parents.
-func DrainingJobs(t *txn.Tx, id record.JobID) []record.JobID {
+// JobsWithRevokedAttempts lists the jobs whose attempts make HasRevokedAttempts true. A caller that
+// keeps waiting after a purge must save this list, because a purge also deletes the links from
+// children to their parents.
+func JobsWithRevokedAttempts(t *txn.Tx, id record.JobID) []record.JobID {
 	return slices.DeleteFunc(t.M.JobsWithRevokedLeases(), func(holder record.JobID) bool {
 		if holder == id {
 			return false
@@ -131,8 +133,9 @@ func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 	return effect, false
 }
 
-// EachBegun calls f with the input of each item of a map that has started, until f returns false.
-func EachBegun(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRef, item []byte) bool) error {
+// EachStartedItem calls f with the input of each item of a map that has started, until f returns
+// false.
+func EachStartedItem(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRef, item []byte) bool) error {
 	g := t.Group(j, step)
 	if g == nil {
 		return nil

@@ -25,7 +25,7 @@ func SkipIfNotNeeded(t *txn.Tx, j *job.Job, i uint32) bool {
 	lostRace := j.LostRace(i)
 	skip := lostRace || s.Input.Lacks(skipped) || s.Until != nil && s.Until.Lacks(skipped)
 	if skip && !lostRace && j.Plan.Graph.HasSpared(dag.StepID(i), j.Progress) {
-		failStep(t, j, j.Ref(i), tooFew(s, 0))
+		failStep(t, j, j.Ref(i), tooFewValuesError(s, 0))
 		return true
 	}
 	if !skip && len(s.When) > 0 {

@@ -17,7 +17,7 @@ func deferStep(t *txn.Tx, j *job.Job, i uint32) bool {
 	case !t.Spent(), sp.Plain() && sp.Opts.PartitionBy == "":
 		return false
 	// The list has already been counted, in this entry or for an existing group.
-	case !sp.Plain() && (t.Memo(j).Lists.Has(&sp.Step.Input) || t.Group(j, i) != nil):
+	case !sp.Plain() && (t.EntryMemo(j).Lists.Has(&sp.Step.Input) || t.Group(j, i) != nil):
 		return false
 	}
 	t.DeferToNextEntry(j)

@@ -55,7 +55,7 @@ func succeed(t *txn.Tx, j *job.Job) {
 
 // Abort cancels a job's unfinished tasks with the given cause, and ends the job in the given state.
 func Abort(t *txn.Tx, j *job.Job, cause string, state record.JobState) {
-	CancelLive(t, j, cause)
+	CancelUnfinished(t, j, cause)
 	End(t, j, state)
 }
 
@@ -106,10 +106,10 @@ func NotifyEnded(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// CancelLive ends all unfinished tasks of a job: it removes their lane entries and timers, and
-// revokes their leases. A revoked lease keeps its slot until the worker reports or releases the
+// CancelUnfinished ends all unfinished tasks of a job: it removes their lane entries and timers,
+// and revokes their leases. A revoked lease keeps its slot until the worker reports or releases the
 // attempt.
-func CancelLive(t *txn.Tx, j *job.Job, cause string) {
+func CancelUnfinished(t *txn.Tx, j *job.Job, cause string) {
 	t.SpendSteps(j)
 	for i := range j.Steps {
 		s, ref := &j.Steps[i], j.Ref(uint32(i))

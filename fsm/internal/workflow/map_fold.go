@@ -20,7 +20,7 @@ func activateMap(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
 		resumeGroup(t, j, sp, ref, g)
 		return
 	}
-	total, err := payload.Count(t, j, &sp.Step.Input)
+	total, err := payload.CountList(t, j, &sp.Step.Input)
 	if err != nil {
 		failBadInput(t, j, ref, err)
 		return
@@ -98,7 +98,7 @@ func activateFold(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
 	if IsStreamingFold(t, j, ref.Step) && j.Steps[sp.Step.Input.StepID()].State != record.TaskSuccess {
 		g.Total = t.Group(j, uint32(sp.Step.Input.StepID())).Total
 	} else {
-		n, err := payload.Count(t, j, &sp.Step.Input)
+		n, err := payload.CountList(t, j, &sp.Step.Input)
 		if err != nil {
 			failBadInput(t, j, ref, err)
 			return

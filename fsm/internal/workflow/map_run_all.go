@@ -96,11 +96,11 @@ func resetFailedItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 // NextRetriedItem moves the next item that resetFailedItems has scheduled to PENDING, and returns
 // it. It is called instead of NextShard while g.Left is positive.
 func NextRetriedItem(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.TaskRef, tk *job.Task) {
-	if len(g.Page) == 0 {
-		g.Page = nextPage(t, j, step, g)
+	if len(g.NextShards) == 0 {
+		g.NextShards = nextRetryPage(t, j, step, g)
 	}
-	ref = record.TaskRef{Job: j.ID, Step: step, Shard: g.Page[0]}
-	g.Page = g.Page[1:]
+	ref = record.TaskRef{Job: j.ID, Step: step, Shard: g.NextShards[0]}
+	g.NextShards = g.NextShards[1:]
 	tk = t.Task(j, ref)
 	tk.Attempts, tk.Crashes, tk.FirstLeaseMS, tk.Part = 0, 0, 0, g.Part
 	tk.SetState(ref, record.TaskPending)
@@ -122,8 +122,8 @@ func NextRetriedItem(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref reco
 // retryPage is how many shards NextRetriedItem looks up at once.
 const retryPage = 1024
 
-// nextPage returns the shards of the step's next task records, starting at g.From.
-func nextPage(t *txn.Tx, j *job.Job, step uint32, g *job.Group) []uint64 {
+// nextRetryPage returns the shards of the step's next task records, starting at g.From.
+func nextRetryPage(t *txn.Tx, j *job.Job, step uint32, g *job.Group) []uint64 {
 	refs := t.TaskPage(record.TaskRef{Job: j.ID, Step: step, Shard: g.From}, retryPage)
 	shards := make([]uint64, len(refs))
 	for i, ref := range refs {

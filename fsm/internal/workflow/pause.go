@@ -47,15 +47,15 @@ func Pause(t *txn.Tx, j *job.Job, reason, at string) {
 	// While the job is paused, DeadlineMS holds the remaining time as a negative number.
 	if j.DeadlineMS > 0 {
 		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
-		j.DeadlineMS = min(ClockStart(t, j)-j.DeadlineMS, -1)
+		j.DeadlineMS = min(TimeoutStart(t, j)-j.DeadlineMS, -1)
 	}
 	SetPauseState(t, j, h)
 	t.MarkChanged(j)
 }
 
-// ClockStart returns the time from which the rest of a job's timeout counts: now, or the job's
+// TimeoutStart returns the time from which the rest of a job's timeout counts: now, or the job's
 // start time if that is later.
-func ClockStart(t *txn.Tx, j *job.Job) int64 {
+func TimeoutStart(t *txn.Tx, j *job.Job) int64 {
 	if t.Since(meta.VersionFamily) && !j.ByWall {
 		return max(t.Now, j.NotBefore)
 	}
@@ -87,7 +87,7 @@ func deferUntilResume(t *txn.Tx, j *job.Job, i uint32) bool {
 		return false
 	}
 	h := j.HaltOf(t)
-	h.Begin = InsertStep(h.Begin, i)
+	h.DeferredChildren = InsertStep(h.DeferredChildren, i)
 	SetPauseState(t, j, h)
 	return true
 }
@@ -101,7 +101,7 @@ func DeferWaitTimeout(t *txn.Tx, j *job.Job, i uint32) bool {
 	j.Steps[i].Due = 0
 	j.Touch(i)
 	h := j.HaltOf(t)
-	h.Late = InsertStep(h.Late, i)
+	h.TimedOutWaits = InsertStep(h.TimedOutWaits, i)
 	SetPauseState(t, j, h)
 	return true
 }

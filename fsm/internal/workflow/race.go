@@ -18,7 +18,7 @@ func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 	step := j.Plan.Steps[i].Step
 	arrived, _ := j.RaceValues(i)
 	if len(arrived) < step.Enough() {
-		failStep(t, j, j.Ref(i), tooFew(step, len(arrived)))
+		failStep(t, j, j.Ref(i), tooFewValuesError(step, len(arrived)))
 		return
 	}
 	arrived = arrived[:step.Enough()]
@@ -50,7 +50,7 @@ func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 	CompleteWait(t, j, i, append(w.Buf, "]}"...))
 }
 
-func tooFew(s *dag.Step, n int) *fsmpb.Error {
+func tooFewValuesError(s *dag.Step, n int) *fsmpb.Error {
 	return &fsmpb.Error{Type: "fanfold.TooFew", Message: "step " + s.Name + " needs " + strconv.Itoa(s.Enough()) + " of " + strconv.Itoa(len(s.Input.Any)) +
 		" values, and only " + strconv.Itoa(n) + " can be had"}
 }
@@ -96,11 +96,11 @@ func cancelRaceLosers(t *txn.Tx, j *job.Job, race uint32) {
 	}
 }
 
-// leaveRunning marks the steps that a finishing race must not cancel, because a race with the
+// markLeftRunning marks the steps that a finishing race must not cancel, because a race with the
 // option LetRun depends on them (dag.Graph.LeftRunning). It unmarks the other steps of its
 // branches. It runs before the race's state is set, so that Job.LostRace reflects only the
 // decisions of other races.
-func leaveRunning(t *txn.Tx, j *job.Job, race uint32, how record.TaskState) {
+func markLeftRunning(t *txn.Tx, j *job.Job, race uint32, how record.TaskState) {
 	g := j.Plan.Graph
 	won := how == record.TaskSuccess
 	if won && g.Steps[race].Options.LetRun {

@@ -77,9 +77,9 @@ func FireStart(t *txn.Tx, id record.JobID) {
 	Start(t, j)
 }
 
-// Postpone changes the start time of a job that has not started. The caller replaces the start
+// SetStartTime changes the start time of a job that has not started. The caller replaces the start
 // timer.
-func Postpone(t *txn.Tx, j *job.Job, due int64) {
+func SetStartTime(t *txn.Tx, j *job.Job, due int64) {
 	j.NotBefore = due
 	j.Dirty = true
 	t.CountSteps(len(j.Steps))

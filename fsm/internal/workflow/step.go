@@ -102,7 +102,7 @@ func StepDone(t *txn.Tx, j *job.Job, i uint32) { FinishStep(t, j, i, record.Task
 // the job succeeds. The work is proportional to the number of dependents.
 func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 	if j.Plan.Graph.Races() && j.Plan.Steps[i].Step.Kind == dag.StepSome && t.Since(meta.VersionNestedSagas) {
-		leaveRunning(t, j, i, how)
+		markLeftRunning(t, j, i, how)
 	}
 	s := &j.Steps[i]
 	// Canceling a step that had not started has made it SKIPPED already.
