@@ -1,9 +1,9 @@
-// Command fanfold-peer runs one benchmark workload against a running cluster. The harness in peers
-// starts it, and the same workloads on other task systems; see README.md.
+// Command fanfold-peer runs one benchmark workload against a running cluster. The harness in the
+// peers directory starts it, and runs the same workloads on other task systems; see README.md.
 //
 //	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5
 //
-// It prints one line of JSON. The cluster has to be fresh: W2 counts all jobs that have ended.
+// It prints one line of JSON. The cluster must be fresh, because W2 counts all succeeded jobs.
 package main
 
 import (
@@ -22,14 +22,14 @@ import (
 )
 
 const (
-	concurrency = 64 // clients that submit, and slots of the worker
+	concurrency = 64 // number of submitting clients, and of worker slots
 	startWait   = 30 * time.Second
 )
 
-// peer is what a workload has: a client, and the handlers' memory.
+// peer holds what a workload needs: a client, and the times that the handlers record.
 type peer struct {
-	client *sdk.Client
-	seen   *seen
+	client   *sdk.Client
+	recorder *recorder
 }
 
 var workloads = map[string]func(context.Context, *peer) (line, error){
@@ -56,7 +56,7 @@ func run(args []string) error {
 		return err
 	}
 	defer client.Close()
-	p := &peer{client: client, seen: newSeen()}
+	p := &peer{client: client, recorder: newRecorder()}
 	ctx := context.Background()
 	ready, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
@@ -71,13 +71,13 @@ func run(args []string) error {
 	return result.print(os.Stdout)
 }
 
-// work starts the worker; the function that it returns stops it.
+// work starts the worker, and returns a function that stops it.
 func (p *peer) work(ctx context.Context) (stop func() error) {
 	ctx, cancel := context.WithCancel(ctx)
 	worker := sdk.NewWorker(p.client, sdk.WorkerConfig{
 		Queues: map[string]int{"default": concurrency}, DrainTimeout: 5 * time.Second,
 	})
-	worker.Register(p.seen.tasks()...)
+	worker.Register(p.recorder.tasks()...)
 	done := make(chan error, 1)
 	go func() { done <- worker.Run(ctx) }()
 	return func() error {
@@ -86,7 +86,7 @@ func (p *peer) work(ctx context.Context) (stop func() error) {
 	}
 }
 
-// succeeded is how many jobs have ended well, with their results stored.
+// succeeded returns the number of jobs that have succeeded and stored their results.
 func (p *peer) succeeded(ctx context.Context) (int, error) {
 	var done int
 	err := p.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {

@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// The measuring is that of the harness's other peers in Go, so that the same thing is timed.
+// These functions mirror peers/benchlib, so that Fanfold is timed like the other systems.
 
-// line is what a workload prints.
+// line is the JSON object that a workload prints.
 type line map[string]any
 
 func (l line) print(w io.Writer) error {
@@ -25,10 +25,10 @@ func (l line) print(w io.Writer) error {
 	return err
 }
 
-// rounded has three places after the point.
+// rounded rounds a non-negative v to three decimal places.
 func rounded(v float64) float64 { return float64(int64(v*1000+0.5)) / 1000 }
 
-// quantile of values; -1 when there are none.
+// quantile returns the rounded q-quantile of values, or -1 if there are none.
 func quantile(values []float64, q float64) float64 {
 	if len(values) == 0 {
 		return -1
@@ -37,6 +37,7 @@ func quantile(values []float64, q float64) float64 {
 	return rounded(sorted[min(int(q*float64(len(sorted))), len(sorted)-1)])
 }
 
+// since returns the time since t in milliseconds.
 func since(t time.Time) float64 { return float64(time.Since(t).Nanoseconds()) / 1e6 }
 
 // spread calls f(i) for i in [0,n) from c goroutines until all are done or limit has passed.
@@ -63,7 +64,8 @@ func spread(c, n int, limit time.Duration, f func(i int) error) (ok, failed int,
 	return int(good.Load()), int(bad.Load()), time.Since(started)
 }
 
-// paced calls f(i) at a rate per second, each in a goroutine of its own, and returns how many.
+// paced calls f(i) rate times per second for span, each time in a new goroutine. It waits for the
+// calls, and returns their number.
 func paced(rate int, span time.Duration, f func(i int)) int {
 	started := time.Now()
 	n := int(float64(rate) * span.Seconds())
@@ -76,7 +78,7 @@ func paced(rate int, span time.Duration, f func(i int)) int {
 	return n
 }
 
-// poll looks each 5 ms until f is true; false when the limit has passed.
+// poll calls f every 5 ms until it returns true. It returns false if limit passes first.
 func poll(limit time.Duration, f func() bool) bool {
 	for end := time.Now().Add(limit); !f(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {

@@ -21,7 +21,7 @@ func TestPayload_Is200BytesOfJSON(t *testing.T) {
 }
 
 func TestGaps_AreBetweenStepsOfOneChain(t *testing.T) {
-	s := newSeen()
+	s := newRecorder()
 	s.expect(2)
 	ms := time.Millisecond.Nanoseconds()
 	s.at[0][0], s.at[0][1], s.at[0][3] = 5*ms, 7*ms, 90*ms // step 2 is missing

@@ -14,13 +14,13 @@ import (
 type Task struct {
 	ID    int    `json:"id"`
 	Kind  string `json:"kind"`
-	Group int    `json:"group"` // chain or round
+	Group int    `json:"group"` // number of the chain or round
 	Step  int    `json:"step"`
-	TS    int64  `json:"ts"` // when it was submitted, ns
+	TS    int64  `json:"ts"` // submit time in Unix nanoseconds
 	Pad   string `json:"pad,omitempty"`
 }
 
-// payload stamps a task and fills it up to 200 bytes of JSON.
+// payload sets a task's timestamp, and pads it to 200 bytes of JSON.
 func payload(t Task) Task {
 	t.TS, t.Pad = time.Now().UnixNano(), ""
 	empty, err := json.Marshal(t)
@@ -38,7 +38,7 @@ type OK struct {
 	OK bool `json:"ok"`
 }
 
-// steps is how long the chains are.
+// steps is the number of steps in a chain.
 const steps = 10
 
 var (
@@ -58,17 +58,17 @@ var (
 	})
 )
 
-// seen is what the handlers remember.
-type seen struct {
-	mu      sync.Mutex // guards what follows
-	latency []float64  // of noop, from submit to handler, ms
-	at      [][]int64  // of chains: when a step ran, ns
-	ended   chan int   // chains whose last step ran
+// recorder collects the times that the handlers observe.
+type recorder struct {
+	mu      sync.Mutex // guards the fields below
+	latency []float64  // time from submit to the noop handler, in milliseconds
+	at      [][]int64  // when each step of each chain ran, in Unix nanoseconds
+	ended   chan int   // receives a chain's number when its last step runs
 }
 
-func newSeen() *seen { return &seen{} }
+func newRecorder() *recorder { return &recorder{} }
 
-func (s *seen) tasks() []sdk.Registrable {
+func (s *recorder) tasks() []sdk.Registrable {
 	return []sdk.Registrable{
 		noop.Bind(func(_ context.Context, t Task) (OK, error) {
 			took := float64(time.Now().UnixNano()-t.TS) / 1e6
@@ -99,8 +99,8 @@ func (s *seen) tasks() []sdk.Registrable {
 	}
 }
 
-// takeLatency returns what noop has seen, and forgets it.
-func (s *seen) takeLatency() []float64 {
+// takeLatency returns the recorded latencies, and clears them.
+func (s *recorder) takeLatency() []float64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := s.latency
@@ -108,14 +108,14 @@ func (s *seen) takeLatency() []float64 {
 	return all
 }
 
-func (s *seen) count() int {
+func (s *recorder) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.latency)
 }
 
-// expect makes room for n chains.
-func (s *seen) expect(n int) {
+// expect resets the chain records, and allocates them for n chains.
+func (s *recorder) expect(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.at, s.ended = make([][]int64, n), make(chan int, n)
@@ -124,8 +124,8 @@ func (s *seen) expect(n int) {
 	}
 }
 
-// gaps are the times from one step of a chain to the next, ms.
-func (s *seen) gaps() (all []float64) {
+// gaps returns the intervals between consecutive steps of all chains, in milliseconds.
+func (s *recorder) gaps() (all []float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, at := range s.at {

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// bulk is how many jobs a bulk submission has.
+// bulk is the number of jobs in a batch submission.
 const bulk = 1000
 
 func (p *peer) submitNoop(ctx context.Context, id int) (*sdk.Job[OK], error) {
@@ -24,7 +24,8 @@ func (p *peer) submitBulk(ctx context.Context, first int) error {
 	return err
 }
 
-// enqueue is W1: single submits of 64 clients, then bulks, while nobody works.
+// enqueue is W1. With no worker running, 64 clients submit single jobs, and then one submits
+// batches.
 func enqueue(ctx context.Context, p *peer) (line, error) {
 	one := func(i int) error {
 		_, err := p.submitNoop(ctx, i)
@@ -44,7 +45,8 @@ func enqueue(ctx context.Context, p *peer) (line, error) {
 	}, nil
 }
 
-// drain is W2: 20,000 tasks wait, then a worker comes, until all results are stored.
+// drain is W2. It queues 20,000 tasks, starts a worker, and times how long it takes to store all
+// results.
 func drain(ctx context.Context, p *peer) (line, error) {
 	const n = 20_000
 	for i := 0; i < n; i += bulk {
@@ -54,7 +56,7 @@ func drain(ctx context.Context, p *peer) (line, error) {
 	}
 	started := time.Now()
 	stop := p.work(ctx)
-	poll(80*time.Second, func() bool { return p.seen.count() >= n })
+	poll(80*time.Second, func() bool { return p.recorder.count() >= n })
 	done := 0
 	poll(5*time.Second, func() bool {
 		done, _ = p.succeeded(ctx)
@@ -64,7 +66,7 @@ func drain(ctx context.Context, p *peer) (line, error) {
 	return line{"n": n, "completed": done, "drain_s": rounded(took), "drain_per_s": rounded(float64(done) / took)}, stop()
 }
 
-// latency is W3: one task at a time until the client has its result; then 200 tasks a second.
+// latency is W3. It runs one task at a time from submit to result, and then 200 tasks a second.
 func latency(ctx context.Context, p *peer) (line, error) {
 	stop := p.work(ctx)
 	time.Sleep(time.Second)
@@ -81,10 +83,10 @@ func latency(ctx context.Context, p *peer) (line, error) {
 		}
 		observed = append(observed, since(started))
 	}
-	handler := p.seen.takeLatency()
+	handler := p.recorder.takeLatency()
 	n := paced(200, 12*time.Second, func(i int) { _, _ = p.submitNoop(ctx, 1_000_000+i) })
-	poll(5*time.Second, func() bool { return p.seen.count() >= n })
-	open := p.seen.takeLatency()
+	poll(5*time.Second, func() bool { return p.recorder.count() >= n })
+	open := p.recorder.takeLatency()
 	return line{
 		"closed_n": len(observed), "closed_p50_ms": quantile(observed, .5), "closed_p99_ms": quantile(observed, .99),
 		"handler_p50_ms": quantile(handler, .5), "handler_p99_ms": quantile(handler, .99),
@@ -92,9 +94,10 @@ func latency(ctx context.Context, p *peer) (line, error) {
 	}, stop()
 }
 
-// runChains runs n chains until their last steps have run; then until their results are stored.
+// runChains runs n chains. It returns how many finished, the time until their last steps ran, and
+// the time until their results were stored.
 func (p *peer) runChains(ctx context.Context, n int, limit time.Duration) (done int, took, stored time.Duration, err error) {
-	p.seen.expect(n)
+	p.recorder.expect(n)
 	jobs := make([]*sdk.Job[Task], n)
 	started := time.Now()
 	_, failed, _ := spread(concurrency, n, limit, func(i int) (err error) {
@@ -107,7 +110,7 @@ func (p *peer) runChains(ctx context.Context, n int, limit time.Duration) (done 
 	timeout := time.After(limit)
 	for done < n {
 		select {
-		case <-p.seen.ended:
+		case <-p.recorder.ended:
 			done++
 		case <-timeout:
 			return done, time.Since(started), 0, nil
@@ -122,7 +125,7 @@ func (p *peer) runChains(ctx context.Context, n int, limit time.Duration) (done 
 	return done, took, time.Since(started), nil
 }
 
-// chains is W4: 200 chains of ten steps at once; then one alone, 20 times.
+// chains is W4. It runs 200 concurrent chains of ten steps, and then a single chain 20 times.
 func chains(ctx context.Context, p *peer) (line, error) {
 	stop := p.work(ctx)
 	time.Sleep(500 * time.Millisecond)
@@ -133,7 +136,7 @@ func chains(ctx context.Context, p *peer) (line, error) {
 	if err != nil {
 		return nil, err
 	}
-	gaps := p.seen.gaps()
+	gaps := p.recorder.gaps()
 	var alone []float64
 	for end := time.Now().Add(30 * time.Second); len(alone) < 20 && time.Now().Before(end); {
 		_, one, _, err := p.runChains(ctx, 1, 30*time.Second)
@@ -150,7 +153,8 @@ func chains(ctx context.Context, p *peer) (line, error) {
 	}, stop()
 }
 
-// round maps n items and reduces them, until the client has the sum.
+// round maps and reduces n items. It returns the seconds until the client has the sum, and whether
+// the sum is correct.
 func (p *peer) round(ctx context.Context, group, n int, limit time.Duration) (float64, bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -167,7 +171,7 @@ func (p *peer) round(ctx context.Context, group, n int, limit time.Duration) (fl
 	return time.Since(started).Seconds(), sum == n, err
 }
 
-// mapReduce is W5: 1,000 mappers and a reduce, five times; then 10,000.
+// mapReduce is W5. It maps and reduces 1,000 items five times, and then 10,000 items once.
 func mapReduce(ctx context.Context, p *peer) (line, error) {
 	stop := p.work(ctx)
 	time.Sleep(500 * time.Millisecond)

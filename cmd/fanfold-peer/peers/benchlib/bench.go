@@ -1,5 +1,5 @@
-// Package benchlib holds the measuring code that the Go peers share. Each of them runs the
-// workload that its argument names, and prints one line of JSON.
+// Package benchlib holds the measurement code that the Go peers share. Each peer runs the workload
+// that its argument names, and prints one line of JSON.
 package benchlib
 
 import (
@@ -20,11 +20,11 @@ type Task struct {
 	Group int    `json:"group"`         // chain or round
 	Step  int    `json:"step"`          // chain step
 	TS    int64  `json:"ts"`            // submit time, ns
-	Pad   string `json:"pad,omitempty"` // up to 200 bytes
+	Pad   string `json:"pad,omitempty"` // padding to 200 bytes
 	Extra string `json:"extra,omitempty"`
 }
 
-// Payload fills t up to 200 bytes of JSON.
+// Payload pads t to 200 bytes of JSON.
 func Payload(t Task) Task {
 	t.Pad = ""
 	b, _ := json.Marshal(t)
@@ -34,10 +34,10 @@ func Payload(t Task) Task {
 	return t
 }
 
-// JSON is Payload as bytes.
+// JSON returns Payload(t) encoded as JSON.
 func JSON(t Task) []byte { b, _ := json.Marshal(Payload(t)); return b }
 
-// M is a line of results.
+// M holds a workload's results by name.
 type M map[string]any
 
 // Emit prints one line of JSON.
@@ -46,7 +46,7 @@ func Emit(m M) {
 	fmt.Println(string(b))
 }
 
-// Env is an environment variable or def.
+// Env returns the value of an environment variable, or def if it is empty.
 func Env(k, def string) string {
 	if v := os.Getenv(k); v != "" {
 		return v
@@ -57,7 +57,7 @@ func Env(k, def string) string {
 // Log writes to standard error.
 func Log(f string, a ...any) { fmt.Fprintf(os.Stderr, f+"\n", a...) }
 
-// Must stops the program.
+// Must stops the program if its argument is a non-nil error.
 func Must(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "fatal:", err)
@@ -65,10 +65,10 @@ func Must(err error) {
 	}
 }
 
-// R rounds to 3 significant places after the point.
+// R rounds to three decimal places.
 func R(f float64) float64 { return float64(int64(f*1000+0.5)) / 1000 }
 
-// Pct is the q-quantile of ms.
+// Pct returns the q-quantile of ms.
 func Pct(ms []float64, q float64) float64 {
 	if len(ms) == 0 {
 		return -1
@@ -82,7 +82,7 @@ func Pct(ms []float64, q float64) float64 {
 	return R(s[i])
 }
 
-// Since is the milliseconds since t.
+// Since returns the time since t in milliseconds.
 func Since(t time.Time) float64 { return float64(time.Since(t).Nanoseconds()) / 1e6 }
 
 // Run calls f(i) for i in [0,n) from c goroutines until done or limit has passed.
@@ -114,7 +114,7 @@ func Run(c, n int, limit time.Duration, f func(i int) error) (ok, bad int, el ti
 	return int(good.Load()), int(failed.Load()), time.Since(start)
 }
 
-// WaitFor polls f each 5 ms until true or the limit has passed.
+// WaitFor calls f every 5 ms until it returns true or the limit has passed.
 func WaitFor(limit time.Duration, f func() bool) bool {
 	end := time.Now().Add(limit)
 	for !f() {
@@ -126,7 +126,7 @@ func WaitFor(limit time.Duration, f func() bool) bool {
 	return true
 }
 
-// Rec collects latencies and step times; safe for concurrent use.
+// Rec collects latencies. It is safe for concurrent use.
 type Rec struct {
 	mu sync.Mutex
 	ms []float64
@@ -135,7 +135,7 @@ type Rec struct {
 // Add adds one latency in ms.
 func (r *Rec) Add(ms float64) { r.mu.Lock(); r.ms = append(r.ms, ms); r.mu.Unlock() }
 
-// Get takes a copy.
+// Get returns a copy of the latencies.
 func (r *Rec) Get() []float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,7 +159,8 @@ func OpenLoop(rate int, d time.Duration, f func(i int)) int {
 	return n
 }
 
-// Steps summarises per-step gaps: at[chain] holds the step times in ns (0 missing).
+// Steps summarizes the intervals between consecutive steps. at[chain] holds a chain's step times in
+// nanoseconds, with 0 for a missing step.
 func Steps(at [][]int64) (p50, p99 float64) {
 	var ms []float64
 	for _, c := range at {

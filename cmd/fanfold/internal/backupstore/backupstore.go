@@ -1,10 +1,12 @@
-// Package backupstore is where backups are: a directory of this machine, or of a bucket.
+// Package backupstore manages a backup repository, which is a local directory or a prefix in a
+// bucket. A [Vault] reads, writes and prunes the repository, a [Source] supplies the cluster's
+// data, and a [Follower] backs up a cluster continuously. The layout is:
 //
-//	fanfold-TIME.backup          the state at one moment (states.go)
-//	changes/CLUSTER-FIRST-LAST   the entries of the log after it (changes.go, follow.go)
-//	files/NAME, gone/NAME        copies of the files that jobs refer to (files.go)
+//	fanfold-TIME.backup          a full backup of the state (backups.go)
+//	changes/CLUSTER-FIRST-LAST   a segment of the Raft log (changes.go, follower.go)
+//	files/NAME, gone/NAME        copies of the jobs' files, and their tombstones (files.go)
 //
-// Each file is there whole or not at all, and never changed. Package backup has their form.
+// Every file is written atomically and is never modified. Package backup defines the file formats.
 package backupstore
 
 import (
@@ -24,21 +26,23 @@ import (
 	_ "github.com/fanfold/fanfold/sdk/data/s3" // for s3://
 )
 
-// Vault is one such directory. Its methods are safe for concurrent use, once the fields are set.
+// Vault is a backup repository. Its methods are safe for concurrent use once its fields are set.
 type Vault struct {
-	Key   *backup.Key // nil: nothing is encrypted
-	Files data.Store  // where jobs have their files; nil: these are left alone
+	Key   *backup.Key // nil disables encryption
+	Files data.Store  // the data store that holds the jobs' files; nil skips them
 	Note  func(format string, args ...any)
-	Dir   string // of this machine; "" is a bucket
+	Dir   string // the local directory; "" for a bucket
 
-	store   data.Store
-	bucket  string
-	copying sync.Mutex // held while copies of files come or go
-	// copies and gone cache the listings of filesDir and goneDir under copying; nil if stale.
+	store  data.Store
+	bucket string
+	copyMu sync.Mutex // held while copies of files are added or removed
+	// copies and gone cache the listings of filesDir and goneDir. They are guarded by copyMu. If
+	// copies is nil, both are stale.
 	copies, gone map[string]data.Entry
 }
 
-// Open parts an address into the directory and the name there, which is "" for the directory itself. A path that ends in a slash is a directory, and made.
+// Open opens the repository at address, which names a directory or a file in one. It returns the
+// file's name, or "" for a directory. A local path that ends in a slash is created as a directory.
 func Open(address string) (v *Vault, name string, err error) {
 	v = &Vault{Note: func(string, ...any) {}}
 	if scheme, rest, remote := strings.Cut(address, "://"); remote {
@@ -60,11 +64,11 @@ func Open(address string) (v *Vault, name string, err error) {
 		v.Dir, name = filepath.Clean(address), ""
 	}
 	store, err := data.Open(v.Dir)
-	v.store = private{store, v.Dir}
+	v.store = privateDir{store, v.Dir}
 	return v, name, err
 }
 
-// Path is how people name a file of it.
+// Path returns the full path or URL of a file in the repository, for messages.
 func (v *Vault) Path(name string) string {
 	if v.Dir == "" {
 		return v.bucket + name
@@ -72,17 +76,17 @@ func (v *Vault) Path(name string) string {
 	return filepath.Join(v.Dir, name)
 }
 
-// errVault marks an error of the place that a backup goes to: no other node can do better.
-var errVault = errors.New("cannot store the backup there")
+// errStore marks a failure of the repository itself, which retrying with another node cannot fix.
+var errStore = errors.New("cannot store the backup there")
 
-// Write puts a file in place when all of it is there.
+// Write atomically creates a file with the content that fill writes, and returns its stored size.
 func (v *Vault) Write(ctx context.Context, name string, kind backup.Kind, h backup.Header, fill func(io.Writer) error) (size int64, err error) {
 	f, err := v.store.Create(ctx, name)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errVault, err)
+		return 0, fmt.Errorf("%w: %w", errStore, err)
 	}
 	defer f.Abort()
-	sum := &counted{Writer: f}
+	sum := &countingWriter{Writer: f}
 	w, err := kind.NewWriter(sum, h, v.Key)
 	if err == nil {
 		err = fill(w)
@@ -97,13 +101,13 @@ func (v *Vault) Write(ctx context.Context, name string, kind backup.Kind, h back
 		sum.err = v.confirm(ctx, name, sum.bytes)
 	}
 	if sum.err != nil {
-		err = fmt.Errorf("%w: %w", errVault, sum.err)
+		err = fmt.Errorf("%w: %w", errStore, sum.err)
 	}
 	return sum.bytes, err
 }
 
-// confirm reads the end of an object back, so that a backup counts only once the bucket has it.
-// With credentials that may only write, the bucket's acknowledgment has to do.
+// confirm reads back the end of an object, so that a backup succeeds only once the bucket has all
+// of it. With write-only credentials, it trusts the bucket's acknowledgment instead.
 func (v *Vault) confirm(ctx context.Context, name string, size int64) error {
 	f, err := v.store.Read(ctx, name, size-1, 2)
 	if errors.Is(err, fs.ErrPermission) {
@@ -123,20 +127,22 @@ func (v *Vault) confirm(ctx context.Context, name string, size int64) error {
 	return nil
 }
 
-type counted struct {
+// countingWriter counts the bytes that are written and records write errors.
+type countingWriter struct {
 	io.Writer
 	bytes int64
 	err   error
 }
 
-func (w *counted) Write(b []byte) (int, error) {
+func (w *countingWriter) Write(b []byte) (int, error) {
 	n, err := w.Writer.Write(b)
 	w.bytes, w.err = w.bytes+int64(n), errors.Join(w.err, err)
 	return n, err
 }
 
-// ours returns backup.ErrKey for a file that was not written with this key, or like this without one.
-func (v *Vault) ours(ctx context.Context, name string, kind backup.Kind) error {
+// verifyKey returns backup.ErrKey unless the file is encrypted with v.Key, or is unencrypted and
+// v.Key is nil.
+func (v *Vault) verifyKey(ctx context.Context, name string, kind backup.Kind) error {
 	return v.Read(ctx, name, kind, func(h backup.Header, _ io.Reader) error {
 		if h.Salt == nil && v.Key != nil {
 			return fmt.Errorf("%w: it is not encrypted", backup.ErrKey)

@@ -89,7 +89,7 @@ func TestTake_CountsOnlyWhatTheBucketHas(t *testing.T) {
 		_, _, err := w.vault.Take(w.t.Context(), w, "write-only")
 		w.must(err)
 		bucket.err, bucket.lossy = nil, true
-		if _, _, err := w.vault.Take(w.t.Context(), w, Dated()); !errors.Is(err, errVault) {
+		if _, _, err := w.vault.Take(w.t.Context(), w, Dated()); !errors.Is(err, errStore) {
 			w.t.Errorf("a dropped backup: %v", err)
 		}
 	})

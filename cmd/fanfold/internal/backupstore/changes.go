@@ -13,35 +13,38 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// piece is a file of changes. Pieces may overlap, where two programs follow one cluster: an index means the same entry in all of them.
-type piece struct {
+// segment identifies a file that holds the log entries from first to last, inclusive. Segments may
+// overlap if two processes back up the same cluster. That is harmless, because an index refers to
+// the same entry in all of them.
+type segment struct {
 	cluster     string
 	first, last uint64
 }
 
 const changesDir = "changes/"
 
-func (p piece) name() string {
+func (p segment) name() string {
 	return fmt.Sprintf("%s%s-%020d-%020d", changesDir, p.cluster, p.first, p.last)
 }
 
-// pieces lists those of a cluster, or of all, by where they begin.
-func (v *Vault) pieces(ctx context.Context, cluster string) (all []piece, err error) {
+// segments lists the segments of a cluster, or of all clusters if cluster is "", sorted by first
+// index.
+func (v *Vault) segments(ctx context.Context, cluster string) (all []segment, err error) {
 	for f, err := range v.store.List(ctx, changesDir+cluster) {
 		if err != nil {
 			return nil, err
 		}
-		var p piece
+		var p segment
 		if _, err := fmt.Sscanf(f.Name, changesDir+"%32s-%d-%d", &p.cluster, &p.first, &p.last); err == nil && p.name() == f.Name {
 			all = append(all, p)
 		}
 	}
-	slices.SortFunc(all, func(a, b piece) int { return cmp.Compare(a.first, b.first) })
+	slices.SortFunc(all, func(a, b segment) int { return cmp.Compare(a.first, b.first) })
 	return all, nil
 }
 
 func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.Change) (size int64, err error) {
-	p := piece{cluster, all[0].Index, all[len(all)-1].Index}
+	p := segment{cluster, all[0].Index, all[len(all)-1].Index}
 	return v.Write(ctx, p.name(), backup.Changes, backup.Header{Cluster: cluster, Taken: time.Now().UTC()}, func(w io.Writer) error {
 		var b []byte
 		for _, c := range all {
@@ -54,8 +57,8 @@ func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.C
 	})
 }
 
-// readChanges reads a piece whole, before anything of it is used.
-func (v *Vault) readChanges(ctx context.Context, p piece, base backup.Header) (all []backup.Change, err error) {
+// readChanges reads and validates a whole segment, so that no entry of a damaged one is applied.
+func (v *Vault) readChanges(ctx context.Context, p segment, base backup.Header) (all []backup.Change, err error) {
 	err = v.Read(ctx, p.name(), backup.Changes, func(h backup.Header, r io.Reader) (err error) {
 		if h.Cluster != p.cluster || base.Salt != nil && h.Salt == nil {
 			return fmt.Errorf("%w (it is from another cluster, or is not encrypted like the backup)", backup.ErrDamaged)
@@ -68,11 +71,13 @@ func (v *Vault) readChanges(ctx context.Context, p piece, base backup.Header) (a
 	return all, err
 }
 
-// Replay applies to the state of a backup what has changed after it, until a moment, or all where that is zero. It returns the moment that the state
-// is of then. Changes that are missing or damaged are an error that says how to go on without them: nobody loses more than they know.
+// Replay applies the log entries that follow the backup base to m, up to the time until, or all of
+// them if until is zero. It returns the point in time that the state has reached. Missing or
+// damaged entries are an error whose hint says how to restore without them, so that data is never
+// lost silently.
 func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, until time.Time) (reached time.Time, err error) {
 	reached = base.Taken
-	pieces, err := v.pieces(ctx, m.ClusterID())
+	pieces, err := v.segments(ctx, m.ClusterID())
 	if err != nil {
 		return reached, err
 	}
@@ -82,7 +87,7 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 			continue
 		}
 		all, err := v.readChanges(ctx, p, base)
-		if err != nil && !corrupt(err) { // the changes may be intact, so nobody is advised to drop them
+		if err != nil && !corrupt(err) { // the segment may be intact, so do not advise skipping it
 			return reached, err
 		}
 		if p.first > at+1 {

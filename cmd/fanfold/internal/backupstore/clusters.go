@@ -17,8 +17,9 @@ type Latest struct {
 	backup.Header
 }
 
-// Clusters returns the newest backup of each cluster, newest first. Unless until is zero, it ignores
-// later backups. It also ignores damaged ones, and those from a stopped node, which name no cluster.
+// Clusters returns the newest backup of each cluster, newest first. Unless until is zero, it
+// ignores later backups. It also ignores damaged backups and those taken from a stopped node, which
+// have no cluster ID.
 func (v *Vault) Clusters(ctx context.Context, until time.Time) (found []Latest, err error) {
 	all, err := v.Backups(ctx)
 	for _, name := range slices.Backward(all) {

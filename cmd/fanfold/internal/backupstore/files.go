@@ -15,25 +15,27 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// A name in the store of jobs' files has one content, so each file is copied once, for all backups. When it has left the store, a mark says since when;
-// its copy goes with the last backup from before that.
+// Files in the data store are immutable, so each is copied to filesDir once and shared by all
+// backups. When a file disappears from the data store, a tombstone in goneDir records the time. The
+// copy is deleted together with the last backup that is older than the tombstone.
 const (
 	filesDir = "files/"
 	goneDir  = "gone/"
 )
 
-// ofJobs is where the files are that jobs refer to. What else a store has is made again when it is missed.
-var ofJobs = []string{"jobs/", "large/"}
+// jobFilePrefixes are the parts of the data store that jobs refer to. Everything else there is
+// recomputed if it is missing, and needs no backup.
+var jobFilePrefixes = []string{"jobs/", "large/"}
 
-// filesIn lists the files of jobs below a folder of a store, by their names within it.
+// filesIn lists the jobs' files under dir in a store, keyed by their names relative to dir.
 func filesIn(ctx context.Context, store data.Store, dir string) (map[string]data.Entry, error) {
 	all := map[string]data.Entry{}
-	for _, prefix := range ofJobs {
+	for _, prefix := range jobFilePrefixes {
 		for e, err := range store.List(ctx, dir+prefix) {
 			if err != nil {
 				return nil, err
 			}
-			if fs.ValidPath(e.Name) && !strings.HasPrefix(path.Base(e.Name), ".") { // that one is being written
+			if fs.ValidPath(e.Name) && !strings.HasPrefix(path.Base(e.Name), ".") { // a dot file is still being written
 				all[strings.TrimPrefix(e.Name, dir)] = e
 			}
 		}
@@ -41,17 +43,18 @@ func filesIn(ctx context.Context, store data.Store, dir string) (map[string]data
 	return all, nil
 }
 
-// CopyFiles copies what is new in Files.
+// CopyFiles copies new files from v.Files to the repository, and writes tombstones for deleted
+// ones.
 func (v *Vault) CopyFiles(ctx context.Context) error { return v.syncFiles(ctx, true) }
 
-// syncFiles trusts its earlier listing of the vault unless relist is set, since buckets charge for
-// each listing.
+// syncFiles implements CopyFiles. It reuses the cached listing of the repository unless relist is
+// set, because buckets charge for each listing.
 func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
 	if v.Files == nil {
 		return nil
 	}
-	v.copying.Lock()
-	defer v.copying.Unlock()
+	v.copyMu.Lock()
+	defer v.copyMu.Unlock()
 	if relist || v.copies == nil {
 		if err := v.listCopies(ctx); err != nil {
 			return err
@@ -67,7 +70,9 @@ func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
 		if copied && !back {
 			continue
 		}
-		err := v.copyFile(ctx, e) // also if it is back: another process may have deleted the copy
+		// A file that has reappeared is copied again, because another process may have deleted the
+		// copy.
+		err := v.copyFile(ctx, e)
 		if errors.Is(err, errVanished) {
 			continue
 		} else if back && err == nil {
@@ -110,10 +115,11 @@ func (v *Vault) listCopies(ctx context.Context) error {
 // errVanished reports a file that its job deleted before it could be copied.
 var errVanished = errors.New("the file is gone")
 
-// checkKey looks at one of the copies: backups share them, so that one with another key would lack them.
+// checkKey verifies that one of the existing copies uses v.Key. All backups share the copies, so a
+// backup with a different key could not be restored with its files.
 func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) error {
 	for _, e := range copies {
-		if err := v.ours(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
+		if err := v.verifyKey(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
 			return fmt.Errorf("the existing files are encrypted with a different key: use a new directory for a new key: %w", err)
 		} else if transient(err) {
 			return err
@@ -132,12 +138,12 @@ func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
 	}
 	defer f.Close()
 	_, err = v.Write(ctx, filesDir+e.Name, backup.File, backup.Header{Name: e.Name, Size: e.Size, Taken: time.Now().UTC()}, func(w io.Writer) error {
-		return copyWhole(w, f, e.Size)
+		return copyExact(w, f, e.Size)
 	})
 	return err
 }
 
-func copyWhole(to io.Writer, from io.Reader, size int64) error {
+func copyExact(to io.Writer, from io.Reader, size int64) error {
 	n, err := io.Copy(to, from)
 	if err == nil && n != size {
 		return fmt.Errorf("%w (got %d of %d bytes)", backup.ErrDamaged, n, size)
@@ -145,10 +151,10 @@ func copyWhole(to io.Writer, from io.Reader, size int64) error {
 	return err
 }
 
-// removeGone removes the copies of files that had left the store at a moment.
+// removeGone deletes the copies and tombstones of files that disappeared before the given time.
 func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
-	v.copying.Lock()
-	defer v.copying.Unlock()
+	v.copyMu.Lock()
+	defer v.copyMu.Unlock()
 	v.copies = nil
 	gone, err := filesIn(ctx, v.store, goneDir)
 	for name := range gone {
@@ -163,13 +169,13 @@ func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
 	return err
 }
 
-// CountFiles says of how many files there are copies.
+// CountFiles returns the number of copied files.
 func (v *Vault) CountFiles(ctx context.Context) (int, error) {
 	copies, err := filesIn(ctx, v.store, filesDir)
 	return len(copies), err
 }
 
-// CheckFiles reads all copies, and counts them.
+// CheckFiles verifies every copied file by reading it, and returns their number.
 func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 	copies, err := filesIn(ctx, v.store, filesDir)
 	for name := range copies {
@@ -182,7 +188,8 @@ func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 	return len(copies), err
 }
 
-// RestoreFiles puts back into Files what it lacks, and counts these. A copy that is damaged does not keep the others from coming back.
+// RestoreFiles restores the files that are missing from v.Files, and returns how many it restored.
+// It continues past damaged copies and reports them together at the end.
 func (v *Vault) RestoreFiles(ctx context.Context) (n int, damaged error) {
 	copies, errCopies := filesIn(ctx, v.store, filesDir)
 	files, err := filesIn(ctx, v.Files, "")
@@ -222,6 +229,6 @@ func (v *Vault) readFile(ctx context.Context, name string, to io.Writer) error {
 		if h.Name != name {
 			return fmt.Errorf("%w (it is a copy of %q)", backup.ErrDamaged, h.Name)
 		}
-		return copyWhole(to, r, h.Size)
+		return copyExact(to, r, h.Size)
 	})
 }

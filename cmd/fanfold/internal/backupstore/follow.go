@@ -16,43 +16,48 @@ import (
 const (
 	// FollowEvery is how often changes are fetched.
 	FollowEvery = 2 * time.Second
-	// retakeAfter is the pause after a backup that has failed: each try reads a node's whole disk.
-	retakeAfter = 30 * time.Second
-	// replayLeast is how many bytes of changes never call for a new backup. Above, they do when they are half as large as it: to apply them takes
-	// much longer than to read a state.
-	replayLeast = 64 << 20
-	// writeWithin bounds the writing of one file of changes.
-	writeWithin = time.Minute
-	// idleScanEvery is how often the data store is listed while the log stands still. A file matters
-	// only once an entry refers to it, so this is just a safety net.
+	// backupRetryDelay is the delay after a failed full backup. Each attempt reads a node's whole
+	// disk.
+	backupRetryDelay = 30 * time.Second
+	// minReplayBytes is the volume of changes below which size alone never triggers a full backup.
+	// Above it, one is due when the changes exceed half the size of the last backup, because
+	// replaying changes is much slower than loading a state.
+	minReplayBytes = 64 << 20
+	// writeTimeout is the timeout for writing one segment.
+	writeTimeout = time.Minute
+	// idleScanEvery is how often the data store is listed while the log is idle. A file matters
+	// only once a log entry refers to it, so this is just a safety net.
 	idleScanEvery = time.Minute
 )
 
-// Follower keeps a vault within seconds of its cluster: by the entries of the log, and a whole backup now and then. That is taken beside the changes, for
-// the log does not wait for it.
+// Follower keeps a repository within seconds of its cluster. It copies new log entries continuously
+// and takes a full backup periodically. Full backups run concurrently with the copying, because the
+// nodes may truncate their logs in the meantime.
 type Follower struct {
 	Vault *Vault
 	From  Source
-	Every time.Duration // between backups, at most, while anything changes
-	Keep  int           // backups, at least 1
+	Every time.Duration // maximum interval between full backups while the log grows
+	Keep  int           // number of full backups to keep; at least 1
 
-	owner    string // the cluster whose backups the vault has
-	cluster  string // the same, once it is followed
-	from, at uint64 // the changes after from are there, until at
-	bytes    int64  // of those since the last backup began
-	base     taken  // the last backup
-	retake   time.Time
-	changed  chan struct{} // tells copyFiles that the log has advanced
+	owner    string       // ID of the cluster that the repository belongs to
+	cluster  string       // equal to owner once a log position is known, and "" before
+	from, at uint64       // the repository has the log entries in (from, at]
+	bytes    int64        // size of the segments written since the last full backup started
+	base     backupResult // the last successful full backup
+	retryAt  time.Time
+	changed  chan struct{} // signals copyFiles that the log has advanced
 }
 
-type taken struct {
+// backupResult is the outcome of a full backup.
+type backupResult struct {
 	backup.Header
 	size int64
 	err  error
 }
 
-// Run follows until ctx is done, and then returns nil. It fails if the cluster rejects it or is a
-// different one, or on a lasting error before the first backup. Other errors are logged and retried.
+// Run backs up the cluster until ctx is done, and then returns nil. It fails if the cluster denies
+// access or is not the repository's cluster, or on a permanent error before the first backup. Other
+// errors are logged and retried.
 func (f *Follower) Run(ctx context.Context) error {
 	var beside sync.WaitGroup
 	defer beside.Wait()
@@ -65,8 +70,8 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 	f.changed = make(chan struct{}, 1)
 	beside.Go(func() { f.copyFiles(ctx) })
-	var taking chan taken
-	trouble := trouble{what: "changes", note: f.Vault.Note}
+	var taking chan backupResult
+	trouble := failureLog{what: "changes", note: f.Vault.Note}
 	for {
 		more, err := f.fetch(ctx)
 		if ctx.Err() != nil {
@@ -75,11 +80,11 @@ func (f *Follower) Run(ctx context.Context) error {
 		if code, _ := exit.Of(err); code == exit.Denied || code == exit.Conflict || err != nil && f.cluster == "" {
 			return err
 		}
-		trouble.say(err)
-		if err == nil && taking == nil && f.due() {
-			done := make(chan taken, 1)
+		trouble.report(err)
+		if err == nil && taking == nil && f.backupDue() {
+			done := make(chan backupResult, 1)
 			taking, f.bytes = done, 0
-			beside.Go(func() { done <- f.take(ctx) })
+			beside.Go(func() { done <- f.takeBackup(ctx) })
 		}
 		pause := FollowEvery
 		if more {
@@ -96,28 +101,30 @@ func (f *Follower) Run(ctx context.Context) error {
 			case f.base.Cluster == "" && !transient(t.err):
 				return t.err
 			default:
-				f.Vault.Note("backup failed; retrying in %v: %v", retakeAfter, t.err)
-				f.retake = time.Now().Add(retakeAfter)
+				f.Vault.Note("backup failed; retrying in %v: %v", backupRetryDelay, t.err)
+				f.retryAt = time.Now().Add(backupRetryDelay)
 			}
 		}
 	}
 }
 
-// start reads what the vault has, and waits for a bucket that is temporarily unavailable.
+// start loads the position in the repository, retrying while the bucket is temporarily unavailable.
 func (f *Follower) start(ctx context.Context) error {
-	trouble := trouble{what: "changes", note: f.Vault.Note}
+	trouble := failureLog{what: "changes", note: f.Vault.Note}
 	for {
-		// The request tells a node that a backup is expected, so the alert fires even if none is ever
-		// stored. Its errors come again in fetch.
+		// This request tells a node that backups are expected, so that its alert fires even if none
+		// is ever stored. Errors can be ignored here, because fetch gets them again.
 		_, _, _ = f.From.Changes(ctx, "", 0, false)
 		err := f.resume(ctx)
-		if err == nil && f.cluster == "" { // else changes come first: the log may be cut while files are copied
+		// When resuming, changes are fetched first: the log could be truncated while files are
+		// copied.
+		if err == nil && f.cluster == "" {
 			err = f.Vault.CopyFiles(ctx)
 		}
 		if !transient(err) {
 			return err
 		}
-		trouble.say(err)
+		trouble.report(err)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -126,7 +133,8 @@ func (f *Follower) start(ctx context.Context) error {
 	}
 }
 
-// resume goes on after the newest backup and its changes, if they have this key.
+// resume continues from the newest backup and the segments that follow it, provided that the backup
+// uses the current key.
 func (f *Follower) resume(ctx context.Context) error {
 	all, err := f.Vault.Backups(ctx)
 	if err != nil || len(all) == 0 {
@@ -140,19 +148,19 @@ func (f *Follower) resume(ctx context.Context) error {
 		return err
 	}
 	f.owner = h.Cluster
-	if err := f.Vault.ours(ctx, name, backup.State); err != nil && !corrupt(err) {
+	if err := f.Vault.verifyKey(ctx, name, backup.State); err != nil && !corrupt(err) {
 		return err
 	} else if err != nil || h.Index == 0 {
-		return nil // a new one is taken
+		return nil // Run takes a new full backup
 	}
-	f.base, f.cluster, f.from, f.at = taken{Header: h}, h.Cluster, h.Index, h.Index
+	f.base, f.cluster, f.from, f.at = backupResult{Header: h}, h.Cluster, h.Index, h.Index
 	for file, err := range f.Vault.store.List(ctx, name) {
 		if err != nil {
 			return err
 		}
 		f.base.size = max(f.base.size, file.Size)
 	}
-	pieces, err := f.Vault.pieces(ctx, h.Cluster)
+	pieces, err := f.Vault.segments(ctx, h.Cluster)
 	for _, p := range pieces {
 		if p.first <= f.at+1 {
 			f.at = max(f.at, p.last)
@@ -162,17 +170,19 @@ func (f *Follower) resume(ctx context.Context) error {
 	return err
 }
 
-// whole reports whether all until at can be restored.
-func (f *Follower) whole() bool { return f.base.Cluster == f.cluster && f.base.Index >= f.from }
+// restorable reports whether the last full backup and the segments cover the log up to f.at without
+// a gap.
+func (f *Follower) restorable() bool { return f.base.Cluster == f.cluster && f.base.Index >= f.from }
 
-func (f *Follower) due() bool {
+// backupDue reports whether a full backup should start.
+func (f *Follower) backupDue() bool {
 	old := f.at > f.base.Index && time.Since(f.base.Taken) >= f.Every
-	return !time.Now().Before(f.retake) && (!f.whole() || old || f.bytes > max(replayLeast, f.base.size/2))
+	return !time.Now().Before(f.retryAt) && (!f.restorable() || old || f.bytes > max(minReplayBytes, f.base.size/2))
 }
 
-// fetch keeps the next changes, and reports whether more are waiting.
+// fetch stores the next log entries, and reports whether more are available.
 func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
-	now, all, err := f.From.Changes(ctx, f.cluster, f.at, f.whole())
+	now, all, err := f.From.Changes(ctx, f.cluster, f.at, f.restorable())
 	cut := errors.Is(err, api.ErrLogCut)
 	if cut {
 		f.Vault.Note("the nodes no longer have entry %d: later changes are not protected until the next full backup completes", f.at+1)
@@ -181,7 +191,8 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	// Nodes that have all lost their disks found an empty cluster. Its backups must not take the place of those that are needed now.
+	// Nodes that have all lost their disks bootstrap a new, empty cluster. Its backups must not
+	// displace the ones that are needed for recovery.
 	if f.owner != "" && now.Cluster != f.owner {
 		return false, exit.With(exit.Conflict, "if its nodes have lost their data, recover with `fanfold restore`; a "+
 			"new or restored cluster needs its own backup directory",
@@ -194,7 +205,7 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	if len(all) == 0 {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, writeWithin)
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	size, err := f.Vault.writeChanges(ctx, f.cluster, all)
 	if err != nil {
@@ -208,7 +219,8 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	return f.at < now.Index, nil
 }
 
-func (f *Follower) take(ctx context.Context) (t taken) {
+// takeBackup takes a full backup and then deletes old ones.
+func (f *Follower) takeBackup(ctx context.Context) (t backupResult) {
 	name := Dated()
 	if t.Header, t.size, t.err = f.Vault.Take(ctx, f.From, name); t.err != nil {
 		return t
@@ -220,9 +232,10 @@ func (f *Follower) take(ctx context.Context) (t taken) {
 	return t
 }
 
-// copyFiles has a goroutine of its own: a large file must not hold up the changes.
+// copyFiles copies the jobs' files until ctx is done. It runs in its own goroutine, so that a large
+// file does not delay log entries.
 func (f *Follower) copyFiles(ctx context.Context) {
-	trouble := trouble{what: "files", note: f.Vault.Note}
+	trouble := failureLog{what: "files", note: f.Vault.Note}
 	for {
 		select {
 		case <-ctx.Done():
@@ -233,7 +246,7 @@ func (f *Follower) copyFiles(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if trouble.say(err); err != nil {
+		if trouble.report(err); err != nil {
 			continue
 		}
 		select {
@@ -244,20 +257,20 @@ func (f *Follower) copyFiles(ctx context.Context) {
 	}
 }
 
-// trouble tells of what keeps failing once a minute, and when it is over.
-type trouble struct {
-	what string
-	note func(format string, args ...any)
-	said time.Time
+// failureLog logs a persistent failure at most once a minute, and logs the recovery from it.
+type failureLog struct {
+	what     string
+	note     func(format string, args ...any)
+	loggedAt time.Time
 }
 
-func (t *trouble) say(err error) {
+func (t *failureLog) report(err error) {
 	switch {
-	case err == nil && !t.said.IsZero():
+	case err == nil && !t.loggedAt.IsZero():
 		t.note("%s are being backed up again", t.what)
-		t.said = time.Time{}
-	case err != nil && time.Since(t.said) >= time.Minute:
+		t.loggedAt = time.Time{}
+	case err != nil && time.Since(t.loggedAt) >= time.Minute:
 		t.note("%s are not being backed up; retrying: %v", t.what, err)
-		t.said = time.Now()
+		t.loggedAt = time.Now()
 	}
 }

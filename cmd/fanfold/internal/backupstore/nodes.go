@@ -18,39 +18,41 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// Source is the cluster that is copied. Both methods may be called at the same time.
+// Source supplies the data of the cluster that is backed up. Its methods may be called
+// concurrently.
 type Source interface {
-	// State calls keep with a snapshot, and again with another where that has broken off.
+	// State calls keep with a snapshot. If the transfer fails, it may call keep again with another.
 	State(ctx context.Context, keep func(backup.Header, io.Reader) error) error
-	// Changes says where the cluster is, and if it is the one that is named, what follows an index; api.ErrLogCut when nobody has that any more.
-	// kept tells the cluster that all until there can be restored.
+	// Changes returns the cluster's ID and log position. If the ID equals cluster, it also returns
+	// entries that follow the index after, or api.ErrLogCut if no node has them any more. kept
+	// tells the cluster that everything up to after can be restored.
 	Changes(ctx context.Context, cluster string, after uint64, kept bool) (backup.Header, []backup.Change, error)
 }
 
-// How long a node may say nothing before the next one is asked.
+// These timeouts limit how long a node may send nothing before the next node is tried.
 const (
-	changesSilence = 3 * time.Second
-	stateSilence   = time.Minute
+	changesIdleTimeout = 3 * time.Second
+	stateIdleTimeout   = time.Minute
 )
 
-// Nodes is the Source of a cluster that answers.
+// Nodes is a Source that reads from the nodes of a running cluster.
 type Nodes struct {
 	Client *apiclient.Client
 	Note   func(format string, args ...any)
 
 	mu    sync.Mutex // guards route
-	route *route     // nil: not known
+	route *route     // nil until discovered, and after all addresses have failed
 }
 
-// route is the cluster at the given addresses, and the addresses at which to ask it, in order.
+// route holds a cluster's ID and its nodes' addresses, in the order in which to try them.
 type route struct {
-	cluster   string // "": no given address has said
+	cluster   string // "" if none of the configured addresses reported an ID
 	addresses []string
 }
 
 // State implements Source.
 func (n *Nodes) State(ctx context.Context, keep func(backup.Header, io.Reader) error) error {
-	return n.ask(ctx, "/backup", stateSilence, keep)
+	return n.get(ctx, "/backup", stateIdleTimeout, keep)
 }
 
 // Changes implements Source.
@@ -59,7 +61,7 @@ func (n *Nodes) Changes(ctx context.Context, cluster string, after uint64, kept 
 	if kept {
 		path += "&kept"
 	}
-	err = n.ask(ctx, path, changesSilence, func(h backup.Header, r io.Reader) (err error) {
+	err = n.get(ctx, path, changesIdleTimeout, func(h backup.Header, r io.Reader) (err error) {
 		now = h
 		all, err = backup.ReadChanges(r, after)
 		return err
@@ -70,44 +72,47 @@ func (n *Nodes) Changes(ctx context.Context, cluster string, after uint64, kept 
 	return now, all, err
 }
 
-// ask tries one node after another. Who has answered is the first next time.
-func (n *Nodes) ask(ctx context.Context, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
+// get requests path from each node in turn until one succeeds, and passes the response to take.
+// That node is tried first on the next call.
+func (n *Nodes) get(ctx context.Context, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
 	n.mu.Lock()
 	r := n.route
 	n.mu.Unlock()
 	if r == nil {
 		var err error
-		if r, err = n.find(ctx); err != nil {
+		if r, err = n.discover(ctx); err != nil {
 			return err
 		}
 	}
 	var errs []error
 	for i, address := range r.addresses {
-		err := n.askOne(ctx, address, path, silence, func(h backup.Header, body io.Reader) error {
+		err := n.getFrom(ctx, address, path, silence, func(h backup.Header, body io.Reader) error {
 			if r.cluster != "" && h.Cluster != "" && h.Cluster != r.cluster {
 				return fmt.Errorf("%s now leads to cluster %s, not %s", address, h.Cluster, r.cluster)
 			}
 			return take(h, body)
 		})
-		if code, _ := exit.Of(err); err == nil || ctx.Err() != nil || errors.Is(err, errVault) || code == exit.Denied { // as by any other node
-			n.remember(&route{r.cluster, slices.Concat(r.addresses[i:], r.addresses[:i])})
+		// Stop on success, and on errors that every other node would cause too.
+		if code, _ := exit.Of(err); err == nil || ctx.Err() != nil || errors.Is(err, errStore) || code == exit.Denied {
+			n.setRoute(&route{r.cluster, slices.Concat(r.addresses[i:], r.addresses[:i])})
 			return err
 		}
 		errs = append(errs, err)
 	}
-	n.remember(nil)
+	n.setRoute(nil)
 	return exit.With(exit.Unavailable, "`fanfold cluster status` shows which nodes are reachable", errors.Join(errs...))
 }
 
-func (n *Nodes) remember(r *route) {
+func (n *Nodes) setRoute(r *route) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.route = r
 }
 
-// find puts a follower that is up to date first, so that the leader has its hands free.
-func (n *Nodes) find(ctx context.Context) (*route, error) {
-	survey := n.Client.Survey(ctx, changesSilence)
+// discover finds the cluster's nodes. It puts the most up-to-date follower first and the leader
+// after the followers, to keep the load off the leader.
+func (n *Nodes) discover(ctx context.Context) (*route, error) {
+	survey := n.Client.Survey(ctx, changesIdleTimeout)
 	if err := survey.Conflict(); err != nil {
 		return nil, exit.With(exit.Conflict, "give only the addresses of the cluster to back up, and run `fanfold doctor`", err)
 	}
@@ -131,14 +136,14 @@ func (n *Nodes) find(ctx context.Context) (*route, error) {
 	return r, nil
 }
 
-func (n *Nodes) askOne(ctx context.Context, address, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
+func (n *Nodes) getFrom(ctx context.Context, address, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silent := time.AfterFunc(silence, func() { cancel(fmt.Errorf("%s has sent nothing for %v", address, silence)) })
 	answer, err := n.Client.Get(ctx, address, path)
 	if silent.Stop(); err == nil {
 		defer answer.Body.Close()
-		err = take(headerOf(answer.Header), &watched{answer.Body, silent, silence})
+		err = take(headerOf(answer.Header), &idleTimeoutReader{answer.Body, silent, silence})
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -147,19 +152,19 @@ func (n *Nodes) askOne(ctx context.Context, address, path string, silence time.D
 }
 
 func headerOf(h http.Header) backup.Header {
-	index, _ := strconv.ParseUint(h.Get(api.BackupIndex), 10, 64) // older nodes do not say it
+	index, _ := strconv.ParseUint(h.Get(api.BackupIndex), 10, 64) // older nodes do not send the index
 	return backup.Header{Cluster: h.Get(api.BackupCluster), Node: h.Get(api.BackupNode), Index: index, Taken: time.Now().UTC()}
 }
 
-// watched has a timer run while it waits.
-type watched struct {
+// idleTimeoutReader runs a timer during each Read, so that it fires if a Read blocks for too long.
+type idleTimeoutReader struct {
 	io.Reader
-	silent *time.Timer
-	within time.Duration
+	timer   *time.Timer
+	timeout time.Duration
 }
 
-func (w *watched) Read(p []byte) (int, error) {
-	w.silent.Reset(w.within)
-	defer w.silent.Stop()
+func (w *idleTimeoutReader) Read(p []byte) (int, error) {
+	w.timer.Reset(w.timeout)
+	defer w.timer.Stop()
 	return w.Reader.Read(p)
 }

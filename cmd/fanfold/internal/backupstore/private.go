@@ -15,13 +15,14 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// private is a directory of this machine whose files are their owner's alone: a backup has secrets.
-type private struct {
+// privateDir is a data.Store in a local directory whose files only their owner can access, because
+// backups contain secrets.
+type privateDir struct {
 	data.Store
 	dir string
 }
 
-func (p private) Create(_ context.Context, name string) (data.Writer, error) {
+func (p privateDir) Create(_ context.Context, name string) (data.Writer, error) {
 	to := filepath.Join(p.dir, name)
 	if strings.Contains(name, "/") {
 		if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
@@ -32,8 +33,8 @@ func (p private) Create(_ context.Context, name string) (data.Writer, error) {
 	return &privateFile{File: f, path: to}, err
 }
 
-// Remove takes the folders of jobs along that have become empty.
-func (p private) Remove(ctx context.Context, name string) error {
+// Remove deletes a file, and any job directories that this leaves empty.
+func (p privateDir) Remove(ctx context.Context, name string) error {
 	err := p.Store.Remove(ctx, name)
 	for dir := path.Dir(name); strings.Contains(dir, "/") && os.Remove(filepath.Join(p.dir, dir)) == nil; {
 		dir = path.Dir(dir)
@@ -41,8 +42,9 @@ func (p private) Remove(ctx context.Context, name string) error {
 	return err
 }
 
-// List looks only into folders that are named: others, such as lost+found, may not be ours to read.
-func (p private) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, error] {
+// List descends into a subdirectory only if prefix names it. Others, such as lost+found, may be
+// unreadable.
+func (p privateDir) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, error] {
 	if strings.Contains(prefix, "/") {
 		return p.Store.List(ctx, prefix)
 	}
@@ -60,6 +62,7 @@ func (p private) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, 
 	}
 }
 
+// privateFile is a temporary file that Commit renames to path.
 type privateFile struct {
 	*os.File
 	path string
@@ -76,7 +79,7 @@ func (f *privateFile) Commit(bool) error {
 	f.done = true
 	dir, err := vfs.Default.OpenDir(filepath.Dir(f.path))
 	if err != nil {
-		return nil // the file is there; that it stays after a failure of power, this system does not promise
+		return nil // the file is in place, but the rename cannot be made durable on this system
 	}
 	return errors.Join(dir.Sync(), dir.Close())
 }
@@ -89,5 +92,5 @@ func (f *privateFile) Abort() {
 	if err := f.Close(); err != nil && !errors.Is(err, fs.ErrClosed) {
 		return
 	}
-	_ = os.Remove(f.Name()) // it begins with a dot, and no command takes it for a backup
+	_ = os.Remove(f.Name()) // a leftover is harmless: no command treats a dot file as a backup
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// Read passes a file's content to take. A failure of the store is never reported as damage.
+// Read passes a file's header and decoded content to take. A failure of the store is never reported
+// as corruption.
 func (v *Vault) Read(ctx context.Context, name string, kind backup.Kind, take func(backup.Header, io.Reader) error) error {
 	err := v.read(ctx, name, func(f io.Reader) error {
 		h, content, err := kind.NewReader(f, v.Key)
@@ -26,8 +27,8 @@ func (v *Vault) Read(ctx context.Context, name string, kind backup.Kind, take fu
 	return err
 }
 
-// read replaces the error of decode if the store failed, because to a decoder a broken download
-// looks like a truncated file.
+// read opens a file and passes it to decode. If the store fails, read returns that error instead of
+// decode's, because an interrupted download looks like a truncated file to a decoder.
 func (v *Vault) read(ctx context.Context, name string, decode func(io.Reader) error) error {
 	f, err := v.store.Read(ctx, name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -51,6 +52,7 @@ func (v *Vault) read(ctx context.Context, name string, decode func(io.Reader) er
 	return exit.With(code, "keep the file, and try again when it can be read", fmt.Errorf("cannot read %s: %w", v.Path(name), err))
 }
 
+// recordingReader records read errors other than io.EOF.
 type recordingReader struct {
 	io.Reader
 	err error
@@ -64,12 +66,12 @@ func (r *recordingReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// corrupt reports whether a file was read and its content is unusable.
+// corrupt reports whether err means that a file was read but is damaged or needs another key.
 func corrupt(err error) bool {
 	return errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrKey)
 }
 
-// transient reports whether a bucket or node failed in a way that may pass.
+// transient reports whether err is a temporary failure of a bucket or node.
 func transient(err error) bool {
 	var failure interface{ Temporary() bool }
 	code, _ := exit.Of(err)

@@ -12,10 +12,10 @@ import (
 	"github.com/fanfold/fanfold/cluster/backup"
 )
 
-// Dated is the name of a backup that is taken now. Names order by time.
+// Dated returns a backup file name that contains the current time. Such names sort chronologically.
 func Dated() string { return "fanfold-" + time.Now().UTC().Format("20060102T150405.000Z") + ".backup" }
 
-// Backups returns the names of the dated ones, the oldest first.
+// Backups returns the backups that have names from Dated, oldest first.
 func (v *Vault) Backups(ctx context.Context) (all []string, err error) {
 	for f, err := range v.store.List(ctx, "fanfold-") {
 		if err != nil {
@@ -29,7 +29,7 @@ func (v *Vault) Backups(ctx context.Context) (all []string, err error) {
 	return all, nil
 }
 
-// header reads what a file says of itself, without a key.
+// header reads a file's header, which needs no key.
 func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h backup.Header, err error) {
 	err = v.read(ctx, name, func(f io.Reader) (err error) {
 		if h, _, err = kind.NewReader(f, nil); err != nil && !errors.Is(err, backup.ErrKey) {
@@ -40,7 +40,8 @@ func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h ba
 	return h, err
 }
 
-// Newest names the last backup that was taken until a moment, or at all when that is zero; "": there is none.
+// Newest returns the name of the newest backup taken at or before until, or of the newest of all if
+// until is zero. It returns "" if there is none.
 func (v *Vault) Newest(ctx context.Context, until time.Time) (string, error) {
 	all, err := v.Backups(ctx)
 	for _, name := range slices.Backward(all) {
@@ -51,8 +52,9 @@ func (v *Vault) Newest(ctx context.Context, until time.Time) (string, error) {
 	return "", err
 }
 
-// Take writes a backup of the cluster, and copies of the files of its jobs. These are looked for before and after: a job may end
-// meanwhile, and remove what it needed at the moment of the backup.
+// Take writes a full backup of the cluster and copies its jobs' files. Files are copied both before
+// and after the backup, because a job may finish in the meantime and delete files that the backup
+// refers to.
 func (v *Vault) Take(ctx context.Context, from Source, name string) (h backup.Header, size int64, err error) {
 	if err := v.CopyFiles(ctx); err != nil {
 		return h, 0, err
@@ -71,9 +73,11 @@ func (v *Vault) Take(ctx context.Context, from Source, name string) (h backup.He
 	return h, size, v.CopyFiles(ctx)
 }
 
-// thin removes all but the newest backups of the cluster that the last one is of, and returns what stays. Those of other clusters do: nodes that have
-// all lost their disks found an empty one, whose backups must not take the place of those that are needed now.
-func (v *Vault) thin(ctx context.Context, all []string, keep int) (stay []string, err error) {
+// prune keeps the newest keep backups of the cluster that took the last backup, deletes that
+// cluster's older ones, and returns the names that remain. It never deletes backups of other
+// clusters: nodes that have all lost their disks bootstrap a new, empty cluster, whose backups must
+// not displace the ones that are needed for recovery.
+func (v *Vault) prune(ctx context.Context, all []string, keep int) (stay []string, err error) {
 	newest, err := v.header(ctx, all[len(all)-1], backup.State)
 	if err != nil {
 		return nil, err
@@ -101,17 +105,18 @@ func (v *Vault) thin(ctx context.Context, all []string, keep int) (stay []string
 	return stay, nil
 }
 
-// RemoveOld leaves the newest backups, and the changes and files that these can need.
+// RemoveOld deletes all but the newest keep backups, and the segments and file copies that no
+// remaining backup needs.
 func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
 	all, err := v.Backups(ctx)
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	if all, err = v.thin(ctx, all, keep); err != nil {
+	if all, err = v.prune(ctx, all, keep); err != nil {
 		return err
 	}
 	var oldest backup.Header
-	needed := map[string]uint64{} // by cluster: the changes after this index
+	needed := map[string]uint64{} // for each cluster, the index after which entries are needed
 	for _, name := range slices.Backward(all) {
 		if oldest, err = v.header(ctx, name, backup.State); errors.Is(err, backup.ErrDamaged) {
 			v.Note("keeping old changes and files, because a backup's header is unreadable: %v", err)
@@ -121,7 +126,7 @@ func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
 		}
 		needed[oldest.Cluster] = oldest.Index
 	}
-	pieces, err := v.pieces(ctx, "")
+	pieces, err := v.segments(ctx, "")
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 
 const smallBacklog = 10_000
 
-// backlog measures whether a large backlog costs memory or speed: the drain of 10,000 tasks alone,
-// and of as many with the rest of a large backlog behind them.
+// backlog measures whether a large backlog costs memory or speed. It drains 10,000 tasks from an
+// otherwise empty queue, and then 10,000 from the front of a large backlog.
 func backlog(ctx context.Context, m *machine) ([]Value, error) {
 	tasks := m.Tasks
 	if tasks == 0 {
@@ -21,7 +21,7 @@ func backlog(ctx context.Context, m *machine) ([]Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := m.idle(); err != nil {
+	if err := m.stopWorker(); err != nil {
 		return nil, err
 	}
 	m.Note("submitting %d tasks", tasks)
@@ -51,7 +51,8 @@ func backlog(ctx context.Context, m *machine) ([]Value, error) {
 	}, nil
 }
 
-// rss is a resident size of the largest node now, in MiB.
+// rss returns the largest value of a /proc memory field among the nodes, in MiB. It is negative if
+// the field cannot be read.
 func (m *machine) rss(field string) float64 {
 	most := int64(-1)
 	for _, node := range m.cluster.Nodes {

@@ -1,23 +1,25 @@
-// Package bench measures a cluster on this machine. The nodes are processes of their own with fresh
-// data for every workload; client and worker are in this process, so that the CPU time of the servers can
-// be told from theirs.
+// Package bench implements `fanfold bench`, which measures a cluster on this machine. The nodes are
+// separate processes, with fresh data for every workload. The client and the worker run in this
+// process, so that their CPU time can be separated from that of the nodes.
 //
-// The workloads are those that the project runs against other engines too:
+// [Run] measures these workloads. The project runs submit, drain, latency, chain and map against
+// other engines too.
 //
-//	submit   64 clients submit single tasks, no worker running; then bulks of 1,000
-//	drain    20,000 tasks are submitted first; then the time until all are done, results stored
-//	latency  one task at a time from submit to result, 500 times; then 200 tasks a second for 12 s
-//	chain    200 chains of 10 steps at once; then one chain alone, 20 times
-//	map      a map of 1,000 and its fold, 5 times (the median); then one of 10,000
-//	signals  one job that continues as new for each signal: 1,000 queued, then 3,000 sent meanwhile
-//	features drains with limits, priorities and partitions on, each compared with a plain one of the same run
-//	neighbours one namespace alone, and beside another that floods the cluster in four ways
-//	failover 500 tasks a second while the leader is stopped, killed and frozen, five times each
-//	backlog  drain with 10,000 and with 1,000,000 waiting: rate and memory compared
+//	submit      64 clients submit single tasks while no worker runs; then batches of 1,000
+//	drain       the time to finish 20,000 queued tasks and store their results
+//	latency     500 tasks, one at a time, from submit to result; then 200 tasks/s for 12 s
+//	chain       200 concurrent chains of 10 steps; then a single chain, 20 times
+//	map         a map of 1,000 items and its fold, 5 times (the median); then one of 10,000
+//	signals     a job that continues as new for each signal: 1,000 queued, then 3,000 live
+//	features    drains with limits, priorities, partitions and unique keys, against a plain one
+//	neighbours  latency in one namespace, alone and while another floods the cluster in 4 ways
+//	failover    500 tasks/s while the leader is stopped, killed and frozen, five times each
+//	backlog     drain rate and memory with 10,000 and with 1,000,000 queued tasks
 //
-// Curves (RunCurves) measure the same machine at many sizes of one thing: see curves.go.
+// [RunCurves] measures a workload at many sizes; see curves.go.
 //
-// Each task has a JSON payload of 200 bytes and a handler that does nothing but return a small result.
+// By default each task has a JSON payload of 200 bytes, and its handler only returns a small
+// result.
 package bench
 
 import (
@@ -30,35 +32,37 @@ import (
 	"time"
 )
 
-// Config says what to measure.
+// Config selects the workloads and configures the cluster.
 type Config struct {
-	// Workloads to run, in order; see Workloads.
+	// Workloads lists the workloads to run, in order; see [Workloads].
 	Workloads []string
-	// Nodes of the cluster, each a process.
+	// Nodes is the number of node processes.
 	Nodes int
-	// Tasks of drain (default 20,000) and backlog (default 1,000,000).
+	// Tasks is the number of tasks for drain (default 20,000), features (default 10,000) and
+	// backlog (default 1,000,000).
 	Tasks int
-	// Payload of a task in bytes of JSON.
+	// Payload is the size of a task's input, in bytes of JSON.
 	Payload int
 	// Clients is how many goroutines submit, and how many tasks the worker runs at once.
 	Clients int
-	// Span is how long a workload that has no end by itself goes on.
+	// Span is the duration of workloads that have no fixed amount of work.
 	Span time.Duration
-	// Dir is where the data goes; every workload gets a folder of its own below it, removed at the end.
+	// Dir is the data directory. Each workload gets a temporary subdirectory.
 	Dir string
-	// TLS has nodes and clients show each other certificates.
+	// TLS enables mutual TLS for nodes and clients.
 	TLS bool
 	// Via routes all clients and workers through "follower", or through an "http" load balancer.
 	Via string
-	// RTT is added to every connection, between nodes and from clients, by a relay.
+	// RTT is a round-trip delay that a proxy adds to every connection, between nodes and from
+	// clients.
 	RTT time.Duration
 	// NodeArgs are added to the command line of every node.
 	NodeArgs []string
-	// Note is told what goes on.
+	// Note prints a progress message.
 	Note func(format string, args ...any)
 }
 
-// Report is what was measured, with the conditions.
+// Report holds the results of a run and the conditions under which it ran.
 type Report struct {
 	Version string   `json:"version"`
 	System  string   `json:"system"`
@@ -68,40 +72,39 @@ type Report struct {
 	Payload int      `json:"payload_bytes"`
 	Clients int      `json:"clients"`
 	Started string   `json:"started"`
-	Fsync   float64  `json:"fsync_ms"` // median of 50, in Dir
+	Fsync   float64  `json:"fsync_ms"` // median of 50 fsyncs in Dir
 	Results []Result `json:"results"`
 }
 
-// Result is one workload's.
+// Result holds the measurements of one workload.
 type Result struct {
 	Workload string  `json:"workload"`
 	Values   []Value `json:"values"`
-	// ServerCPU and ClientCPU are seconds of processor time while it ran; negative: not known here.
+	// ServerCPU and ClientCPU are the CPU seconds used during the workload, or negative if unknown.
 	ServerCPU float64 `json:"server_cpu_seconds"`
 	ClientCPU float64 `json:"client_cpu_seconds"`
-	// ServerRSS is the largest resident size of one node, in bytes; negative: not known here.
+	// ServerRSS is the peak resident size of the largest node in bytes, or negative if unknown.
 	ServerRSS int64 `json:"server_max_rss_bytes"`
 }
 
-// Value is one measure.
+// Value is one measurement.
 type Value struct {
 	Name  string  `json:"name"`
 	Value float64 `json:"value"`
 	Unit  string  `json:"unit"`
 }
 
-// workload measures one thing on a fresh cluster.
+// workload is a named benchmark that runs on a fresh cluster.
 type workload struct {
 	name string
 	run  func(context.Context, *machine) ([]Value, error)
 }
 
 var workloads = []workload{
-	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"signals", signals}, {"features", features}, {"neighbours", neighbours}, {"failover", leaderLost}, {"backlog", backlog},
+	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"signals", signals}, {"features", features}, {"neighbours", neighbours}, {"failover", failover}, {"backlog", backlog},
 }
 
-// Workloads are the names, in the order in which "all" runs them. neighbours, failover and backlog are not among "all": they
-// take minutes.
+// Workloads returns the names of all workloads, in the order in which "all" runs them.
 func Workloads() []string {
 	var names []string
 	for _, w := range workloads {
@@ -110,12 +113,13 @@ func Workloads() []string {
 	return names
 }
 
-// All are the workloads of "all".
+// All returns the workloads that "all" selects. It omits neighbours, failover and backlog, which
+// take minutes.
 func All() []string {
 	return slices.DeleteFunc(Workloads(), func(name string) bool { return name == "backlog" || name == "failover" || name == "neighbours" })
 }
 
-// Run measures. What was measured before an error is in the report.
+// Run runs the configured workloads. After an error, the report holds the results so far.
 func Run(ctx context.Context, config Config, version string) (*Report, error) {
 	report := &Report{
 		Version: version, System: runtime.GOOS + "/" + runtime.GOARCH + " " + runtime.Version(), CPUs: runtime.NumCPU(),

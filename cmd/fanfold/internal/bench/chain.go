@@ -12,9 +12,9 @@ const (
 	aloneRounds = 20
 )
 
-// chain measures workflows of ten steps in a row, many at once and one alone.
+// chain measures workflows of ten sequential steps: first many concurrently, then one at a time.
 func chain(ctx context.Context, m *machine) ([]Value, error) {
-	m.work(ctx)
+	m.startWorker(ctx)
 	inputs := make([]Item, manyChains)
 	for i := range inputs {
 		inputs[i] = padded(Item{ID: i, Chain: i}, m.Payload)
@@ -27,7 +27,7 @@ func chain(ctx context.Context, m *machine) ([]Value, error) {
 		return nil, err
 	}
 	many := time.Since(started)
-	between := m.pace.takeSteps()
+	between := m.times.takeSteps()
 
 	var whole []time.Duration
 	for i := range aloneRounds {
@@ -41,7 +41,7 @@ func chain(ctx context.Context, m *machine) ([]Value, error) {
 		}
 		whole = append(whole, time.Since(started))
 	}
-	alone := m.pace.takeSteps()
+	alone := m.times.takeSteps()
 	return []Value{
 		{"200 chains of 10", many.Seconds(), "s"},
 		{"200 chains of 10, step to step p50", quantile(between, 0.5), "ms"},

@@ -11,26 +11,26 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// tally is what ended in each slice of a time.
-type tally struct {
+// timeline records task completions and latencies in consecutive time slices of equal width.
+type timeline struct {
 	begin time.Time
 	width time.Duration
 
 	mu    sync.Mutex
-	ended []int             // in each slice
-	spans [][]time.Duration // of those; in the last one also of those that were under way at its end
+	ended []int             // number of tasks that finished in each slice
+	spans [][]time.Duration // their latencies; the last slice also gets tasks that finished after it
 }
 
-func newTally(begin time.Time, width time.Duration, slices int) *tally {
-	return &tally{begin: begin, width: width, ended: make([]int, slices), spans: make([][]time.Duration, slices)}
+func newTimeline(begin time.Time, width time.Duration, slices int) *timeline {
+	return &timeline{begin: begin, width: width, ended: make([]int, slices), spans: make([][]time.Duration, slices)}
 }
 
-func (t *tally) end() time.Time { return t.begin.Add(t.width * time.Duration(len(t.ended))) }
+func (t *timeline) end() time.Time { return t.begin.Add(t.width * time.Duration(len(t.ended))) }
 
-// add counts a task by the time of its end. What ended before the begin was to warm up. What ends after
-// the last slice does not count for its rate, and does for its latency: leaving out those that the
-// cluster was slowest with would make it look fast.
-func (t *tally) add(started, ended time.Time) {
+// add records a task in the slice in which it finished. Tasks that finish before the first slice
+// are warm-up and are ignored. Tasks that finish after the last slice count toward its latency but
+// not its rate, because dropping the slowest tasks would make the cluster look faster than it is.
+func (t *timeline) add(started, ended time.Time) {
 	if ended.Before(t.begin) {
 		return
 	}
@@ -44,8 +44,8 @@ func (t *tally) add(started, ended time.Time) {
 	t.spans[i] = append(t.spans[i], ended.Sub(started))
 }
 
-// values of a slice; its latencies are forgotten.
-func (t *tally) values(slice int) Values {
+// values returns the rate and latency quantiles of a slice, and frees its latencies.
+func (t *timeline) values(slice int) Values {
 	t.mu.Lock()
 	spans, ended := t.spans[slice], t.ended[slice]
 	t.spans[slice] = nil
@@ -57,11 +57,12 @@ func (t *tally) values(slice int) Values {
 	return v
 }
 
-// warmUp is how long a load goes on before it is measured.
+// warmUp returns how long a load runs before a measurement of the given span starts.
 func warmUp(span time.Duration) time.Duration { return min(span/4, 2*time.Second) }
 
-// closed keeps clients at work, each with one task at a time from submit to result, until the tally ends.
-func closed(ctx context.Context, clients int, t *tally, one func(ctx context.Context, client, i int) error) error {
+// runClosedLoop runs concurrent clients until the timeline ends. Each client calls one repeatedly,
+// and the duration of each call is recorded in t.
+func runClosedLoop(ctx context.Context, clients int, t *timeline, one func(ctx context.Context, client, i int) error) error {
 	group, inner := errgroup.WithContext(ctx)
 	end := t.end()
 	for client := range clients {
@@ -81,15 +82,15 @@ func closed(ctx context.Context, clients int, t *tally, one func(ctx context.Con
 	return group.Wait()
 }
 
-// loop is the load of most curves: so many clients, each with one task at a time, for the time of a
-// point. opts says what a client gives with a task.
-func (m *machine) loop(ctx context.Context, clients, payload int, opts func(client, i int) []sdk.SubmitOption) (Values, error) {
+// closedLoop measures the load that most curves use: for m.Span, each client submits a task, awaits
+// its result, and repeats. opts returns the submit options for a client's i-th task.
+func (m *machine) closedLoop(ctx context.Context, clients, payload int, opts func(client, i int) []sdk.SubmitOption) (Values, error) {
 	meter, err := m.meter(ctx)
 	if err != nil {
 		return nil, err
 	}
-	t := newTally(time.Now().Add(warmUp(m.Span)), m.Span, 1)
-	err = closed(ctx, clients, t, func(ctx context.Context, client, i int) error {
+	t := newTimeline(time.Now().Add(warmUp(m.Span)), m.Span, 1)
+	err = runClosedLoop(ctx, clients, t, func(ctx context.Context, client, i int) error {
 		return m.echo(ctx, payload, opts(client, i)...)
 	})
 	values := t.values(0)
@@ -99,9 +100,9 @@ func (m *machine) loop(ctx context.Context, clients, payload int, opts func(clie
 	return values, err
 }
 
-// echo is one task from submit to result.
+// echo submits one echo task and awaits its result.
 func (m *machine) echo(ctx context.Context, payload int, opts ...sdk.SubmitOption) error {
-	job, err := echo.Submit(ctx, m.client, noisy(payload), opts...)
+	job, err := echo.Submit(ctx, m.client, randomItem(payload), opts...)
 	if err != nil {
 		return err
 	}
@@ -109,9 +110,9 @@ func (m *machine) echo(ctx context.Context, payload int, opts ...sdk.SubmitOptio
 	return err
 }
 
-func plain(int, int) []sdk.SubmitOption { return nil }
+func noOptions(int, int) []sdk.SubmitOption { return nil }
 
-// onQueue sends everything to one queue.
+// onQueue returns an opts function for closedLoop that sends every task to one queue.
 func onQueue(name string) func(int, int) []sdk.SubmitOption {
 	opts := []sdk.SubmitOption{sdk.Queue(name)}
 	return func(int, int) []sdk.SubmitOption { return opts }
@@ -120,9 +121,9 @@ func onQueue(name string) func(int, int) []sdk.SubmitOption {
 // echo does nothing but return a small result.
 var echo = sdk.NewTask("bench.echo", func(_ context.Context, item Item) (Done, error) { return Done{ID: item.ID}, nil })
 
-// noise is text that does not compress, so that a payload is on the disk as large as it is said to be. It is made when it is asked for:
-// every command of the program would wait for it.
-var noise = sync.OnceValue(func() string {
+// randomText returns incompressible text, so that a payload takes its nominal size on disk. It is
+// generated lazily, because every fanfold command would otherwise pay for it at startup.
+var randomText = sync.OnceValue(func() string {
 	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 	b := make([]byte, 1<<20)
 	for i := range b {
@@ -131,10 +132,10 @@ var noise = sync.OnceValue(func() string {
 	return string(b)
 })
 
-// noisy is an item of so many bytes of JSON.
-func noisy(bytes int) Item {
+// randomItem returns an item of random text whose JSON has the given size, up to about 512 KiB.
+func randomItem(bytes int) Item {
 	const empty = len(`{"id":0,"pad":""}`)
-	text := noise()
+	text := randomText()
 	n := min(max(bytes-empty, 0), len(text)/2)
 	at := rand.IntN(len(text) - n)
 	return Item{Pad: text[at : at+n]}

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Conditions are what a figure is worth nothing without.
+// Conditions describes the build, hardware and settings with which a curve was measured.
 type Conditions struct {
 	Version  string  `json:"version"`
-	Commit   string  `json:"commit"` // "+" at its end: with changes
+	Commit   string  `json:"commit"` // ends in "+" if the work tree was modified
 	System   string  `json:"system"`
 	CPU      string  `json:"cpu"`
 	CPUs     int     `json:"cpus"`
@@ -25,7 +25,7 @@ type Conditions struct {
 	For      float64 `json:"point_seconds"`
 	Fsync    float64 `json:"fsync_ms"` // median of 50 appends of 4 KiB, before the curve
 	Load     float64 `json:"load_before"`
-	LoadEnd  float64 `json:"load_after"` // the benchmark's own work is in it
+	LoadEnd  float64 `json:"load_after"` // includes the benchmark's own load
 	Started  string  `json:"started"`
 	Ended    string  `json:"ended"`
 }
@@ -35,7 +35,7 @@ func conditions(config CurvesConfig, version string) (Conditions, error) {
 		Version: version, Commit: commit(), System: runtime.GOOS + "/" + runtime.GOARCH + " " + runtime.Version(),
 		CPU: procField("/proc/cpuinfo", "model name"), CPUs: runtime.NumCPU(),
 		Nodes: config.Nodes, LogStore: config.LogStore, Payload: config.Payload, Clients: config.Clients, For: config.For.Seconds(),
-		Load: load(), Started: time.Now().UTC().Format(time.RFC3339),
+		Load: loadAverage(), Started: time.Now().UTC().Format(time.RFC3339),
 	}
 	if config.Commit != "" {
 		c.Commit = config.Commit
@@ -51,10 +51,10 @@ func conditions(config CurvesConfig, version string) (Conditions, error) {
 }
 
 func (c *Conditions) end() {
-	c.LoadEnd, c.Ended = load(), time.Now().UTC().Format(time.RFC3339)
+	c.LoadEnd, c.Ended = loadAverage(), time.Now().UTC().Format(time.RFC3339)
 }
 
-// lines are for the foot of a figure.
+// lines formats the conditions as footnotes for a plot.
 func (c *Conditions) lines() []string {
 	return []string{
 		fmt.Sprintf("%d node(s), %d CPUs for nodes, workers and clients (%s, %.0f GiB), %s; fsync %.2f ms; log store: %s",
@@ -64,7 +64,7 @@ func (c *Conditions) lines() []string {
 	}
 }
 
-// commit is what the program was built from, as far as it knows.
+// commit returns the VCS revision from the build information, or "unknown".
 func commit() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -82,7 +82,7 @@ func commit() string {
 	return revision + changed
 }
 
-// procField is the value of the first line "name: value" of a file; "" when there is none.
+// procField returns the value of the first "name: value" line in a file, or "" if there is none.
 func procField(path, name string) string {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -96,8 +96,8 @@ func procField(path, name string) string {
 	return ""
 }
 
-// load is how many processes ran or wanted to, on average of a minute; negative when it is not known.
-func load() float64 {
+// loadAverage returns the one-minute load average, or -1 if it is unknown.
+func loadAverage() float64 {
 	data, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
 		return -1

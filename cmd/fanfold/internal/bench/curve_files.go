@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 )
 
-// readCurve returns a curve that was measured before, if those are to be left out; else nil.
+// readCurve returns the saved result of a curve if config.Missing is set and a valid file exists.
+// Otherwise it returns nil.
 func readCurve(config CurvesConfig, name string) *Curve {
 	if !config.Missing || config.Out == "" {
 		return nil
@@ -27,7 +28,7 @@ func readCurve(config CurvesConfig, name string) *Curve {
 	return c
 }
 
-// write stores a curve as JSON and as a figure.
+// write saves a curve's result as JSON and as an SVG plot.
 func (c *curve) write(config CurvesConfig, result *Curve) error {
 	if config.Out == "" {
 		return nil
@@ -45,9 +46,9 @@ func (c *curve) write(config CurvesConfig, result *Curve) error {
 	return os.WriteFile(config.path(c.name, ".svg"), []byte(c.figure(result).SVG()), 0o644)
 }
 
-// figure draws what was measured.
+// figure builds the plot of a curve's result.
 func (c *curve) figure(result *Curve) plot.Figure {
-	f := plot.Figure{Title: c.title, Below: []string{c.below}, X: c.axis}
+	f := plot.Figure{Title: c.title, Below: []string{c.caption}, X: c.axis}
 	for _, p := range c.panels {
 		f.Panels = append(f.Panels, p.plot(result.Points))
 	}
@@ -61,7 +62,7 @@ func (c *curve) figure(result *Curve) plot.Figure {
 	}
 	for _, p := range result.Points {
 		if why := p.Missing + p.Error; why != "" {
-			f.Notes = append(f.Notes, fmt.Sprintf("Not measured at %s: %s", c.format(p.X), shortened(why)))
+			f.Notes = append(f.Notes, fmt.Sprintf("Not measured at %s: %s", c.format(p.X), firstLine(why)))
 		}
 	}
 	return f
@@ -88,7 +89,7 @@ func (p panel) plot(points []Point) plot.Panel {
 	return drawn
 }
 
-// seriesOf are the runs of a curve, in the order in which they come.
+// seriesOf returns the names of the series that have values, in order of first appearance.
 func seriesOf(points []Point) (all []string) {
 	for _, p := range points {
 		if !slices.Contains(all, p.Series) && p.Values != nil {
@@ -98,8 +99,8 @@ func seriesOf(points []Point) (all []string) {
 	return all
 }
 
-// shortened is the first line of an error, as long as a line of the figure.
-func shortened(s string) string {
+// firstLine truncates a message to its first line, and to the width of a plot's footnote.
+func firstLine(s string) string {
 	const most = 130
 	for i, r := range s {
 		if r == '\n' || i > most {

@@ -9,34 +9,35 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 )
 
-// keptRate is how much of the first minute's rate the last must have.
-const keptRate = 0.9
+// minLastMinuteRatio is the fraction of the first minute's rate that the last minute must reach.
+const minLastMinuteRatio = 0.9
 
-// lengthCurve is whether a cluster becomes slower while it works: its state grows by the jobs that have
-// ended, and are kept.
+// lengthCurve measures whether a cluster slows down during a long run, as retained jobs enlarge its
+// state.
 var lengthCurve = &curve{
 	name: "length", title: "Run length",
-	below: "Each client submits one task, waits for its result, and repeats. Each point is one minute. Finished " +
+	caption: "Each client submits one task, waits for its result, and repeats. Each point is one minute. Finished " +
 		"jobs are retained.",
 	axis: plot.Axis{Label: "minutes"}, panels: usualPanels,
-	to: 30, bound: 45 * time.Minute, byName: true,
-	whole: func(ctx context.Context, m *machine, to float64, add func(Point)) error {
-		return m.lengthOf(ctx, to, add)
+	maxSize: 30, timeout: 45 * time.Minute, optIn: true,
+	measureAll: func(ctx context.Context, m *machine, to float64, add func(Point)) error {
+		return m.measureLength(ctx, to, add)
 	},
-	judges: func(points []Point) []Verdict {
-		first, last, ok := ends(points, keyRate)
+	verdicts: func(points []Point) []Verdict {
+		first, last, ok := firstAndLast(points, keyRate)
 		if !ok {
 			return nil
 		}
 		ratio := last / first
 		return []Verdict{{
-			Aim: fmt.Sprintf("the last minute at least %g of the first", keptRate), Value: ratio, Unit: "of its rate", Held: ratio >= keptRate,
+			Aim: fmt.Sprintf("the last minute at least %g of the first", minLastMinuteRatio), Value: ratio, Unit: "of its rate", Held: ratio >= minLastMinuteRatio,
 		}}
 	},
 }
 
-// ends are the first and the last value of a curve in which nothing is missing.
-func ends(points []Point, key string) (first, last float64, ok bool) {
+// firstAndLast returns the first and the last value of key. ok is false unless there are two or
+// more points, all have the value, and the first is positive.
+func firstAndLast(points []Point, key string) (first, last float64, ok bool) {
 	if len(points) < 2 {
 		return 0, 0, false
 	}
@@ -49,20 +50,22 @@ func ends(points []Point, key string) (first, last float64, ok bool) {
 	return first, last, first > 0
 }
 
-func (m *machine) lengthOf(ctx context.Context, minutes float64, add func(Point)) error {
-	f, err := m.fleet(ctx, one(map[string]int{"default": m.Clients}))
+func (m *machine) measureLength(ctx context.Context, minutes float64, add func(Point)) error {
+	f, err := m.fleet(ctx, oneWorker(map[string]int{"default": m.Clients}))
 	if err != nil {
 		return err
 	}
 	defer f.end()
 	n := max(2, int(math.Round(minutes)))
 	width := time.Duration(minutes * float64(time.Minute) / float64(n))
-	t := newTally(time.Now().Add(min(width/2, 10*time.Second)), width, n) // the warm-up would make the first minute slow, and the verdict mild
+	// Exclude the warm-up, which would lower the first minute's rate and make the goal easier to
+	// meet.
+	t := newTimeline(time.Now().Add(min(width/2, 10*time.Second)), width, n)
 	life, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- closed(life, m.Clients, t, func(ctx context.Context, _, _ int) error { return m.echo(ctx, m.Payload) })
+		ended <- runClosedLoop(life, m.Clients, t, func(ctx context.Context, _, _ int) error { return m.echo(ctx, m.Payload) })
 	}()
 	for i := range n {
 		if err := sleep(ctx, time.Until(t.begin.Add(width*time.Duration(i)))); err != nil {
@@ -77,7 +80,7 @@ func (m *machine) lengthOf(ctx context.Context, minutes float64, add func(Point)
 			if err != nil {
 				return err
 			}
-			ended <- nil // the last slice may be over already
+			ended <- nil // the load ended without an error; keep that for the final receive
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-time.After(time.Until(t.begin.Add(width * time.Duration(i+1)))):

@@ -11,13 +11,13 @@ import (
 
 const keyMapSeconds = "map_and_fold_s"
 
-// sideClients is how many clients measure the latency of single tasks beside a map.
+// sideClients is how many clients measure the latency of single tasks while a map runs.
 const sideClients = 2
 
-// mapCurve is a map and its fold, and what single tasks feel of it.
+// mapCurve measures a map and its fold, and their effect on the latency of single tasks.
 var mapCurve = &curve{
 	name: "map", title: "Map size",
-	below: "A map over small items and its fold run repeatedly on 256 slots. Latency is measured at the same time " +
+	caption: "A map over small items and its fold run repeatedly on 256 slots. Latency is measured at the same time " +
 		"on another queue, with two tasks at a time.",
 	axis: plot.Axis{Label: "items", Log: true},
 	panels: []panel{
@@ -26,15 +26,15 @@ var mapCurve = &curve{
 		{label: "log per item (bytes)", keys: []string{keyLog}, names: []string{"bytes"}},
 		{label: "map and fold (s)", keys: []string{keyMapSeconds}, names: []string{"median"}},
 	},
-	to: 1_000_000, bound: 6 * time.Minute, sizes: from(1, 10),
-	begin: func() func(context.Context, *machine, float64) (Values, error) {
+	maxSize: 1_000_000, timeout: 6 * time.Minute, sizes: sizesFrom(1, 10),
+	pointFunc: func() func(context.Context, *machine, float64) (Values, error) {
 		return func(ctx context.Context, m *machine, x float64) (Values, error) { return m.mapPoint(ctx, int(x)) }
 	},
 }
 
 func (m *machine) mapPoint(ctx context.Context, n int) (Values, error) {
-	f, err := m.fleet(ctx, fleetConfig{workers: 1, tasks: []sdk.Registrable{echo, spec, each, sum}, worker: func(int) sdk.WorkerConfig {
-		return sdk.WorkerConfig{Queues: map[string]int{"default": slotsInAll, "side": sideClients}}
+	f, err := m.fleet(ctx, fleetConfig{workers: 1, tasks: []sdk.Registrable{echo, planTask, mapTask, reduceTask}, worker: func(int) sdk.WorkerConfig {
+		return sdk.WorkerConfig{Queues: map[string]int{"default": totalSlots, "side": sideClients}}
 	}})
 	if err != nil {
 		return nil, err
@@ -44,18 +44,18 @@ func (m *machine) mapPoint(ctx context.Context, n int) (Values, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.Payload = 0                              // small items: a list of a million has to fit in a value
-	side := newTally(time.Now(), time.Hour, 1) // until it is stopped
+	m.Payload = 0                                 // use small items: a list of a million must fit in one value
+	side := newTimeline(time.Now(), time.Hour, 1) // canceled long before the hour is over
 	life, stop := context.WithCancel(ctx)
 	var beside sync.WaitGroup
 	var sideErr error
 	beside.Go(func() {
-		sideErr = closed(life, sideClients, side, func(ctx context.Context, _, _ int) error { return m.echo(ctx, 200, sdk.Queue("side")) })
+		sideErr = runClosedLoop(life, sideClients, side, func(ctx context.Context, _, _ int) error { return m.echo(ctx, 200, sdk.Queue("side")) })
 	})
 	var spans []time.Duration
 	for started := time.Now(); len(spans) == 0 || time.Since(started) < m.Span; {
 		var span time.Duration
-		if span, err = m.mapOf(ctx, n); err != nil {
+		if span, err = m.timeMap(ctx, n); err != nil {
 			break
 		}
 		spans = append(spans, span)

@@ -18,12 +18,12 @@ const (
 	keySent   = "sent_per_s"
 )
 
-// pacedCurve is the latency at a steady rate. Clients that wait for an answer before they send the next
-// task (closed) slow down with the cluster, and so hide its pauses: coordinated omission. Here each task
-// has a time at which it is due, whatever became of those before it, and its latency begins then.
+// pacedCurve measures latency under open-loop load. Closed-loop clients wait for each result before
+// they send the next task, so they slow down with the cluster and hide its pauses (coordinated
+// omission). Here each task has a fixed send time, and its latency is measured from that time.
 var pacedCurve = &curve{
 	name: "paced", title: "Latency at a steady rate",
-	below: "Tasks are submitted at a fixed rate. Latency runs from a task's intended send time to the end of its " +
+	caption: "Tasks are submitted at a fixed rate. Latency runs from a task's intended send time to the end of its " +
 		"handler, so late sends count.",
 	axis: plot.Axis{Label: "offered load (tasks/s)", Log: true},
 	panels: []panel{
@@ -31,17 +31,17 @@ var pacedCurve = &curve{
 		{label: "intended send to handler end (ms)", keys: []string{keyP50, keyP99, keyMax}, names: []string{"median", "99th percentile", "slowest"}},
 		memoryPanel, logPanel,
 	},
-	nodes: 3, to: 20_000, bound: 5 * time.Minute, sizes: from(625, 2),
-	begin: func() func(context.Context, *machine, float64) (Values, error) {
+	nodes: 3, maxSize: 20_000, timeout: 5 * time.Minute, sizes: sizesFrom(625, 2),
+	pointFunc: func() func(context.Context, *machine, float64) (Values, error) {
 		return func(ctx context.Context, m *machine, x float64) (Values, error) { return m.pacedPoint(ctx, x) }
 	},
 }
 
-// schedule is tasks that are due one after another.
+// schedule holds the send times of evenly spaced tasks, and records when each one finishes.
 type schedule struct {
 	begin time.Time
 	every time.Duration
-	ended []atomic.Int64 // since begin, by number; 0: not yet, negative: it was not taken
+	ended []atomic.Int64 // each task's finish time since begin; 0 if pending, negative if rejected
 	left  sync.WaitGroup
 }
 
@@ -53,14 +53,15 @@ func newSchedule(perSecond float64, tasks int) *schedule {
 
 func (s *schedule) due(i int) time.Time { return s.begin.Add(time.Duration(i) * s.every) }
 
-// over notes the end of a task. Of one that ran twice, or was refused and ran, the first end counts.
-func (s *schedule) over(i int, since time.Duration) {
+// finish records the outcome of task i. Only the first call counts if a task runs twice, or runs
+// although its submission returned an error.
+func (s *schedule) finish(i int, since time.Duration) {
 	if s.ended[i].CompareAndSwap(0, int64(since)) {
 		s.left.Done()
 	}
 }
 
-// values are those of the tasks from the first one that counts.
+// values returns the rate and latency quantiles. Tasks before index first are warm-up.
 func (s *schedule) values(first int) Values {
 	var spans []time.Duration
 	inTime := 0
@@ -87,11 +88,11 @@ func (m *machine) pacedPoint(ctx context.Context, perSecond float64) (Values, er
 	warm := int(warmUp(m.Span).Seconds() * perSecond)
 	s := newSchedule(perSecond, warm+int(m.Span.Seconds()*perSecond))
 	task := sdk.NewTask("bench.paced", func(_ context.Context, item Item) (Done, error) {
-		s.over(item.ID, max(time.Since(s.begin), 1))
+		s.finish(item.ID, max(time.Since(s.begin), 1))
 		return Done{ID: item.ID}, nil
 	})
 	f, err := m.fleet(ctx, fleetConfig{workers: 1, tasks: []sdk.Registrable{task}, worker: func(int) sdk.WorkerConfig {
-		return sdk.WorkerConfig{Queues: map[string]int{"default": 2 * slotsInAll}}
+		return sdk.WorkerConfig{Queues: map[string]int{"default": 2 * totalSlots}}
 	}})
 	if err != nil {
 		return nil, err
@@ -108,13 +109,13 @@ func (m *machine) pacedPoint(ctx context.Context, perSecond float64) (Values, er
 		if wait := time.Until(s.due(i)); wait > 0 {
 			time.Sleep(wait)
 		}
-		item := noisy(m.Payload)
+		item := randomItem(m.Payload)
 		item.ID = i
 		go func() {
 			if _, err := task.Submit(ctx, m.client, item); err != nil {
 				failed.Add(1)
 				firstErr.CompareAndSwap(nil, &err)
-				s.over(i, -1)
+				s.finish(i, -1)
 			}
 		}()
 		if ctx.Err() != nil {

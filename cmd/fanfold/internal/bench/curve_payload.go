@@ -9,22 +9,23 @@ import (
 
 const keyMiB = "payload_mib_per_s"
 
-// payloadCurve is what larger inputs cost. 256 KiB is the largest that travels in one piece.
+// payloadCurve measures the cost of larger inputs, up to 256 KiB, the largest that is sent without
+// chunking.
 var payloadCurve = &curve{
 	name: "payload", title: "Input size",
-	below: "Each client submits one task and waits for its result. The input is incompressible text.",
-	axis:  plot.Axis{Label: "bytes of input", Log: true, Format: plot.Bytes},
+	caption: "Each client submits one task and waits for its result. The input is incompressible text.",
+	axis:    plot.Axis{Label: "bytes of input", Log: true, Format: plot.Bytes},
 	panels: append(usualPanels[:4:4],
 		panel{label: "input (MiB/s)", keys: []string{keyMiB}, names: []string{"MiB/s"}}),
-	to: 256 << 10, bound: 3 * time.Minute, sizes: from(100, 4),
-	begin: func() func(context.Context, *machine, float64) (Values, error) {
+	maxSize: 256 << 10, timeout: 3 * time.Minute, sizes: sizesFrom(100, 4),
+	pointFunc: func() func(context.Context, *machine, float64) (Values, error) {
 		return func(ctx context.Context, m *machine, x float64) (Values, error) {
-			f, err := m.fleet(ctx, one(map[string]int{"default": m.Clients}))
+			f, err := m.fleet(ctx, oneWorker(map[string]int{"default": m.Clients}))
 			if err != nil {
 				return nil, err
 			}
 			defer f.end()
-			values, err := m.loop(ctx, m.Clients, int(x), plain)
+			values, err := m.closedLoop(ctx, m.Clients, int(x), noOptions)
 			if err == nil {
 				values[keyMiB] = values[keyRate] * x / (1 << 20)
 			}

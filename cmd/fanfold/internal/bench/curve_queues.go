@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	// queuesOfWorker is how many queues a worker serves; the API's limit is 256.
-	queuesOfWorker = 250
-	// slotsInAll is what the workers of a fleet share, where a point has many of them.
-	slotsInAll = 256
+	// queuesPerWorker is how many queues a worker serves. The API's limit is 256.
+	queuesPerWorker = 250
+	// totalSlots is the number of slots that the workers of a fleet divide among themselves.
+	totalSlots = 256
 )
 
-// queuesCurve is what many queues cost that have work in them.
+// queuesCurve measures the cost of many non-empty queues.
 var queuesCurve = &curve{
 	name: "queues", title: "Queues",
-	below: "Tasks are spread over the queues, with one shared-slot worker per 250 queues. First a drain, then " +
+	caption: "Tasks are spread over the queues, with one shared-slot worker per 250 queues. First a drain, then " +
 		"one task per client at a time.",
 	axis:   plot.Axis{Label: "queues", Log: true},
-	panels: drainPanels, to: 10_000, bound: 5 * time.Minute, sizes: from(1, 10),
-	begin: func() func(context.Context, *machine, float64) (Values, error) {
+	panels: drainPanels, maxSize: 10_000, timeout: 5 * time.Minute, sizes: sizesFrom(1, 10),
+	pointFunc: func() func(context.Context, *machine, float64) (Values, error) {
 		return func(ctx context.Context, m *machine, x float64) (Values, error) { return m.queuesPoint(ctx, int(x)) }
 	},
 }
@@ -39,15 +39,16 @@ func (m *machine) queuesPoint(ctx context.Context, queues int) (Values, error) {
 	if err := m.spread(ctx, n, queues); err != nil {
 		return nil, err
 	}
-	workers := (queues + queuesOfWorker - 1) / queuesOfWorker
+	workers := (queues + queuesPerWorker - 1) / queuesPerWorker
 	config := fleetConfig{workers: workers, tasks: []sdk.Registrable{echo}, worker: func(i int) sdk.WorkerConfig {
 		served := map[string]int{}
-		for q := i * queuesOfWorker; q < min((i+1)*queuesOfWorker, queues); q++ {
+		for q := i * queuesPerWorker; q < min((i+1)*queuesPerWorker, queues); q++ {
 			served[queueName(q)] = 1
 		}
-		return sdk.WorkerConfig{Queues: served, Slots: max(1, slotsInAll/workers)}
+		return sdk.WorkerConfig{Queues: served, Slots: max(1, totalSlots/workers)}
 	}}
-	// The fleet begins at once: pausing thousands of queues would be a benchmark of its own.
+	// Unlike drainOf, do not pause the queues while the workers connect: pausing thousands of
+	// queues would be a benchmark in itself.
 	before, err := m.counters(ctx)
 	if err != nil {
 		return nil, err
@@ -59,7 +60,7 @@ func (m *machine) queuesPoint(ctx context.Context, queues int) (Values, error) {
 	}
 	defer f.end()
 	want := before.GetJobsSucceeded() + uint64(max(n, queues))
-	if err := m.until(ctx, f, func() (bool, error) {
+	if err := m.waitUntil(ctx, f, func() (bool, error) {
 		now, err := m.counters(ctx)
 		return now.GetJobsSucceeded() >= want, err
 	}); err != nil {
@@ -70,14 +71,14 @@ func (m *machine) queuesPoint(ctx context.Context, queues int) (Values, error) {
 	for i := range opts {
 		opts[i] = []sdk.SubmitOption{sdk.Queue(queueName(i))}
 	}
-	values, err := m.loop(ctx, m.Clients, m.Payload, func(int, int) []sdk.SubmitOption { return opts[rand.IntN(queues)] })
+	values, err := m.closedLoop(ctx, m.Clients, m.Payload, func(int, int) []sdk.SubmitOption { return opts[rand.IntN(queues)] })
 	if err == nil {
 		values[keyDrain] = drained
 	}
 	return values, err
 }
 
-// spread submits n tasks to queues, at least one to each.
+// spread distributes n tasks evenly over the queues, with at least one in each.
 func (m *machine) spread(ctx context.Context, n, queues int) error {
 	group, inner := errgroup.WithContext(ctx)
 	group.SetLimit(64)

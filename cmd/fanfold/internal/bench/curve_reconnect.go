@@ -22,28 +22,29 @@ const (
 	keyCrashes = "attempts_lost"
 
 	failovers = 3
-	// heldFor is how long a task of the fleet runs: shorter than an election, so that all slots are free then.
-	heldFor = 500 * time.Millisecond
-	// firstStartAim is within how long of its election a leader should have the first task started.
+	// slowTaskDuration is how long each task runs. It is shorter than an election, so that all
+	// slots are free when the new leader takes over.
+	slowTaskDuration = 500 * time.Millisecond
+	// firstStartAim is the goal for the time from an election to the first task start.
 	firstStartAim = time.Second
-	// servedPatience is how long a fleet may take to be served at all.
-	servedPatience = time.Minute
+	// servedTimeout limits the wait for every worker to get a task from the new leader.
+	servedTimeout = time.Minute
 )
 
-// reconnectCurve is how fast a fleet works again when the leader has been killed.
+// reconnectCurve measures how quickly workers get tasks again after the leader is killed.
 var reconnectCurve = &curve{
 	name: "reconnect", title: "Worker recovery after a leader failure",
-	below: "Each worker has its own connection and one slot; tasks take 0.5 s. The leader is killed (kill -9) " +
+	caption: "Each worker has its own connection and one slot; tasks take 0.5 s. The leader is killed (kill -9) " +
 		"three times. A worker counts as served when it starts a task from the new leader.",
 	axis: plot.Axis{Label: "seconds since the new leader's election"},
 	panels: []panel{
 		{label: "workers served", keys: []string{keyServed}, names: []string{""}},
 	},
-	nodes: 3, to: 1000, bound: 4 * time.Minute,
-	whole: func(ctx context.Context, m *machine, to float64, add func(Point)) error {
+	nodes: 3, maxSize: 1000, timeout: 4 * time.Minute,
+	measureAll: func(ctx context.Context, m *machine, to float64, add func(Point)) error {
 		return m.reconnects(ctx, int(to), add)
 	},
-	judges: func(points []Point) []Verdict {
+	verdicts: func(points []Point) []Verdict {
 		slowest := -1.0
 		for _, p := range points {
 			if first, ok := p.Values[keyFirst]; ok {
@@ -60,20 +61,20 @@ var reconnectCurve = &curve{
 	},
 }
 
-// roll is when each worker started its first task since a moment.
-type roll struct {
+// startLog records when each worker started its first task after a given time.
+type startLog struct {
 	mu    sync.Mutex
-	since time.Time // zero: nothing is noted
+	since time.Time // nothing is recorded while this is zero
 	first map[int]time.Time
 }
 
-func (r *roll) begin(since time.Time) {
+func (r *startLog) begin(since time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.since, r.first = since, map[int]time.Time{}
 }
 
-func (r *roll) started(worker int) {
+func (r *startLog) started(worker int) {
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,14 +83,14 @@ func (r *roll) started(worker int) {
 	}
 }
 
-func (r *roll) served() int {
+func (r *startLog) served() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.first)
 }
 
-// spans are how long each took, in order.
-func (r *roll) spans() (all []time.Duration) {
+// spans returns each worker's delay until its first start, in ascending order.
+func (r *startLog) spans() (all []time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, at := range r.first {
@@ -100,25 +101,25 @@ func (r *roll) spans() (all []time.Duration) {
 }
 
 func (m *machine) reconnects(ctx context.Context, workers int, add func(Point)) error {
-	r := &roll{}
+	r := &startLog{}
 	m.Note("reconnect: submitting tasks and connecting %d workers", workers)
-	// As many as the fleet can start until the bound, so that none ever waits for work.
-	if err := m.fill(ctx, workers*int(time.Minute/heldFor), m.Payload); err != nil {
+	// Queue a minute of work for every worker, so that none runs out of tasks.
+	if err := m.fill(ctx, workers*int(time.Minute/slowTaskDuration), m.Payload); err != nil {
 		return err
 	}
 	config := manyWorkers(workers, 1)
-	config.tasksOf = func(i int) []sdk.Registrable { return []sdk.Registrable{held(r, i)} }
+	config.tasksOf = func(i int) []sdk.Registrable { return []sdk.Registrable{slowEcho(r, i)} }
 	f, err := m.fleet(ctx, config)
 	if err != nil {
 		return err
 	}
 	defer f.end()
 	for round := range failovers {
-		if err := sleep(ctx, 2*heldFor); err != nil {
+		if err := sleep(ctx, 2*slowTaskDuration); err != nil {
 			return err
 		}
 		series := fmt.Sprintf("failover %d", round+1)
-		points, err := m.failover(ctx, f, r, workers, series)
+		points, err := m.measureReconnect(ctx, f, r, workers, series)
 		for _, p := range points {
 			add(p)
 		}
@@ -129,14 +130,15 @@ func (m *machine) reconnects(ctx context.Context, workers int, add func(Point)) 
 	return nil
 }
 
-// held is the echo task of one worker of the fleet, which takes its time.
-func held(r *roll, worker int) sdk.Registrable {
+// slowEcho returns one worker's echo task, which records its start in r and then sleeps.
+func slowEcho(r *startLog, worker int) sdk.Registrable {
 	return sdk.NewTask("bench.echo", func(ctx context.Context, item Item) (Done, error) {
 		r.started(worker)
-		return Done{ID: item.ID}, sleep(ctx, heldFor)
+		return Done{ID: item.ID}, sleep(ctx, slowTaskDuration)
 	})
 }
 
+// sleep waits for d. If ctx is done first, it returns the cause.
 func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
@@ -146,9 +148,9 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// failover kills the leader and waits until all workers are served by the next; then the killed one
-// comes back.
-func (m *machine) failover(ctx context.Context, f *fleet, r *roll, workers int, series string) ([]Point, error) {
+// measureReconnect kills the leader, waits until every worker has started a task from the new
+// leader, and then restarts the killed node.
+func (m *machine) measureReconnect(ctx context.Context, f *fleet, r *startLog, workers int, series string) ([]Point, error) {
 	before, err := m.status(ctx)
 	if err != nil {
 		return nil, err
@@ -156,16 +158,16 @@ func (m *machine) failover(ctx context.Context, f *fleet, r *roll, workers int, 
 	old := m.leader
 	old.Process.Kill()
 	killed := time.Now()
-	leader, err := m.elected(ctx, old, before.GetTerm())
+	leader, err := m.awaitElection(ctx, old, before.GetTerm())
 	if err != nil {
 		return nil, err
 	}
 	elected := time.Now()
 	r.begin(elected)
 	m.leader = leader
-	patience, cancel := context.WithTimeoutCause(ctx, servedPatience, fmt.Errorf("not all workers were served within %v", servedPatience))
+	patience, cancel := context.WithTimeoutCause(ctx, servedTimeout, fmt.Errorf("not all workers were served within %v", servedTimeout))
 	defer cancel()
-	waited := m.until(patience, f, func() (bool, error) { return r.served() == workers, nil })
+	waited := m.waitUntil(patience, f, func() (bool, error) { return r.served() == workers, nil })
 	spans := r.spans()
 	values := Values{keyElected: elected.Sub(killed).Seconds(), keyServed: float64(len(spans))}
 	if len(spans) > 0 {
@@ -179,7 +181,7 @@ func (m *machine) failover(ctx context.Context, f *fleet, r *roll, workers int, 
 		values[keyLost] = float64(after.GetCounters().GetSessionsLost() - before.GetCounters().GetSessionsLost())
 		values[keyCrashes] = float64(after.GetCounters().GetCrashes() - before.GetCounters().GetCrashes())
 	}
-	points := steps(spans, series)
+	points := stepPoints(spans, series)
 	last := &points[len(points)-1]
 	maps.Copy(last.Values, values)
 	if waited != nil {
@@ -188,11 +190,11 @@ func (m *machine) failover(ctx context.Context, f *fleet, r *roll, workers int, 
 	if err := m.cluster.Start(old); err != nil {
 		return points, err
 	}
-	return points, m.caughtUp(ctx, old)
+	return points, m.awaitCatchUp(ctx, old)
 }
 
-// steps are how many workers were served by when: about twenty points.
-func steps(spans []time.Duration, series string) []Point {
+// stepPoints returns about twenty points that plot the number of served workers over time.
+func stepPoints(spans []time.Duration, series string) []Point {
 	points := []Point{{Series: series, Step: true, Values: Values{keyServed: 0}}}
 	apart := max(1, len(spans)/20)
 	for i := range spans {
@@ -204,8 +206,8 @@ func steps(spans []time.Duration, series string) []Point {
 	return points
 }
 
-// elected waits until another node leads.
-func (m *machine) elected(ctx context.Context, old *localcluster.Node, term uint64) (*localcluster.Node, error) {
+// awaitElection waits until a node other than old is the leader in a later term, and returns it.
+func (m *machine) awaitElection(ctx context.Context, old *localcluster.Node, term uint64) (*localcluster.Node, error) {
 	for {
 		for _, node := range m.cluster.Nodes {
 			if node == old {
@@ -218,14 +220,15 @@ func (m *machine) elected(ctx context.Context, old *localcluster.Node, term uint
 				return node, nil
 			}
 		}
-		if err := sleep(ctx, lookEvery); err != nil {
+		if err := sleep(ctx, pollEvery); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// caughtUp waits until a node has applied what the leader has committed now.
-func (m *machine) caughtUp(ctx context.Context, node *localcluster.Node) error {
+// awaitCatchUp waits until a node has applied everything that was committed at the time of the
+// call.
+func (m *machine) awaitCatchUp(ctx context.Context, node *localcluster.Node) error {
 	want, err := m.status(ctx)
 	if err != nil {
 		return err

@@ -16,21 +16,21 @@ const (
 	keyRestart = "restart_s"
 	keyFill    = "fill_mib_per_s"
 
-	// fillBytes is the input of the tasks that make the state large.
+	// fillBytes is the input size of the tasks that enlarge the state.
 	fillBytes = 32 << 10
 )
 
-// stateCurve is what a large state costs those who do not touch it, and the start of a node.
+// stateCurve measures how a large state affects unrelated tasks, and a node's restart time.
 var stateCurve = &curve{
 	name: "state", title: "State size",
-	below: "Tasks with incompressible 32 KiB inputs accumulate in a queue without workers until the state has the " +
+	caption: "Tasks with incompressible 32 KiB inputs accumulate in a queue without workers until the state has the " +
 		"given size. Then each client runs one small task at a time.",
 	axis: plot.Axis{Label: "bytes of inputs in the state", Log: true, Format: plot.Bytes},
 	panels: append(usualPanels[:4:4],
 		panel{label: "leader recovery after kill -9 (s)", keys: []string{keyRestart}, names: []string{"restart"}},
 		panel{label: "data directory of a node (MiB)", keys: []string{keyDisk}, names: []string{"MiB"}}),
-	to: 5 << 30, bound: 12 * time.Minute, sizes: fromZero(64<<20, 4), together: true,
-	begin: func() func(context.Context, *machine, float64) (Values, error) {
+	maxSize: 5 << 30, timeout: 12 * time.Minute, sizes: sizesFromZero(64<<20, 4), sharedCluster: true,
+	pointFunc: func() func(context.Context, *machine, float64) (Values, error) {
 		filled := 0
 		return func(ctx context.Context, m *machine, x float64) (Values, error) {
 			missing := int(x)/fillBytes - filled
@@ -51,11 +51,11 @@ var stateCurve = &curve{
 }
 
 func (m *machine) statePoint(ctx context.Context) (Values, error) {
-	f, err := m.fleet(ctx, one(map[string]int{"default": m.Clients}))
+	f, err := m.fleet(ctx, oneWorker(map[string]int{"default": m.Clients}))
 	if err != nil {
 		return nil, err
 	}
-	values, err := m.loop(ctx, m.Clients, m.Payload, plain)
+	values, err := m.closedLoop(ctx, m.Clients, m.Payload, noOptions)
 	if err != nil {
 		_ = f.end()
 		return nil, err
@@ -72,8 +72,8 @@ func (m *machine) statePoint(ctx context.Context) (Values, error) {
 	return values, nil
 }
 
-// restart kills the leader and starts it again: the time until it has applied what was committed then,
-// and the cluster has a leader.
+// restart kills and restarts the leader. It returns the time until that node has applied everything
+// that was committed before the kill, and knows a leader.
 func (m *machine) restart(ctx context.Context) (time.Duration, error) {
 	before, err := m.status(ctx)
 	if err != nil {
@@ -95,7 +95,7 @@ func (m *machine) restart(ctx context.Context) (time.Duration, error) {
 		select {
 		case <-ctx.Done():
 			return 0, fmt.Errorf("the killed node did not come back: %w", context.Cause(ctx))
-		case <-time.After(lookEvery):
+		case <-time.After(pollEvery):
 		}
 	}
 	took := time.Since(started)
@@ -103,7 +103,6 @@ func (m *machine) restart(ctx context.Context) (time.Duration, error) {
 	return took, err
 }
 
-// sizeOf is how many bytes the files below a directory have. What vanishes meanwhile is not counted.
 func sizeOf(dir string) (bytes int64) {
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

@@ -8,16 +8,17 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// workersCurve is what many workers cost on one queue, each with a connection and a session of its own.
+// workersCurve measures the cost of many workers on one queue, each with its own connection and
+// session.
 var workersCurve = &curve{
 	name: "workers", title: "Workers",
-	below: "The workers, each with its own connection, serve one queue with 256 slots in total, or at least one " +
+	caption: "The workers, each with its own connection, serve one queue with 256 slots in total, or at least one " +
 		"each. First a drain, then one task per client at a time.",
 	axis:   plot.Axis{Label: "workers", Log: true},
-	panels: drainPanels, to: 1000, bound: 5 * time.Minute, sizes: from(1, 3.1623),
-	begin: func() func(context.Context, *machine, float64) (Values, error) {
+	panels: drainPanels, maxSize: 1000, timeout: 5 * time.Minute, sizes: sizesFrom(1, 3.1623),
+	pointFunc: func() func(context.Context, *machine, float64) (Values, error) {
 		return func(ctx context.Context, m *machine, x float64) (Values, error) {
-			config := manyWorkers(int(x), max(1, slotsInAll/int(x)), echo)
+			config := manyWorkers(int(x), max(1, totalSlots/int(x)), echo)
 			if err := m.fill(ctx, m.drainSize(), m.Payload); err != nil {
 				return nil, err
 			}
@@ -33,7 +34,7 @@ var workersCurve = &curve{
 				return nil, err
 			}
 			defer f.end()
-			values, err := m.loop(ctx, m.Clients, m.Payload, plain)
+			values, err := m.closedLoop(ctx, m.Clients, m.Payload, noOptions)
 			if err == nil {
 				values[keyDrain] = drained
 			}
@@ -42,10 +43,11 @@ var workersCurve = &curve{
 	},
 }
 
-// manyWorkers are workers on the default queue, each as if it were a process.
+// manyWorkers configures n workers on the default queue. Each has its own client, like a separate
+// process.
 func manyWorkers(n, slots int, tasks ...sdk.Registrable) fleetConfig {
 	return fleetConfig{
-		workers: n, own: true, tasks: tasks,
+		workers: n, ownClient: true, tasks: tasks,
 		worker: func(int) sdk.WorkerConfig { return sdk.WorkerConfig{Queues: map[string]int{"default": slots}} },
 	}
 }

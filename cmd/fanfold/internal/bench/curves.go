@@ -15,57 +15,60 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 )
 
-// A curve is a workload measured at many sizes: throughput, latency, memory and log against what grows.
+// A curve is a workload that is measured at many sizes. It plots throughput, latency, memory and
+// log volume against the size.
 //
-// Its points are independent, so a curve that is cut by its bound of time, or of which a point fails, is
-// still a curve: what is missing is named in it, and no value is ever made up.
+// Its points are independent, so a curve that times out or has a failed point is still valid.
+// Missing points are recorded with the reason, and are never estimated.
 
-// CurvesConfig says which curves to measure.
+// CurvesConfig selects and configures the curves. If Config.Nodes is 0, each curve uses its
+// default.
 type CurvesConfig struct {
 	Config
-	// Names of curves, in order; see Curves. Nodes of 0 means each curve's own.
+	// Names lists the curves to measure, in order; see [Curves].
 	Names []string
 	// For is how long a point is measured.
 	For time.Duration
-	// Bound is how long a curve may take; 0 means each curve's own.
+	// Bound is the timeout for each curve; 0 means the curve's default.
 	Bound time.Duration
-	// From and To are the smallest and the largest size; 0 means each curve's own.
+	// From and To are the smallest and the largest size; 0 means the curve's default.
 	From, To float64
-	// Out is where NAME.json and NAME.svg are written when a curve is done; "" for nowhere.
+	// Out is the directory that receives NAME.json and NAME.svg for each curve; "" writes no files.
 	Out string
-	// Missing leaves out the curves whose NAME.json is there: they are drawn again from it.
+	// Missing measures only the curves that have no NAME.json in Out. The others are redrawn from
+	// that file.
 	Missing bool
-	// LogStore of the nodes: bolt or wal; "" for their default.
+	// LogStore is the nodes' log store, bolt or wal; "" means their default.
 	LogStore string
-	// Commit is what is measured; "" means what the executable knows.
+	// Commit is the revision to report; "" takes it from the build information.
 	Commit string
 }
 
-// Curve is what was measured, with the conditions.
+// Curve holds the results of a curve and the conditions under which it was measured.
 type Curve struct {
 	Name       string     `json:"name"`
 	Title      string     `json:"title"`
-	X          string     `json:"x"` // what grows, with its unit
+	X          string     `json:"x"` // label of the x axis
 	Conditions Conditions `json:"conditions"`
 	Points     []Point    `json:"points"`
 	Verdicts   []Verdict  `json:"verdicts,omitempty"`
 }
 
-// Point is one size. Without Values, Missing or Error says why.
+// Point is the measurement at one size. If it has no Values, Missing or Error gives the reason.
 type Point struct {
 	X       float64 `json:"x"`
-	Series  string  `json:"series,omitempty"` // which of several runs, where a curve has them
+	Series  string  `json:"series,omitempty"` // names the run, in a curve that has several
 	Values  Values  `json:"values,omitempty"`
-	Seconds float64 `json:"seconds,omitempty"` // that it took in all
-	Step    bool    `json:"step,omitempty"`    // on the way to a point of the same series: drawn, and in no table
-	Missing string  `json:"missing,omitempty"` // it was not measured: why
-	Error   string  `json:"error,omitempty"`   // it failed
+	Seconds float64 `json:"seconds,omitempty"` // total time that the point took
+	Step    bool    `json:"step,omitempty"`    // an intermediate point: plotted, but omitted from tables
+	Missing string  `json:"missing,omitempty"` // why the point was not measured
+	Error   string  `json:"error,omitempty"`   // why the measurement failed
 }
 
-// Values are measures by key; the key ends with the unit.
+// Values maps metric names to measurements. Each name ends with its unit.
 type Values map[string]float64
 
-// The keys that most curves have.
+// These keys of Values appear in most curves.
 const (
 	keyRate = "tasks_per_s"
 	keyP50  = "p50_ms"
@@ -76,7 +79,7 @@ const (
 	keyCPU  = "server_cpu_us_per_task"
 )
 
-// Verdict is an aim, and whether it was reached.
+// Verdict states a performance goal, the measured value, and whether the goal was met.
 type Verdict struct {
 	Aim   string  `json:"aim"`
 	Value float64 `json:"value"`
@@ -84,28 +87,30 @@ type Verdict struct {
 	Held  bool    `json:"held"`
 }
 
-// curve is how one is measured.
+// curve defines how a curve is measured and plotted.
 type curve struct {
 	name, title string
-	below       string // what is done at each point, in a line
+	caption     string // describes the measurement at each point
 	axis        plot.Axis
 	panels      []panel
-	nodes       int           // by default; 0 means 1
-	to          float64       // by default
-	bound       time.Duration // by default
-	byName      bool          // it is not among all: it takes long
-	// sizes are the points up to a size.
+	nodes       int           // default number of nodes; 0 means 1
+	maxSize     float64       // default largest size
+	timeout     time.Duration // default timeout
+	optIn       bool          // too slow for "all"; runs only if it is named
+	// sizes returns the sizes to measure, given the largest.
 	sizes func(to float64) []float64
-	// together: all points are measured on one cluster, which grows; else each has a fresh one.
-	together bool
-	// begin makes what measures the points. It is called once.
-	begin func() func(ctx context.Context, m *machine, x float64) (Values, error)
-	// whole measures the curve in one go, in place of begin.
-	whole  func(ctx context.Context, m *machine, to float64, add func(Point)) error
-	judges func(points []Point) []Verdict
+	// sharedCluster measures all points on one cluster, whose state grows. Otherwise each point
+	// gets a fresh cluster.
+	sharedCluster bool
+	// pointFunc returns the function that measures a point. It is called once per run, so that
+	// function can keep state between points.
+	pointFunc func() func(ctx context.Context, m *machine, x float64) (Values, error)
+	// measureAll, if set, measures the whole curve in one call, and replaces sizes and pointFunc.
+	measureAll func(ctx context.Context, m *machine, to float64, add func(Point)) error
+	verdicts   func(points []Point) []Verdict
 }
 
-// panel is a plot of some keys.
+// panel is one chart of a plot. It has a line for each key, and optionally one for a goal.
 type panel struct {
 	label   string
 	keys    []string
@@ -130,18 +135,19 @@ var curves = []*curve{
 	concurrencyCurve, payloadCurve, backlogCurve, queuesCurve, workersCurve, mapCurve, stateCurve, pacedCurve, reconnectCurve, lengthCurve,
 }
 
-// Curves are the names of all curves, and which of them "all" leaves out because they take long.
+// Curves returns the names of all curves, and of the slow ones that "all" omits.
 func Curves() (names, long []string) {
 	for _, c := range curves {
 		names = append(names, c.name)
-		if c.byName {
+		if c.optIn {
 			long = append(long, c.name)
 		}
 	}
 	return names, long
 }
 
-// RunCurves measures curves. Those that were measured before an error are returned with it.
+// RunCurves measures the configured curves. After an error, it also returns the curves measured so
+// far.
 func RunCurves(ctx context.Context, config CurvesConfig, version string) (done []*Curve, err error) {
 	var failed []error
 	for _, name := range config.Names {
@@ -185,10 +191,10 @@ func (c *curve) measure(ctx context.Context, config CurvesConfig, version string
 		config.Nodes = max(c.nodes, 1)
 	}
 	if config.To == 0 {
-		config.To = c.to
+		config.To = c.maxSize
 	}
 	if config.Bound == 0 {
-		config.Bound = c.bound
+		config.Bound = c.timeout
 	}
 	result := &Curve{Name: c.name, Title: c.title, X: c.axis.Label}
 	var err error
@@ -196,24 +202,24 @@ func (c *curve) measure(ctx context.Context, config CurvesConfig, version string
 		return nil, err
 	}
 	r := &curveRun{curve: c, config: config, result: result}
-	bounded, cancel := context.WithTimeoutCause(ctx, config.Bound, errBound)
+	bounded, cancel := context.WithTimeoutCause(ctx, config.Bound, errTimeout)
 	defer cancel()
-	if c.whole != nil {
-		r.whole(bounded)
+	if c.measureAll != nil {
+		r.allAtOnce(bounded)
 	} else {
 		r.points(bounded)
 	}
 	result.Conditions.end()
-	if c.judges != nil {
-		result.Verdicts = c.judges(result.Points)
+	if c.verdicts != nil {
+		result.Verdicts = c.verdicts(result.Points)
 	}
 	return result, nil
 }
 
-// errBound ends a curve that takes longer than it may.
-var errBound = errors.New("cut by the bound of time")
+// errTimeout is the cancellation cause when a curve exceeds its timeout.
+var errTimeout = errors.New("cut by the bound of time")
 
-// curveRun is a curve being measured.
+// curveRun is the state of a curve that is being measured.
 type curveRun struct {
 	*curve
 	config  CurvesConfig
@@ -222,7 +228,7 @@ type curveRun struct {
 	dir     string
 }
 
-// add takes a point, and tells of it.
+// add records a point, and prints it unless it is an intermediate one.
 func (r *curveRun) add(p Point) {
 	r.result.Points = append(r.result.Points, p)
 	if p.Step {
@@ -235,18 +241,18 @@ func (r *curveRun) add(p Point) {
 	r.config.Note("%s at %s: %s", strings.TrimSpace(r.name+" "+p.Series), r.format(p.X), strings.TrimSpace(what))
 }
 
-// points measures one after another. After a failure on a cluster that all share, nothing can be said of
-// the larger ones.
+// points measures each size in turn. If a point fails on a shared cluster, the larger sizes are
+// skipped, because the cluster's state is then unknown.
 func (r *curveRun) points(ctx context.Context) {
 	defer r.stop()
-	point := r.begin()
+	point := r.pointFunc()
 	stopped := ""
 	for _, x := range r.sizes(r.config.To) {
 		if x < r.config.From {
 			continue
 		}
 		if ctx.Err() != nil {
-			stopped = r.why(ctx)
+			stopped = r.stopReason(ctx)
 		}
 		if stopped != "" {
 			r.add(Point{X: x, Missing: stopped})
@@ -258,10 +264,10 @@ func (r *curveRun) points(ctx context.Context) {
 		switch {
 		case err == nil:
 		case ctx.Err() != nil:
-			p.Missing = r.why(ctx)
+			p.Missing = r.stopReason(ctx)
 		default:
 			p.Error = err.Error()
-			if r.together {
+			if r.sharedCluster {
 				stopped = "not tried: " + r.format(x) + " failed"
 			}
 		}
@@ -269,16 +275,16 @@ func (r *curveRun) points(ctx context.Context) {
 	}
 }
 
-// why says what ended the time of a curve.
-func (r *curveRun) why(ctx context.Context) string {
-	if context.Cause(ctx) == errBound {
+// stopReason describes why ctx is done: a timeout or an interrupt.
+func (r *curveRun) stopReason(ctx context.Context) string {
+	if context.Cause(ctx) == errTimeout {
 		return fmt.Sprintf("cut by the bound of %v", r.config.Bound)
 	}
 	return "interrupted"
 }
 
 func (r *curveRun) point(ctx context.Context, point func(context.Context, *machine, float64) (Values, error), x float64) (Values, error) {
-	if !r.together {
+	if !r.sharedCluster {
 		r.stop()
 	}
 	if err := r.start(ctx); err != nil {
@@ -293,29 +299,29 @@ func (r *curveRun) point(ctx context.Context, point func(context.Context, *machi
 	}
 	for key, v := range values {
 		if math.IsNaN(v) || math.IsInf(v, 0) {
-			delete(values, key) // JSON has no such number, and it says nothing
+			delete(values, key) // JSON cannot represent it, and it carries no information
 		}
 	}
 	return values, nil
 }
 
-func (r *curveRun) whole(ctx context.Context) {
+func (r *curveRun) allAtOnce(ctx context.Context) {
 	defer r.stop()
 	started := time.Now()
 	err := r.start(ctx)
 	if err == nil {
-		err = r.curve.whole(ctx, r.machine, r.config.To, r.add)
+		err = r.curve.measureAll(ctx, r.machine, r.config.To, r.add)
 	}
 	switch {
 	case err == nil:
 	case ctx.Err() != nil:
-		r.add(Point{X: r.config.To, Missing: r.why(ctx), Seconds: time.Since(started).Seconds()})
+		r.add(Point{X: r.config.To, Missing: r.stopReason(ctx), Seconds: time.Since(started).Seconds()})
 	default:
 		r.add(Point{X: r.config.To, Error: err.Error(), Seconds: time.Since(started).Seconds()})
 	}
 }
 
-// start makes a cluster, unless there is one.
+// start starts a cluster unless one is running.
 func (r *curveRun) start(ctx context.Context) (err error) {
 	if r.machine != nil {
 		return nil
@@ -345,9 +351,9 @@ func (r *curveRun) stop() {
 	}
 }
 
-// spaced are sizes from a first one to a last one, each about factor times the one before. The last one
-// is among them, so a curve ends where it was asked to.
-func spaced(first, last, factor float64) []float64 {
+// geometric returns ascending sizes from first to last, each about factor times the previous one.
+// The last size is exact, so that a curve ends at the requested size.
+func geometric(first, last, factor float64) []float64 {
 	all := []float64{last}
 	for x := last / factor; x > first*math.Sqrt(factor); x /= factor {
 		all = append(all, math.Round(x))
@@ -359,22 +365,22 @@ func spaced(first, last, factor float64) []float64 {
 	return all
 }
 
-// from are spaced sizes up to any last one.
-func from(first, factor float64) func(to float64) []float64 {
-	return func(to float64) []float64 { return spaced(first, to, factor) }
+// sizesFrom returns a curve.sizes function for a geometric series that starts at first.
+func sizesFrom(first, factor float64) func(to float64) []float64 {
+	return func(to float64) []float64 { return geometric(first, to, factor) }
 }
 
-// fromZero are spaced sizes after a 0.
-func fromZero(first, factor float64) func(to float64) []float64 {
+// sizesFromZero is like sizesFrom, but adds the size 0 in front.
+func sizesFromZero(first, factor float64) func(to float64) []float64 {
 	return func(to float64) []float64 {
 		if to <= 0 {
 			return []float64{0}
 		}
-		return append([]float64{0}, spaced(min(first, to), to, factor)...)
+		return append([]float64{0}, geometric(min(first, to), to, factor)...)
 	}
 }
 
-// path is a file of a curve.
+// path returns the path of a curve's output file.
 func (config CurvesConfig) path(name, ending string) string {
 	return filepath.Join(config.Out, name+ending)
 }

@@ -26,15 +26,15 @@ func TestSpaced_EndsWhereItWasAskedToAndBeginsAtTheFirst(t *testing.T) {
 		{1, 1, 4, []float64{1}},
 		{1, 3, 10, []float64{1, 3}},
 	} {
-		got := spaced(test.first, test.last, test.factor)
+		got := geometric(test.first, test.last, test.factor)
 		if diff := cmp.Diff(test.want, got); diff != "" {
 			t.Errorf("from %g to %g by %g: %s", test.first, test.last, test.factor, diff)
 		}
 	}
-	if diff := cmp.Diff([]float64{0, 1000, 10_000}, fromZero(1000, 10)(10_000)); diff != "" {
+	if diff := cmp.Diff([]float64{0, 1000, 10_000}, sizesFromZero(1000, 10)(10_000)); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]float64{0, 50}, fromZero(1000, 10)(50)); diff != "" {
+	if diff := cmp.Diff([]float64{0, 50}, sizesFromZero(1000, 10)(50)); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -42,7 +42,7 @@ func TestSpaced_EndsWhereItWasAskedToAndBeginsAtTheFirst(t *testing.T) {
 func TestTally_WhatEndsLateCountsForLatencyAndNotForRate(t *testing.T) {
 	begin := time.Unix(1000, 0)
 	at := func(s float64) time.Time { return begin.Add(time.Duration(s * float64(time.Second))) }
-	tally := newTally(begin, time.Second, 2)
+	tally := newTimeline(begin, time.Second, 2)
 	tally.add(at(-1), at(-0.5)) // to warm up
 	for i := range 99 {
 		tally.add(at(0.5), at(0.501+float64(i)/1e6))
@@ -57,7 +57,7 @@ func TestTally_WhatEndsLateCountsForLatencyAndNotForRate(t *testing.T) {
 	if diff := cmp.Diff(Values{keyRate: 1, keyP50: 10_000, keyP99: 10_000}, tally.values(1), near); diff != "" {
 		t.Error("the second one, with what was under way at its end", diff)
 	}
-	if diff := cmp.Diff(Values{keyRate: 0}, newTally(begin, time.Second, 1).values(0)); diff != "" {
+	if diff := cmp.Diff(Values{keyRate: 0}, newTimeline(begin, time.Second, 1).values(0)); diff != "" {
 		t.Error("nothing has no latency", diff)
 	}
 }
@@ -84,8 +84,8 @@ func TestSchedule_LatencyBeginsWhenATaskIsDue(t *testing.T) {
 		if i >= 2000 && i < 3000 {
 			ended = 3001 * time.Millisecond
 		}
-		s.over(i, ended)
-		s.over(i, ended+time.Hour) // again: the first end counts
+		s.finish(i, ended)
+		s.finish(i, ended+time.Hour) // again: the first end counts
 	}
 	s.left.Wait()
 	got := s.values(1000)
@@ -97,10 +97,10 @@ func TestSchedule_LatencyBeginsWhenATaskIsDue(t *testing.T) {
 
 func TestSchedule_WhatWasNotTakenHasNoLatency(t *testing.T) {
 	s := newSchedule(1000, 3)
-	s.over(0, 5*time.Millisecond)
-	s.over(1, -1)
-	s.over(2, -1)
-	s.over(2, time.Second) // it ran although its submission failed
+	s.finish(0, 5*time.Millisecond)
+	s.finish(1, -1)
+	s.finish(2, -1)
+	s.finish(2, time.Second) // it ran although its submission failed
 	s.left.Wait()
 	if got := s.values(0)[keyMax]; got != 5 {
 		t.Errorf("the slowest took %g ms, want 5", got)
@@ -126,7 +126,7 @@ func TestLength_Verdict(t *testing.T) {
 		{"one minute: nothing is said", minute(100), nil},
 	} {
 		var got []bool
-		for _, v := range lengthCurve.judges(test.points) {
+		for _, v := range lengthCurve.verdicts(test.points) {
 			got = append(got, v.Held)
 		}
 		if diff := cmp.Diff(test.want, got); diff != "" {
@@ -136,13 +136,13 @@ func TestLength_Verdict(t *testing.T) {
 }
 
 func TestBacklog_VerdictNeedsBothEnds(t *testing.T) {
-	little := Point{X: littleWaits, Values: Values{keyDrain: 1000, keySubmit: 1000, keyRate: 1000, keyRSS: 100}}
-	deep := Point{X: deepBacklog, Values: Values{keyDrain: 801, keySubmit: 799, keyRate: 2000, keyRSS: 1023}}
-	if got := backlogCurve.judges([]Point{little}); got != nil {
+	little := Point{X: baselineBacklog, Values: Values{keyDrain: 1000, keySubmit: 1000, keyRate: 1000, keyRSS: 100}}
+	deep := Point{X: targetBacklog, Values: Values{keyDrain: 801, keySubmit: 799, keyRate: 2000, keyRSS: 1023}}
+	if got := backlogCurve.verdicts([]Point{little}); got != nil {
 		t.Errorf("a verdict without the deep backlog: %v", got)
 	}
 	var got []bool
-	for _, v := range backlogCurve.judges([]Point{little, deep}) {
+	for _, v := range backlogCurve.verdicts([]Point{little, deep}) {
 		got = append(got, v.Held)
 	}
 	if diff := cmp.Diff([]bool{true, false, true, true}, got); diff != "" {
@@ -183,27 +183,27 @@ func TestCurveRun_WhatIsMissingIsNamed(t *testing.T) {
 
 func TestCurveRun_BoundAndInterruptAreDifferent(t *testing.T) {
 	r := &curveRun{curve: &curve{}, config: CurvesConfig{Bound: time.Minute}}
-	bounded, cancel := context.WithTimeoutCause(t.Context(), 0, errBound)
+	bounded, cancel := context.WithTimeoutCause(t.Context(), 0, errTimeout)
 	defer cancel()
 	<-bounded.Done()
-	if got := r.why(bounded); got != "cut by the bound of 1m0s" {
+	if got := r.stopReason(bounded); got != "cut by the bound of 1m0s" {
 		t.Error(got)
 	}
 	stopped, stop := context.WithCancel(t.Context())
 	stop()
-	if got := r.why(stopped); got != "interrupted" {
+	if got := r.stopReason(stopped); got != "interrupted" {
 		t.Error(got)
 	}
 }
 
 func TestNoisy_HasTheSizeAndDoesNotRepeat(t *testing.T) {
 	for _, n := range []int{20, 100, 256 << 10} {
-		data, err := json.Marshal(noisy(n))
+		data, err := json.Marshal(randomItem(n))
 		if err != nil || len(data) != n {
 			t.Errorf("%d bytes, %v; want %d", len(data), err, n)
 		}
 	}
-	if a, b := noisy(1000), noisy(1000); a == b {
+	if a, b := randomItem(1000), randomItem(1000); a == b {
 		t.Error("two payloads are the same")
 	}
 }
@@ -213,19 +213,19 @@ func TestSteps_AFewPointsAndTheLast(t *testing.T) {
 	for i := range spans {
 		spans[i] = time.Duration(i) * time.Millisecond
 	}
-	points := steps(spans, "x")
+	points := stepPoints(spans, "x")
 	last := points[len(points)-1]
 	if len(points) > 24 || last.Step || last.Values[keyServed] != 1003 || last.X != 1.002 || points[1].Values[keyServed] != 1 {
 		t.Errorf("%d points, the last one %+v", len(points), last)
 	}
-	if points := steps(nil, "x"); len(points) != 1 || points[0].Step {
+	if points := stepPoints(nil, "x"); len(points) != 1 || points[0].Step {
 		t.Errorf("nobody was served: %+v", points)
 	}
 }
 
 func TestRunCurves_UnknownNameIsAnError(t *testing.T) {
 	_, err := RunCurves(t.Context(), CurvesConfig{Names: []string{"nothing"}}, "")
-	if err == nil || errors.Is(err, errBound) {
+	if err == nil || errors.Is(err, errTimeout) {
 		t.Error(err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// drain measures how fast waiting tasks are worked off.
+// drain measures how fast a worker finishes tasks that are already queued.
 func drain(ctx context.Context, m *machine) ([]Value, error) {
 	tasks := m.Tasks
 	if tasks == 0 {
@@ -26,10 +26,11 @@ func drain(ctx context.Context, m *machine) ([]Value, error) {
 	return values, nil
 }
 
-// drainAll starts the worker and waits until the cluster has ended so many jobs in all.
+// drainAll starts the worker, and returns the time until the cluster's total of succeeded jobs
+// reaches jobs.
 func (m *machine) drainAll(ctx context.Context, jobs int) (time.Duration, error) {
 	started := time.Now()
-	m.work(ctx)
+	m.startWorker(ctx)
 	if err := m.awaitSucceeded(ctx, uint64(jobs)); err != nil {
 		return 0, err
 	}

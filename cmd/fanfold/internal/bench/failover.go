@@ -14,11 +14,11 @@ import (
 
 const (
 	lossRounds = 5
-	lossSpan   = 3 * time.Second // of the load around one loss
+	lossSpan   = 3 * time.Second // duration of the load around one leader failure
 	lossRate   = 500             // tasks per second
 )
 
-// losses are the ways in which a leader goes.
+// losses lists the ways in which the leader is made to fail.
 var losses = []struct {
 	name string
 	lose func(*child.Process, context.Context) error
@@ -28,8 +28,9 @@ var losses = []struct {
 	{"silent", func(p *child.Process, _ context.Context) error { return p.Freeze() }},
 }
 
-// leaderLost measures what the loss of the leader costs tasks that come at a steady rate, from when one is due to its result. A call that fails is an error.
-func leaderLost(ctx context.Context, m *machine) (values []Value, err error) {
+// failover measures how the loss of the leader affects latency under a steady load. Latency runs
+// from a task's intended send time to its result. Any failed call fails the workload.
+func failover(ctx context.Context, m *machine) (values []Value, err error) {
 	if m.Nodes < 3 {
 		return nil, errors.New("failover needs another node to take over: use --nodes 3")
 	}
@@ -42,7 +43,7 @@ func leaderLost(ctx context.Context, m *machine) (values []Value, err error) {
 	for _, loss := range losses {
 		var elected, p99, slowest []float64
 		for range lossRounds {
-			v, err := t.across(ctx, m, loss.lose)
+			v, err := t.measureLoss(ctx, m, loss.lose)
 			if err != nil {
 				return nil, fmt.Errorf("the leader is %s: %w", loss.name, err)
 			}
@@ -55,8 +56,8 @@ func leaderLost(ctx context.Context, m *machine) (values []Value, err error) {
 	return values, nil
 }
 
-// across measures one loss, and brings the node back.
-func (t *tenant) across(ctx context.Context, m *machine, lose func(*child.Process, context.Context) error) (values Values, err error) {
+// measureLoss measures one leader failure, and then restarts the node.
+func (t *tenant) measureLoss(ctx context.Context, m *machine, lose func(*child.Process, context.Context) error) (values Values, err error) {
 	before, err := m.status(ctx)
 	if err != nil {
 		return nil, err
@@ -75,9 +76,10 @@ func (t *tenant) across(ctx context.Context, m *machine, lose func(*child.Proces
 			return err
 		}
 		began := time.Now()
-		m.cpuBefore -= cpuOf(old.Process.PID()) // the next process begins to count anew
+		// Keep the old process's CPU time in the total, because its replacement starts from zero.
+		m.cpuBefore -= cpuOf(old.Process.PID())
 		group.Go(func() error { return lose(old.Process, inner) })
-		m.leader, err = m.elected(inner, old, before.GetTerm())
+		m.leader, err = m.awaitElection(inner, old, before.GetTerm())
 		took = time.Since(began)
 		return err
 	})
@@ -90,5 +92,5 @@ func (t *tenant) across(ctx context.Context, m *machine, lose func(*child.Proces
 	if err := m.cluster.Start(old); err != nil {
 		return nil, err
 	}
-	return values, m.caughtUp(ctx, old)
+	return values, m.awaitCatchUp(ctx, old)
 }

@@ -9,20 +9,20 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// featureRounds is how often each variant is measured. Of the ratios to the plain drain of the same round the
-// median counts: a shared machine changes its speed from one minute to the next.
+// featureRounds is how many times each variant is measured. The result is the median ratio to the
+// plain drain of the same round, because a shared machine's speed varies from minute to minute.
 const featureRounds = 3
 
-// variant is a drain with something switched on.
+// variant is a drain with one feature enabled.
 type variant struct {
 	name   string
-	before func(ctx context.Context, m *machine) error // nil: nothing
+	before func(ctx context.Context, m *machine) error // may be nil, as may after
 	submit func(ctx context.Context, m *machine, first, n int) error
 	after  func(ctx context.Context, m *machine) error
 }
 
-// wide are bounds that are counted for every task, and never reached.
-var wide = []sdk.Limit{
+// highLimits are checked for every task, but are too high to be reached.
+var highLimits = []sdk.Limit{
 	{Scope: sdk.LimitTask, Name: "bench.noop", Kind: sdk.LimitRate, N: 1_000_000, Period: time.Second, Burst: 1_000_000},
 	{Scope: sdk.LimitQueue, Name: "default", Kind: sdk.LimitConcurrency, N: 1_000_000},
 }
@@ -32,11 +32,11 @@ var variants = []variant{
 	{
 		name: "limits",
 		before: func(ctx context.Context, m *machine) error {
-			return forAll(wide, func(l sdk.Limit) error { return m.client.SetLimit(ctx, l) })
+			return forAll(highLimits, func(l sdk.Limit) error { return m.client.SetLimit(ctx, l) })
 		},
 		submit: preload,
 		after: func(ctx context.Context, m *machine) error {
-			return forAll(wide, func(l sdk.Limit) error { return m.client.DeleteLimit(ctx, l) })
+			return forAll(highLimits, func(l sdk.Limit) error { return m.client.DeleteLimit(ctx, l) })
 		},
 	},
 	{name: "priorities", submit: func(ctx context.Context, m *machine, first, n int) error {
@@ -50,7 +50,8 @@ var variants = []variant{
 		})
 	}},
 	{name: "unique keys", submit: func(ctx context.Context, m *machine, first, n int) error {
-		return preloadOf(ctx, m, noop, first, n, sdk.Unique(sdk.UniqueConfig{})) // every input is another
+		// all inputs differ, so none is a duplicate
+		return preloadOf(ctx, m, noop, first, n, sdk.Unique(sdk.UniqueConfig{}))
 	}},
 }
 
@@ -61,13 +62,13 @@ func features(ctx context.Context, m *machine) ([]Value, error) {
 		tasks = 10_000
 	}
 	rates := make(map[string][]float64)
-	if _, err := m.variant(ctx, variants[0], 0, tasks); err != nil { // warms up, and is not counted
+	if _, err := m.variant(ctx, variants[0], 0, tasks); err != nil { // warm-up; the result is discarded
 		return nil, err
 	}
 	done := tasks
 	for round := range featureRounds {
 		order := slices.Clone(variants)
-		if round%2 == 1 { // nobody is always first
+		if round%2 == 1 { // alternate the order, so that no variant always runs first
 			slices.Reverse(order)
 		}
 		for _, v := range order {
@@ -91,7 +92,8 @@ func features(ctx context.Context, m *machine) ([]Value, error) {
 	return values, nil
 }
 
-// variant submits with nobody working, and measures the drain.
+// variant queues tasks while no worker runs, and returns the time to drain them. done is the number
+// of jobs that have succeeded so far.
 func (m *machine) variant(ctx context.Context, v variant, done, tasks int) (time.Duration, error) {
 	if v.before != nil {
 		if err := v.before(ctx, m); err != nil {
@@ -105,7 +107,7 @@ func (m *machine) variant(ctx context.Context, v variant, done, tasks int) (time
 	if err != nil {
 		return 0, err
 	}
-	if err := m.idle(); err != nil {
+	if err := m.stopWorker(); err != nil {
 		return 0, err
 	}
 	if v.after != nil {
@@ -114,7 +116,7 @@ func (m *machine) variant(ctx context.Context, v variant, done, tasks int) (time
 	return span, err
 }
 
-// inParts cuts n into ten.
+// inParts splits n items into ten ranges, and calls f with each range's number, offset and length.
 func inParts(n int, f func(part, at, n int) error) error {
 	const parts = 10
 	for part := range parts {

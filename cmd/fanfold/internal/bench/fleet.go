@@ -10,26 +10,26 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// fleet is workers in this process.
+// fleet is a group of workers that run in this process.
 type fleet struct {
 	stop    context.CancelFunc
 	ended   chan error
 	workers int
-	clients []*sdk.Client // their own
+	clients []*sdk.Client // the workers' own clients, if they have any
 }
 
-// fleetConfig says what the workers of a fleet are.
+// fleetConfig configures the workers of a fleet.
 type fleetConfig struct {
 	workers int
-	// own: each has a client, and so a connection, of its own, as if it were a process.
-	own    bool
-	worker func(i int) sdk.WorkerConfig
-	tasks  []sdk.Registrable
-	// tasksOf, if not nil, are those of a worker in place of tasks.
+	// ownClient gives each worker its own client and connection, like a separate process.
+	ownClient bool
+	worker    func(i int) sdk.WorkerConfig
+	tasks     []sdk.Registrable
+	// tasksOf, if set, returns the tasks of worker i, and replaces tasks.
 	tasksOf func(i int) []sdk.Registrable
 }
 
-// fleet starts workers and returns when the cluster knows all of them.
+// fleet starts workers, and returns once all of them have opened a session.
 func (m *machine) fleet(ctx context.Context, config fleetConfig) (*fleet, error) {
 	before, err := m.counters(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func (m *machine) fleet(ctx context.Context, config fleetConfig) (*fleet, error)
 	life, f.stop = context.WithCancel(ctx)
 	for i := range config.workers {
 		client := m.client
-		if config.own {
+		if config.ownClient {
 			if client, err = m.newClient(""); err != nil {
 				return nil, errors.Join(err, f.end())
 			}
@@ -48,7 +48,8 @@ func (m *machine) fleet(ctx context.Context, config fleetConfig) (*fleet, error)
 		}
 		cfg := config.worker(i)
 		cfg.DrainTimeout = 5 * time.Second
-		if cfg.Logger == nil && cfg.Queues["default"] == 0 { // each would warn that its tasks name no such queue
+		// Silence the warning that each worker would log because its tasks do not name its queues.
+		if cfg.Logger == nil && cfg.Queues["default"] == 0 {
 			cfg.Logger = slog.New(slog.DiscardHandler)
 		}
 		worker := sdk.NewWorker(client, cfg)
@@ -60,7 +61,7 @@ func (m *machine) fleet(ctx context.Context, config fleetConfig) (*fleet, error)
 		go func() { f.ended <- worker.Run(life) }()
 	}
 	want := before.GetSessionsOpened() + uint64(config.workers)
-	if err := m.until(ctx, f, func() (bool, error) {
+	if err := m.waitUntil(ctx, f, func() (bool, error) {
 		counters, err := m.counters(ctx)
 		return counters.GetSessionsOpened() >= want, err
 	}); err != nil {
@@ -69,9 +70,9 @@ func (m *machine) fleet(ctx context.Context, config fleetConfig) (*fleet, error)
 	return f, nil
 }
 
-// until waits for something, while the workers of f work.
-func (m *machine) until(ctx context.Context, f *fleet, done func() (bool, error)) error {
-	ticker := time.NewTicker(lookEvery)
+// waitUntil polls done until it returns true. It fails if one of the workers of f exits.
+func (m *machine) waitUntil(ctx context.Context, f *fleet, done func() (bool, error)) error {
+	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()
 	for {
 		if ok, err := done(); ok || err != nil {
@@ -88,7 +89,7 @@ func (m *machine) until(ctx context.Context, f *fleet, done func() (bool, error)
 	}
 }
 
-// end lets the workers finish what they have.
+// end shuts the workers down gracefully, and closes their clients.
 func (f *fleet) end() error {
 	f.stop()
 	var all []error
@@ -101,17 +102,17 @@ func (f *fleet) end() error {
 	return errors.Join(all...)
 }
 
-// one is a worker on some queues, with slots of their own.
-func one(queues map[string]int) fleetConfig {
+// oneWorker configures a single echo worker. queues maps each queue to its number of slots.
+func oneWorker(queues map[string]int) fleetConfig {
 	return fleetConfig{
 		workers: 1, tasks: []sdk.Registrable{echo},
 		worker: func(int) sdk.WorkerConfig { return sdk.WorkerConfig{Queues: queues} },
 	}
 }
 
-// drainOf measures how fast n tasks that wait are worked off, from the moment in which the fleet is there.
-// paused are the queues that they wait in: they are paused while it connects. It leaves them paused, and
-// returns how many have ended.
+// drainOf measures the rate at which a new fleet finishes n queued tasks. The queues in paused hold
+// those tasks. They are paused while the fleet connects, so that connecting is not timed, and are
+// paused again at the end. ended is the number of tasks that finished, which may exceed n.
 func (m *machine) drainOf(ctx context.Context, n int, config fleetConfig, paused ...string) (perSecond float64, ended int, err error) {
 	for _, queue := range paused {
 		if err := m.client.PauseQueue(ctx, queue); err != nil {
@@ -134,7 +135,7 @@ func (m *machine) drainOf(ctx context.Context, n int, config fleetConfig, paused
 	}
 	want := before.GetJobsSucceeded() + uint64(n)
 	var took time.Duration
-	err = m.until(ctx, f, func() (bool, error) {
+	err = m.waitUntil(ctx, f, func() (bool, error) {
 		now, err := m.counters(ctx)
 		took = time.Since(started)
 		ended = int(now.GetJobsSucceeded() - before.GetJobsSucceeded())
@@ -151,7 +152,8 @@ func (m *machine) drainOf(ctx context.Context, n int, config fleetConfig, paused
 	return perSecond, ended, err
 }
 
-// fill submits n tasks, in bulks, from a few goroutines so that the cluster never waits for the next.
+// fill submits n echo tasks in batches. It uses several goroutines, so that the cluster never waits
+// for the next batch.
 func (m *machine) fill(ctx context.Context, n, payload int, opts ...sdk.SubmitOption) error {
 	const hands = 3
 	parts := make(chan int)
@@ -167,7 +169,7 @@ func (m *machine) fill(ctx context.Context, n, payload int, opts ...sdk.SubmitOp
 				}
 				items := make([]Item, part)
 				for i := range items {
-					items[i] = noisy(payload)
+					items[i] = randomItem(payload)
 				}
 				if _, err = sdk.SubmitBatch(inner, m.client, echo, items, opts...); err != nil {
 					cancel()
@@ -176,7 +178,7 @@ func (m *machine) fill(ctx context.Context, n, payload int, opts ...sdk.SubmitOp
 			ended <- err
 		}()
 	}
-	size := min(bulk, max(1, 4<<20/max(payload, 1)))
+	size := min(batchSize, max(1, 4<<20/max(payload, 1)))
 	for at := 0; at < n && inner.Err() == nil; at += size {
 		parts <- min(size, n-at)
 	}

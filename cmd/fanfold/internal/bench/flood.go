@@ -18,22 +18,23 @@ import (
 )
 
 const (
-	loudNamespace = "loud"
-	floodSlots    = 64
+	noisyNamespace = "loud"
+	floodSlots     = 64
 )
 
-// flood is a way to bring a cluster more work than it can do.
+// flood is one way of overloading a cluster.
 type flood struct {
 	name    string
 	clients int
-	// once brings some work and waits until its last part is done, so that no backlog outlasts the flood.
+	// once submits one unit of work and waits for its last job, so that no backlog outlasts the
+	// flood.
 	once func(context.Context, *sdk.Client) error
 }
 
 var floods = []flood{
-	{"large tasks", 8, bulks(64, 16<<10)},
-	{"small tasks", 8, bulks(1000, 200)},
-	{"uploads", 8, bulks(1, 500<<10)},
+	{"large tasks", 8, batches(64, 16<<10)},
+	{"small tasks", 8, batches(1000, 200)},
+	{"uploads", 8, batches(1, 500<<10)},
 	{"maps", 4, func(ctx context.Context, c *sdk.Client) error {
 		job, err := mapAndFold.Submit(ctx, c, plan{N: 10_000, Bytes: 20})
 		if err == nil {
@@ -43,11 +44,11 @@ var floods = []flood{
 	}},
 }
 
-func bulks(n, bytes int) func(context.Context, *sdk.Client) error {
+func batches(n, bytes int) func(context.Context, *sdk.Client) error {
 	return func(ctx context.Context, c *sdk.Client) error {
 		items := make([]Item, n)
 		for i := range items {
-			items[i] = noisy(bytes)
+			items[i] = randomItem(bytes)
 		}
 		jobs, err := sdk.SubmitBatch(ctx, c, echo, items)
 		if err == nil {
@@ -57,7 +58,8 @@ func bulks(n, bytes int) func(context.Context, *sdk.Client) error {
 	}
 }
 
-// Flood is the loud namespace of the workload neighbours, clients and worker. When ctx ends it finishes what it has begun.
+// Flood runs the clients and the worker of the noisy neighbor in the neighbours workload. When ctx
+// is done, it finishes the work in progress and returns.
 func Flood(ctx context.Context, name string, addresses []string, certificates string) (err error) {
 	at := slices.IndexFunc(floods, func(f flood) bool { return f.name == name })
 	if at < 0 {
@@ -65,8 +67,8 @@ func Flood(ctx context.Context, name string, addresses []string, certificates st
 	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopPatience, end) })()
-	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: addresses, Namespace: loudNamespace, Certificates: certificates})
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopTimeout, end) })()
+	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: addresses, Namespace: noisyNamespace, Certificates: certificates})
 	if err != nil {
 		return err
 	}
@@ -83,13 +85,14 @@ func Flood(ctx context.Context, name string, addresses []string, certificates st
 	}
 	if err = group.Wait(); life.Err() != nil {
 		return fmt.Errorf("the flood did not finish within %v of being stopped: it runs at the lowest CPU priority, "+
-			"so measure on an idle machine", stopPatience)
+			"so measure on an idle machine", stopTimeout)
 	}
 	return err
 }
 
-// start runs Flood in a process of its own. That stands for the neighbour's machine, so it gets the processors last: no cluster can
-// protect a client from another that takes its processors or fills its heap.
+// start runs Flood in a separate process at the lowest CPU priority. The process stands in for the
+// neighbor's own machine: no cluster can protect a client from another that takes its CPU or fills
+// its heap.
 func (f flood) start(m *machine) (*child.Process, error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -15,10 +15,10 @@ const (
 	openFirstID  = 1_000_000
 )
 
-// latency measures one task at a time from submit to result (closed), and from submit to the end of
-// the handler while tasks come at a steady rate (open).
+// latency measures two latencies: from submit to result with one task at a time (closed loop), and
+// from submit to the end of the handler at a steady rate (open loop).
 func latency(ctx context.Context, m *machine) ([]Value, error) {
-	m.work(ctx)
+	m.startWorker(ctx)
 	var closed []time.Duration
 	for i := range closedRounds {
 		started := time.Now()
@@ -31,7 +31,7 @@ func latency(ctx context.Context, m *machine) ([]Value, error) {
 		}
 		closed = append(closed, time.Since(started))
 	}
-	open, err := m.open(ctx)
+	open, err := m.openLoop(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func latency(ctx context.Context, m *machine) ([]Value, error) {
 	}, nil
 }
 
-func (m *machine) open(ctx context.Context) ([]time.Duration, error) {
+func (m *machine) openLoop(ctx context.Context) ([]time.Duration, error) {
 	group, inner := errgroup.WithContext(ctx)
 	ticker := time.NewTicker(time.Second / openRate)
 	defer ticker.Stop()
@@ -67,7 +67,7 @@ func (m *machine) open(ctx context.Context) ([]time.Duration, error) {
 	}
 	spans := make([]time.Duration, tasks)
 	for i := range spans {
-		end, ok := m.pace.endOf(openFirstID + i)
+		end, ok := m.times.endOf(openFirstID + i)
 		if !ok {
 			return nil, fmt.Errorf("task %d finished without running its handler", i)
 		}

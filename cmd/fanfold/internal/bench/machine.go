@@ -16,28 +16,29 @@ import (
 )
 
 const (
-	startPatience = time.Minute
-	stopPatience  = 20 * time.Second
-	// lookEvery is how exactly the end of a drain is seen.
-	lookEvery = 2 * time.Millisecond
+	startTimeout = time.Minute
+	stopTimeout  = 20 * time.Second
+	// pollEvery is the polling interval, and thus the precision with which the end of a drain is
+	// timed.
+	pollEvery = 2 * time.Millisecond
 )
 
-// machine is a cluster with a client, and with a worker while one is wanted.
+// machine is the system under test: a local cluster, a client, and optionally a worker.
 type machine struct {
 	Config
 	cluster *localcluster.Cluster
 	leader  *localcluster.Node
 	client  *sdk.Client
-	certs   string // of its clients; "": none
-	pace    *pace
+	certs   string // the clients' certificate directory; "" without TLS
+	times   *handlerTimes
 
-	relays   io.Closer       // nil: there are none
-	entrance string          // the only address that clients may use; "": all
-	balancer *netem.Balancer // nil: there is none
+	relays       io.Closer       // the proxies that add Config.RTT, or nil
+	entryAddress string          // the only address that clients may dial; "" allows all
+	balancer     *netem.Balancer // the load balancer for --via http, or nil
 
-	cpuBefore float64
-	drain     context.CancelFunc
-	drained   chan error
+	cpuBefore    float64
+	cancelWorker context.CancelFunc
+	workerDone   chan error
 }
 
 func newMachine(ctx context.Context, config Config, dir string) (*machine, error) {
@@ -46,7 +47,7 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 		return nil, err
 	}
 	cluster.Args = append([]string{"--log", "warn"}, config.NodeArgs...)
-	m := &machine{Config: config, cluster: cluster, pace: newPace()}
+	m := &machine{Config: config, cluster: cluster, times: newHandlerTimes()}
 	if config.RTT > 0 {
 		if m.relays, err = cluster.Delay(config.RTT); err != nil {
 			return nil, err
@@ -57,7 +58,7 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 			return nil, err
 		}
 	}
-	ready, cancel := context.WithTimeout(ctx, startPatience)
+	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := cluster.StartAll(ready); err != nil {
 		return nil, errors.Join(err, m.stop())
@@ -65,7 +66,7 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	if m.leader, err = cluster.AwaitLeader(ready); err != nil {
 		return nil, errors.Join(err, m.stop())
 	}
-	if err := m.chooseEntrance(); err != nil {
+	if err := m.chooseEntryAddress(); err != nil {
 		return nil, errors.Join(err, m.stop())
 	}
 	if m.client, err = m.newClient(""); err != nil {
@@ -75,35 +76,35 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	return m, nil
 }
 
-// work starts the worker, with the common tasks and any more.
-func (m *machine) work(ctx context.Context, more ...sdk.Registrable) {
-	ctx, m.drain = context.WithCancel(ctx)
-	m.drained = make(chan error, 1)
+// startWorker starts the worker with the standard tasks and those in more.
+func (m *machine) startWorker(ctx context.Context, more ...sdk.Registrable) {
+	ctx, m.cancelWorker = context.WithCancel(ctx)
+	m.workerDone = make(chan error, 1)
 	worker := sdk.NewWorker(m.client, sdk.WorkerConfig{Queues: map[string]int{"default": m.Clients}, DrainTimeout: 5 * time.Second})
-	worker.Register(m.pace.tasks()...)
+	worker.Register(m.times.tasks()...)
 	worker.Register(more...)
-	go func() { m.drained <- worker.Run(ctx) }()
+	go func() { m.workerDone <- worker.Run(ctx) }()
 }
 
-// idle stops the worker.
-func (m *machine) idle() error {
-	if m.drain == nil {
+// stopWorker stops the worker, if one is running.
+func (m *machine) stopWorker() error {
+	if m.cancelWorker == nil {
 		return nil
 	}
-	m.drain()
-	m.drain = nil
-	return <-m.drained
+	m.cancelWorker()
+	m.cancelWorker = nil
+	return <-m.workerDone
 }
 
 func (m *machine) stop() error {
-	err := m.idle()
+	err := m.stopWorker()
 	if m.client != nil {
 		_ = m.client.Close()
 	}
 	if m.balancer != nil {
 		_ = m.balancer.Close()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	if m.relays != nil {
 		defer m.relays.Close()
@@ -111,7 +112,7 @@ func (m *machine) stop() error {
 	return errors.Join(err, m.cluster.StopAll(ctx))
 }
 
-// counters are those of the leader.
+// counters returns the leader's counters.
 func (m *machine) counters(ctx context.Context) (*apiv1.Counters, error) {
 	answer, err := m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
 	if err != nil {
@@ -120,9 +121,9 @@ func (m *machine) counters(ctx context.Context) (*apiv1.Counters, error) {
 	return answer.Msg.GetCounters(), nil
 }
 
-// awaitSucceeded waits until the cluster has ended so many jobs in all.
+// awaitSucceeded waits until the cluster's total of succeeded jobs reaches jobs.
 func (m *machine) awaitSucceeded(ctx context.Context, jobs uint64) error {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()
 	last, moved := uint64(0), time.Now()
 	for {
@@ -138,21 +139,21 @@ func (m *machine) awaitSucceeded(ctx context.Context, jobs uint64) error {
 			return nil
 		case done != last:
 			last, moved = done, time.Now()
-		case time.Since(moved) > startPatience:
-			return fmt.Errorf("no progress for %s: %d of %d jobs are done", startPatience, done, jobs)
+		case time.Since(moved) > startTimeout:
+			return fmt.Errorf("no progress for %s: %d of %d jobs are done", startTimeout, done, jobs)
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case err := <-m.drained:
-			m.drain, m.drained = nil, nil
+		case err := <-m.workerDone:
+			m.cancelWorker, m.workerDone = nil, nil
 			return fmt.Errorf("the worker exited: %w", err)
 		case <-ticker.C:
 		}
 	}
 }
 
-// cpu is the processor time of all nodes.
+// cpu returns the total CPU time of the node processes, in seconds.
 func (m *machine) cpu() float64 {
 	sum := 0.0
 	for _, node := range m.cluster.Nodes {

@@ -8,16 +8,16 @@ import (
 
 // mapReduce measures a map and the fold over it.
 func mapReduce(ctx context.Context, m *machine) ([]Value, error) {
-	m.work(ctx)
+	m.startWorker(ctx)
 	var small []time.Duration
 	for range 5 {
-		span, err := m.mapOf(ctx, 1000)
+		span, err := m.timeMap(ctx, 1000)
 		if err != nil {
 			return nil, err
 		}
 		small = append(small, span)
 	}
-	large, err := m.mapOf(ctx, 10_000)
+	large, err := m.timeMap(ctx, 10_000)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func mapReduce(ctx context.Context, m *machine) ([]Value, error) {
 	}, nil
 }
 
-func (m *machine) mapOf(ctx context.Context, n int) (time.Duration, error) {
+func (m *machine) timeMap(ctx context.Context, n int) (time.Duration, error) {
 	started := time.Now()
 	job, err := mapAndFold.Submit(ctx, m.client, plan{N: n, Bytes: m.Payload})
 	if err != nil {

@@ -9,11 +9,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// meterEvery is how often a meter looks at the sizes of the nodes.
+// meterEvery is how often a meter samples the nodes' memory.
 const meterEvery = 100 * time.Millisecond
 
-// meter watches the nodes while a point is measured: their largest sizes, and log and processor time for
-// each task that ends.
+// meter measures the nodes' resource usage during a point: peak memory, and log bytes and CPU time
+// per completed task.
 type meter struct {
 	m         *machine
 	before    *apiv1.ClusterStatusResponse
@@ -48,7 +48,7 @@ func (t *meter) watch(ctx context.Context) {
 	}
 }
 
-// read ends the meter and adds what it has seen.
+// read stops the meter and adds its measurements to values.
 func (t *meter) read(ctx context.Context, values Values) error {
 	t.stop()
 	<-t.done
@@ -72,7 +72,7 @@ func (t *meter) read(ctx context.Context, values Values) error {
 	return nil
 }
 
-// status is that of the node that led when the machine was made.
+// status returns the cluster status as m.leader reports it.
 func (m *machine) status(ctx context.Context) (*apiv1.ClusterStatusResponse, error) {
 	answer, err := m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
 	if err != nil {

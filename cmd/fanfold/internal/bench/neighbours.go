@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	calmRate = 100 // tasks per second
-	// neighbourRounds is how often alone and beside take turns: a machine's own noise comes and goes, and has to meet both alike.
+	quietRate = 100 // tasks per second
+	// neighbourRounds is how many times the measurements with and without a flood alternate, so
+	// that the machine's background noise affects both equally.
 	neighbourRounds = 5
 )
 
-// tenant is a namespace with a client and a worker of its own.
+// tenant is a namespace with its own client and worker.
 type tenant struct {
 	client *sdk.Client
 	stop   context.CancelFunc
@@ -29,7 +30,7 @@ func newTenant(ctx context.Context, client *sdk.Client, slots int) *tenant {
 	t := &tenant{client: client, ended: make(chan error, 1)}
 	ctx, t.stop = context.WithCancel(ctx)
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": slots}, DrainTimeout: 5 * time.Second})
-	worker.Register(echo, spec, each, sum)
+	worker.Register(echo, planTask, mapTask, reduceTask)
 	go func() { t.ended <- worker.Run(ctx) }()
 	return t
 }
@@ -39,7 +40,8 @@ func (t *tenant) end() error {
 	return errors.Join(<-t.ended, t.client.Close())
 }
 
-// rounds are the quantiles of several rounds. Their median counts: one stall of a disk is all of a round's p99.
+// rounds holds the latency quantiles of several rounds. Their median is reported, because a single
+// disk stall determines a round's p99.
 type rounds struct{ p50, p99 []float64 }
 
 func (r *rounds) add(spans []time.Duration) {
@@ -50,7 +52,8 @@ func (r *rounds) values(name string) []Value {
 	return []Value{{name + " p50", middle(r.p50), "ms"}, {name + " p99", middle(r.p99), "ms"}, {name + " p99, worst round", slices.Max(r.p99), "ms"}}
 }
 
-// neighbours measures one namespace, from when a task is due to its result: alone, and beside each flood, from the flood's start on.
+// neighbours measures the latency in a quiet namespace, first alone and then from the start of each
+// flood. Latency runs from a task's intended send time to its result.
 func neighbours(ctx context.Context, m *machine) (_ []Value, err error) {
 	client, err := m.newClient("calm")
 	if err != nil {
@@ -62,13 +65,14 @@ func neighbours(ctx context.Context, m *machine) (_ []Value, err error) {
 	beside, done := make([]rounds, len(floods)), make([]int, len(floods))
 	for round := range neighbourRounds {
 		m.Note("round %d of %d", round+1, neighbourRounds)
-		spans, err := calm.paced(ctx, m, calmRate, m.Span*3/2)
+		spans, err := calm.paced(ctx, m, quietRate, m.Span*3/2)
 		if err != nil {
 			return nil, err
 		}
-		alone.add(spans[len(spans)/3:]) // what the last flood has left to the disks is not of "alone"
+		// Skip the first third, in which the disks may still be busy from the previous flood.
+		alone.add(spans[len(spans)/3:])
 		for i, f := range floods {
-			spans, tasks, err := calm.beside(ctx, m, f)
+			spans, tasks, err := calm.duringFlood(ctx, m, f)
 			if err != nil {
 				return nil, err
 			}
@@ -84,8 +88,9 @@ func neighbours(ctx context.Context, m *machine) (_ []Value, err error) {
 	return values, nil
 }
 
-// beside measures t during a flood, counts the tasks that the flood got done meanwhile, and returns when nothing of it is left.
-func (t *tenant) beside(ctx context.Context, m *machine, f flood) (spans []time.Duration, tasks int, err error) {
+// duringFlood returns t's latencies during a flood, and how many tasks the flood completed in that
+// time. It returns after the flood has finished all of its work.
+func (t *tenant) duringFlood(ctx context.Context, m *machine, f flood) (spans []time.Duration, tasks int, err error) {
 	before, err := m.counters(ctx)
 	if err != nil {
 		return nil, 0, err
@@ -99,14 +104,14 @@ func (t *tenant) beside(ctx context.Context, m *machine, f flood) (spans []time.
 			err = fmt.Errorf("the flood of %s did not finish its work", f.name)
 		}
 	}()
-	if spans, err = t.paced(ctx, m, calmRate, m.Span); err != nil {
+	if spans, err = t.paced(ctx, m, quietRate, m.Span); err != nil {
 		return nil, 0, err
 	}
 	after, err := m.counters(ctx)
 	return spans, int(after.GetCompletions()-before.GetCompletions()) - len(spans), err
 }
 
-// paced has small tasks come at a steady rate, and returns how long each took from when it was due.
+// paced submits tasks at a steady rate, and returns each one's latency from its intended send time.
 func (t *tenant) paced(ctx context.Context, m *machine, perSecond int, span time.Duration) ([]time.Duration, error) {
 	spans := make([]time.Duration, int(span.Seconds()*float64(perSecond)))
 	group, inner := errgroup.WithContext(ctx)
@@ -117,7 +122,7 @@ func (t *tenant) paced(ctx context.Context, m *machine, perSecond int, span time
 			break
 		}
 		group.Go(func() error {
-			job, err := echo.Submit(inner, t.client, noisy(m.Payload))
+			job, err := echo.Submit(inner, t.client, randomItem(m.Payload))
 			if err == nil {
 				_, err = job.Await(inner)
 			}

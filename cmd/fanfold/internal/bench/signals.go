@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// queuedSignals is how many signals wait before the job's worker starts: all that a job buffers.
+	// queuedSignals is how many signals are sent before the worker starts. It fills the job's
+	// buffer.
 	queuedSignals = 1000
 	// liveSignals is how many more are sent while it runs.
 	liveSignals = 3000
@@ -27,7 +28,8 @@ type counted struct {
 	More  bool `json:"more"`
 }
 
-// counter handles one signal per run, and calls handled with the count so far.
+// counter returns a workflow that handles one signal per run, and calls handled with the count so
+// far.
 func counter(handled func(count int)) *sdk.Workflow[counted, counted] {
 	count := sdk.NewTask("bench.count", func(_ context.Context, in sdk.Pair[counted, sdk.Received[Item]]) (counted, error) {
 		n := in.First.Count + 1
@@ -47,7 +49,7 @@ func signals(ctx context.Context, m *machine) ([]Value, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
 	began, drained := make(chan time.Time, 1), make(chan time.Time, 1)
-	room := make(chan struct{}, queuedSignals) // one for each signal in the job's buffer
+	room := make(chan struct{}, queuedSignals) // a semaphore with one token per buffered signal
 	workflow := counter(func(count int) {
 		select {
 		case <-room:
@@ -64,7 +66,7 @@ func signals(ctx context.Context, m *machine) ([]Value, error) {
 	if err := m.sendSignals(ctx, job.ID(), queuedSignals, room); err != nil {
 		return nil, err
 	}
-	m.work(ctx, workflow)
+	m.startWorker(ctx, workflow)
 	var first, live time.Time
 	select {
 	case live = <-drained:

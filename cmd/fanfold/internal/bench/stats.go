@@ -17,16 +17,16 @@ func quantile(spans []time.Duration, q float64) float64 {
 	return milliseconds(spans[min(int(q*float64(len(spans))), len(spans)-1)])
 }
 
-// middle is the median.
+// median returns the middle value, or the upper of the two middle ones.
 func middle(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// rate is how many per second.
+// rate returns n per second.
 func rate(n int, span time.Duration) float64 { return float64(n) / span.Seconds() }
 
-// fsyncTime is the median time of a small write and its fsync in a folder, in milliseconds: the condition
-// that explains most of the other figures.
+// fsyncTime returns the median time of a 4 KiB write and fsync in dir, in milliseconds. This
+// latency explains most of the other results.
 func fsyncTime(dir string) (float64, error) {
 	path := filepath.Join(dir, "fsync-probe")
 	file, err := os.Create(path)

@@ -10,10 +10,10 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// bulk is how many tasks a batch has.
-const bulk = 1000
+// batchSize is the number of tasks in a batch.
+const batchSize = 1000
 
-// submit measures how fast tasks are taken in while nobody works.
+// submit measures how fast the cluster accepts tasks while no worker runs.
 func submit(ctx context.Context, m *machine) ([]Value, error) {
 	started := time.Now()
 	var submitted atomic.Int64
@@ -37,10 +37,10 @@ func submit(ctx context.Context, m *machine) ([]Value, error) {
 	started = time.Now()
 	n := 0
 	for time.Since(started) < m.Span/2 {
-		if err := preload(ctx, m, n, bulk); err != nil {
+		if err := preload(ctx, m, n, batchSize); err != nil {
 			return nil, err
 		}
-		n += bulk
+		n += batchSize
 	}
 	return []Value{
 		{"single submits", singles, "tasks/s"},
@@ -48,15 +48,15 @@ func submit(ctx context.Context, m *machine) ([]Value, error) {
 	}, nil
 }
 
-// preload submits n tasks, in bulks.
+// preload submits n noop tasks in batches, with IDs that start at first.
 func preload(ctx context.Context, m *machine, first, n int) error {
 	return preloadOf(ctx, m, noop, first, n)
 }
 
-// preloadOf is preload of a variant of the task.
+// preloadOf is like preload, with a given task and submit options.
 func preloadOf(ctx context.Context, m *machine, task *sdk.Task[Item, Done], first, n int, opts ...sdk.SubmitOption) error {
-	for at := 0; at < n; at += bulk {
-		items := make([]Item, min(bulk, n-at))
+	for at := 0; at < n; at += batchSize {
+		items := make([]Item, min(batchSize, n-at))
 		for i := range items {
 			items[i] = padded(Item{ID: first + at + i}, m.Payload)
 		}

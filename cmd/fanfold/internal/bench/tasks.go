@@ -18,7 +18,7 @@ type Item struct {
 	Pad   string `json:"pad,omitempty"`
 }
 
-// padded fills an item up to a number of bytes of JSON.
+// padded pads an item so that its JSON has the given size.
 func padded(item Item, bytes int) Item {
 	item.Pad = ""
 	empty, err := json.Marshal(item)
@@ -36,15 +36,15 @@ type Done struct {
 	ID int `json:"id"`
 }
 
-// chainSteps is how long the chains are.
+// chainSteps is the number of steps in a chain.
 const chainSteps = 10
 
 var (
-	noop = sdk.Declare[Item, Done]("bench.noop")
-	step = sdk.Declare[Item, Item]("bench.step")
-	spec = sdk.NewTask("bench.plan", func(_ context.Context, p plan) ([]Item, error) { return p.items(), nil })
-	each = sdk.NewTask("bench.map", func(_ context.Context, item Item) (int, error) { return 1, nil })
-	sum  = sdk.NewTask("bench.reduce", func(_ context.Context, counts []int) (int, error) {
+	noop       = sdk.Declare[Item, Done]("bench.noop")
+	step       = sdk.Declare[Item, Item]("bench.step")
+	planTask   = sdk.NewTask("bench.plan", func(_ context.Context, p plan) ([]Item, error) { return p.items(), nil })
+	mapTask    = sdk.NewTask("bench.map", func(_ context.Context, item Item) (int, error) { return 1, nil })
+	reduceTask = sdk.NewTask("bench.reduce", func(_ context.Context, counts []int) (int, error) {
 		total := 0
 		for _, n := range counts {
 			total += n
@@ -59,11 +59,11 @@ var (
 		return item
 	})
 	mapAndFold = sdk.NewWorkflow("bench.mapreduce", func(p sdk.Ref[plan]) sdk.Ref[int] {
-		return sdk.Fold(sdk.Each(sdk.Then(p, spec), each), sum, sdk.FanIn(1000))
+		return sdk.Fold(sdk.Each(sdk.Then(p, planTask), mapTask), reduceTask, sdk.FanIn(1000))
 	})
 )
 
-// plan is the input of the map: how many items of how many bytes.
+// plan is the input of the map workflow: the number of items and the size of each.
 type plan struct{ N, Bytes int }
 
 func (p plan) items() []Item {
@@ -74,18 +74,20 @@ func (p plan) items() []Item {
 	return items
 }
 
-// pace remembers when handlers ended. It is made for each workload.
-type pace struct {
+// handlerTimes records when handlers finish. Each workload has its own.
+type handlerTimes struct {
 	mu    sync.Mutex
-	ended map[int]time.Time // by Item.ID of noop
-	last  map[int]time.Time // by Item.Chain: the end of its last step
-	steps []time.Duration   // from the end of one step's handler to that of the next
+	ended map[int]time.Time // finish time of noop, by Item.ID
+	last  map[int]time.Time // finish time of the latest step, by Item.Chain
+	steps []time.Duration   // intervals between consecutive steps of a chain
 }
 
-func newPace() *pace { return &pace{ended: make(map[int]time.Time), last: make(map[int]time.Time)} }
+func newHandlerTimes() *handlerTimes {
+	return &handlerTimes{ended: make(map[int]time.Time), last: make(map[int]time.Time)}
+}
 
-// tasks are what the worker runs.
-func (p *pace) tasks() []sdk.Registrable {
+// tasks returns the worker's standard tasks. The noop and step handlers record their times in p.
+func (p *handlerTimes) tasks() []sdk.Registrable {
 	return []sdk.Registrable{
 		noop.Bind(func(_ context.Context, item Item) (Done, error) {
 			p.mu.Lock()
@@ -104,12 +106,12 @@ func (p *pace) tasks() []sdk.Registrable {
 			item.Step++
 			return item, nil
 		}),
-		spec, each, sum,
+		planTask, mapTask, reduceTask,
 	}
 }
 
-// takeSteps returns the spans between steps and forgets them.
-func (p *pace) takeSteps() []time.Duration {
+// takeSteps returns the intervals between steps, and clears them.
+func (p *handlerTimes) takeSteps() []time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	steps := p.steps
@@ -117,8 +119,8 @@ func (p *pace) takeSteps() []time.Duration {
 	return steps
 }
 
-// endOf is when the handler of an item ended.
-func (p *pace) endOf(id int) (time.Time, bool) {
+// endOf returns when the noop handler finished for an item.
+func (p *handlerTimes) endOf(id int) (time.Time, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at, ok := p.ended[id]

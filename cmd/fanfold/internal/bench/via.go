@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// chooseEntrance picks the only address that clients may use, if Via asks for one.
-func (m *machine) chooseEntrance() (err error) {
+// chooseEntryAddress selects the only address that clients may dial, if Via is set.
+func (m *machine) chooseEntryAddress() (err error) {
 	all := m.cluster.Addresses()
 	switch m.Via {
 	case "":
@@ -21,13 +21,13 @@ func (m *machine) chooseEntrance() (err error) {
 		if i < 0 {
 			return errors.New("--via follower needs --nodes 3")
 		}
-		m.entrance = all[i]
+		m.entryAddress = all[i]
 	case "http":
 		if m.TLS {
 			return errors.New("--via http cannot be combined with --secure")
 		}
 		if m.balancer, err = netem.NewBalancer(all, nil); err == nil {
-			m.entrance = m.balancer.Address
+			m.entryAddress = m.balancer.Address
 		}
 	default:
 		return fmt.Errorf("--via is %q: use follower or http", m.Via)
@@ -37,10 +37,10 @@ func (m *machine) chooseEntrance() (err error) {
 
 func (m *machine) newClient(namespace string) (*sdk.Client, error) {
 	config := sdk.ClientConfig{Addresses: m.cluster.Addresses(), Namespace: namespace, Certificates: m.certs}
-	if m.entrance != "" {
-		config.Addresses = []string{m.entrance}
+	if m.entryAddress != "" {
+		config.Addresses = []string{m.entryAddress}
 		config.Dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
-			if address != m.entrance {
+			if address != m.entryAddress {
 				return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("only one address is reachable")}
 			}
 			return new(net.Dialer).DialContext(ctx, network, address)

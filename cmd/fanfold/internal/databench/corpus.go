@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// textFiles lists the source texts below a folder, in order.
+// textFiles returns the sorted paths of the .go and .txt files under root, omitting hidden ones.
 func textFiles(root string) (paths []string, err error) {
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() && (strings.HasSuffix(path, ".go") || strings.HasSuffix(path, ".txt")) && !strings.Contains(path, "/.") {
@@ -20,14 +20,15 @@ func textFiles(root string) (paths []string, err error) {
 		}
 		return err
 	})
-	slices.Sort(paths) // WalkDir has a/b.go behind a/b/c.go
+	slices.Sort(paths) // WalkDir visits a/b/c.go before a/b.go
 	if err == nil && len(paths) == 0 {
 		err = fmt.Errorf("%s contains no .go or .txt files: choose another directory with --text", root)
 	}
 	return paths, err
 }
 
-// writeText writes real texts one after the other, and again from the beginning, until there are so many bytes.
+// writeText concatenates the files in texts, repeating them as needed, into a file of about size
+// bytes.
 func writeText(dir string, texts []string, size int64) (path string, err error) {
 	path = filepath.Join(dir, "text.txt")
 	return path, write(path, func(to *bufio.Writer) error {
@@ -57,10 +58,10 @@ func writeText(dir string, texts []string, size int64) (path string, err error) 
 	})
 }
 
-// smallFiles is how many files writeFiles makes.
+// smallFiles is the number of files in the "files" workload.
 const smallFiles = 100_000
 
-// writeFiles cuts a text into many small files, at line ends.
+// writeFiles splits the file text into about count files, at line boundaries.
 func writeFiles(dir, text string, count int) (paths []string, err error) {
 	from, err := os.Open(text)
 	if err != nil {
@@ -101,8 +102,8 @@ func writeFiles(dir, text string, count int) (paths []string, err error) {
 	return paths, nil
 }
 
-// writeRecords writes lines of 100 bytes that begin with ten random letters, as sort benchmarks have them. Of a skewed file every
-// second line begins with the same.
+// writeRecords writes 100-byte lines that start with a random ten-character key, as in standard
+// sort benchmarks. If skewed is set, every other line has the same key.
 func writeRecords(dir, name string, size int64, skewed bool) (path string, err error) {
 	path = filepath.Join(dir, name+".txt")
 	random := rand.New(rand.NewPCG(1, uint64(size)))

@@ -1,5 +1,6 @@
-// Package databench measures map-reduce over data beside programs that do the same without a cluster, on the same files, in
-// turn, and compares the answers whole.
+// Package databench implements `fanfold bench data`. Each workload runs a single-machine baseline
+// and then the equivalent Fanfold map-reduce on the same files, times both, and checks that their
+// outputs are equal byte for byte.
 package databench
 
 import (
@@ -24,69 +25,70 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// Config says what to measure.
+// Config selects the workloads and configures the cluster.
 type Config struct {
-	Workloads  []string // of Workloads
+	Workloads  []string // a subset of Workloads()
 	Nodes      int
-	Port       int // the first of the nodes; 0: any free ones
-	Workers    int // processes, of one slot each
+	Port       int // the first node's port; 0 picks free ports
+	Workers    int // number of worker processes, each with one slot
 	Rounds     int
-	Bytes      int64    // of the texts and of the records
-	Again      int      // how often the words of the text are read, under as many names: more data than the disk has room for
-	Text       string   // folder of real texts
-	Dir        string   // for everything that is written
-	WorkerArgs []string // the command line of a worker, before its address
-	Kill       string   // "", leader, worker or both: what is killed when half of the map is done
+	Bytes      int64    // size of each generated input
+	Again      int      // hard links to the text that "words" reads; lets input exceed the disk
+	Text       string   // directory of real text files
+	Dir        string   // directory for all files that the benchmark writes
+	WorkerArgs []string // a worker's arguments, without --address
+	Kill       string   // what to kill halfway through the map: "", leader, worker or both
 	Note       func(format string, args ...any)
 }
 
-// Result is one workload in one round.
+// Result holds the measurements of one workload in one round.
 type Result struct {
 	Workload   string  `json:"workload"`
 	Bytes      int64   `json:"bytes"`
 	Plain      float64 `json:"plain_s"`
 	Fanfold    float64 `json:"fanfold_s"`
 	PlainCPU   float64 `json:"plain_cpu_s"`
-	FanfoldCPU float64 `json:"fanfold_cpu_s"` // of workers, nodes and the client
+	FanfoldCPU float64 `json:"fanfold_cpu_s"` // workers, nodes and the client together
 	Ratio      float64 `json:"ratio"`
-	Read       float64 `json:"read_s"` // all rows afterwards, by one reader, with the comparison
+	Read       float64 `json:"read_s"` // time for one reader to read and compare all rows
 	Rows       int64   `json:"rows"`
-	NodeRSS    int64   `json:"node_rss_bytes"`     // the largest so far; -1: not known
-	WorkerRSS  int64   `json:"worker_rss_bytes"`   // the same
-	Written    int64   `json:"node_written_bytes"` // what the job has added to the first node's folder
+	NodeRSS    int64   `json:"node_rss_bytes"`     // peak of the largest node so far; 0 if unknown
+	WorkerRSS  int64   `json:"worker_rss_bytes"`   // likewise for workers
+	Written    int64   `json:"node_written_bytes"` // growth of the first node's data directory during the job
 }
 
-// workload is a program, its baseline, and their input.
+// workload consists of an input, a baseline, and the Fanfold job that is compared with it.
 type workload struct {
-	name  string
-	input func(*machine) (paths []string, bytes int64, err error)
-	plain func(ctx context.Context, paths []string, out string) error
-	run   func(ctx context.Context, m *machine, paths []string) (answer, error)
+	name     string
+	input    func(*machine) (paths []string, bytes int64, err error)
+	baseline func(ctx context.Context, paths []string, out string) error
+	run      func(ctx context.Context, m *machine, paths []string) (jobOutput, error)
 }
 
-// answer writes the rows of a result as the baseline does.
-type answer struct {
+// jobOutput is the result of a Fanfold job. lines writes its rows in the baseline's format, and
+// remove deletes it.
+type jobOutput struct {
 	stored data.Stored
 	lines  func(ctx context.Context, to *bufio.Writer) error
 	remove func(ctx context.Context) error
 }
 
 var workloads = []workload{
-	{"words", (*machine).texts, plainWords, func(ctx context.Context, m *machine, paths []string) (answer, error) {
+	{"words", (*machine).texts, plainWords, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
 		t, err := await(ctx, m, words.Workflow, data.Lines(filepath.Dir(paths[0])))
 		return wordLines(t), err
 	}},
-	{"sort", (*machine).records, plainSort, func(ctx context.Context, m *machine, paths []string) (answer, error) {
+	{"sort", (*machine).records, plainSort, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
 		t, err := await(ctx, m, sorted.Workflow, data.Lines(paths[0]))
 		return recordLines(t), err
 	}},
-	{"files", (*machine).files, plainWords, func(ctx context.Context, m *machine, _ []string) (answer, error) {
+	{"files", (*machine).files, plainWords, func(ctx context.Context, m *machine, _ []string) (jobOutput, error) {
 		t, err := await(ctx, m, words.Workflow, data.Lines(filepath.Join(m.Dir, "files")))
 		return wordLines(t), err
 	}},
 	{"groups", (*machine).records, plainGroups, groupsOf},
 	{"skew", (*machine).skewed, plainGroups, groupsOf},
-	{"index", (*machine).tree, plainIndex, func(ctx context.Context, m *machine, _ []string) (answer, error) {
+	{"index", (*machine).tree, plainIndex, func(ctx context.Context, m *machine, _ []string) (jobOutput, error) {
 		t, err := await(ctx, m, index.Workflow, data.Files(m.Text+"/**/*.go").And(data.Files(m.Text+"/**/*.txt")))
 		return indexLines(t), err
 	}},
@@ -97,25 +99,25 @@ var workloads = []workload{
 	streamed("stream-join", (*machine).sales, streamJoin),
 }
 
-func groupsOf(ctx context.Context, m *machine, paths []string) (answer, error) {
+func groupsOf(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
 	t, err := await(ctx, m, groups.Workflow, data.Lines(paths[0]))
 	return wordLines(t), err
 }
 
-func wordLines(t data.Table[string, int]) answer {
-	return answerOf(t, func(to *bufio.Writer, r data.Row[string, int]) {
+func wordLines(t data.Table[string, int]) jobOutput {
+	return outputOf(t, func(to *bufio.Writer, r data.Row[string, int]) {
 		_, _ = to.WriteString(r.Key)
 		_ = to.WriteByte('\t')
 		_, _ = to.WriteString(strconv.Itoa(r.Value))
 	})
 }
 
-func recordLines(t data.Table[string, struct{}]) answer {
-	return answerOf(t, func(to *bufio.Writer, r data.Row[string, struct{}]) { _, _ = to.WriteString(r.Key) })
+func recordLines(t data.Table[string, struct{}]) jobOutput {
+	return outputOf(t, func(to *bufio.Writer, r data.Row[string, struct{}]) { _, _ = to.WriteString(r.Key) })
 }
 
-func indexLines(t data.Table[string, []string]) answer {
-	return answerOf(t, func(to *bufio.Writer, r data.Row[string, []string]) {
+func indexLines(t data.Table[string, []string]) jobOutput {
+	return outputOf(t, func(to *bufio.Writer, r data.Row[string, []string]) {
 		slices.Sort(r.Value)
 		_, _ = to.WriteString(r.Key)
 		for _, path := range r.Value {
@@ -125,7 +127,7 @@ func indexLines(t data.Table[string, []string]) answer {
 	})
 }
 
-// Workloads are the names of all.
+// Workloads returns the names of all workloads.
 func Workloads() (names []string) {
 	for _, w := range workloads {
 		names = append(names, w.name)
@@ -144,8 +146,8 @@ func await[In, Out any](ctx context.Context, m *machine, w *sdk.Workflow[In, Out
 	return out, errors.Join(err, <-killed)
 }
 
-func answerOf[V any](t data.Table[string, V], line func(*bufio.Writer, data.Row[string, V])) answer {
-	return answer{t.Stored, func(ctx context.Context, to *bufio.Writer) error {
+func outputOf[V any](t data.Table[string, V], line func(*bufio.Writer, data.Row[string, V])) jobOutput {
+	return jobOutput{t.Stored, func(ctx context.Context, to *bufio.Writer) error {
 		for row, err := range t.All(ctx) {
 			if err != nil {
 				return err
@@ -157,15 +159,15 @@ func answerOf[V any](t data.Table[string, V], line func(*bufio.Writer, data.Row[
 	}, t.Remove}
 }
 
-// machine is the cluster with its workers, and the inputs as far as they are made.
+// machine is the system under test, a local cluster with workers, and the inputs generated so far.
 type machine struct {
 	Config
-	cluster *localcluster.Cluster
-	workers []*child.Process
-	client  *sdk.Client
-	made    map[string]string
-	small   []string
-	ready   bool // the first job has ended
+	cluster    *localcluster.Cluster
+	workers    []*child.Process
+	client     *sdk.Client
+	generated  map[string]string
+	smallPaths []string
+	ready      bool // the warm-up job has finished
 }
 
 func (m *machine) text() ([]string, int64, error) {
@@ -178,7 +180,7 @@ func (m *machine) text() ([]string, int64, error) {
 	})
 }
 
-// texts are as many names of the text as it is to be read.
+// texts returns m.Again hard links to the text, and their total size.
 func (m *machine) texts() (paths []string, size int64, err error) {
 	text, size, err := m.text()
 	if err != nil {
@@ -208,21 +210,22 @@ func (m *machine) skewed() ([]string, int64, error) {
 
 func (m *machine) files() ([]string, int64, error) {
 	text, size, err := m.text()
-	if err == nil && m.small == nil {
-		m.small, err = writeFiles(m.Dir, text[0], smallFiles)
+	if err == nil && m.smallPaths == nil {
+		m.smallPaths, err = writeFiles(m.Dir, text[0], smallFiles)
 	}
-	return m.small, size, err
+	return m.smallPaths, size, err
 }
 
+// file returns the generated input with the given name. It calls generate on first use.
 func (m *machine) file(name string, make func() (string, error)) ([]string, int64, error) {
-	if m.made[name] == "" {
+	if m.generated[name] == "" {
 		path, err := make()
 		if err != nil {
 			return nil, 0, err
 		}
-		m.made[name] = path
+		m.generated[name] = path
 	}
-	return []string{m.made[name]}, m.Bytes, nil
+	return []string{m.generated[name]}, m.Bytes, nil
 }
 
 func (m *machine) tree() (paths []string, size int64, err error) {
@@ -239,9 +242,9 @@ func (m *machine) tree() (paths []string, size int64, err error) {
 	return paths, size, nil
 }
 
-// Run measures. The results that it has go with an error.
+// Run runs the configured workloads. After an error, it also returns the results so far.
 func Run(ctx context.Context, config Config) (results []Result, err error) {
-	m := &machine{Config: config, made: map[string]string{}}
+	m := &machine{Config: config, generated: map[string]string{}}
 	defer func() { err = errors.Join(err, m.stop()) }()
 	if err := m.start(ctx); err != nil {
 		return nil, err
@@ -281,7 +284,7 @@ func (m *machine) start(ctx context.Context) (err error) {
 	if m.client, err = sdk.NewClient(sdk.ClientConfig{Addresses: m.cluster.Addresses()}); err != nil {
 		return err
 	}
-	if err := os.Setenv(data.AddressVariable, filepath.Join(m.Dir, "store")); err != nil { // for the workers
+	if err := os.Setenv(data.AddressVariable, filepath.Join(m.Dir, "store")); err != nil { // the workers inherit it
 		return err
 	}
 	m.workers = make([]*child.Process, m.Workers)
@@ -330,11 +333,11 @@ func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error
 		pids = append(pids, n.Process.PID())
 	}
 	started, used := time.Now(), cpu(pids...)
-	if err := w.plain(ctx, paths, want); err != nil {
+	if err := w.baseline(ctx, paths, want); err != nil {
 		return r, err
 	}
 	r.Plain, r.PlainCPU = time.Since(started).Seconds(), cpu(pids...)-used
-	runtime.GC() // what the baseline has left is not to run beside the workers
+	runtime.GC() // so that collecting the baseline's garbage does not compete with the workers
 	before := folderSize(m.cluster.Nodes[0].Data)
 	started, used = time.Now(), cpu(pids...)
 	got, err := w.run(ctx, m, paths)
@@ -342,7 +345,7 @@ func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error
 		return r, err
 	}
 	r.Fanfold, r.FanfoldCPU = time.Since(started).Seconds(), cpu(pids...)-used
-	if err := m.revive(ctx); err != nil {
+	if err := m.restartKilled(ctx); err != nil {
 		return r, err
 	}
 	r.Ratio = r.Fanfold / r.Plain
@@ -363,8 +366,8 @@ func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error
 	return r, errors.Join(got.remove(ctx), os.Remove(want))
 }
 
-// compare reads both answers to their ends.
-func compare(ctx context.Context, want string, got answer) error {
+// compare checks that the job's output equals the baseline's file want, byte for byte.
+func compare(ctx context.Context, want string, got jobOutput) error {
 	file, err := os.Open(want)
 	if err != nil {
 		return err
@@ -380,6 +383,7 @@ func compare(ctx context.Context, want string, got answer) error {
 	return nil
 }
 
+// comparer is a writer that fails at the first byte that differs from want.
 type comparer struct {
 	want *bufio.Reader
 	at   int64

@@ -39,7 +39,7 @@ func TestPrograms_AnswerAsTheBaselinesDo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	check := func(name string, plain func(context.Context, []string, string) error, paths []string, got answer) {
+	check := func(name string, plain func(context.Context, []string, string) error, paths []string, got jobOutput) {
 		t.Helper()
 		want := filepath.Join(t.TempDir(), name)
 		if err := plain(t.Context(), paths, want); err != nil {

@@ -6,7 +6,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// killAtHalf kills a process with SIGKILL when half of a job's map is done.
+// killAtHalf sends SIGKILL to the processes that m.Kill selects once half of the job's map tasks
+// are done.
 func (m *machine) killAtHalf(ctx context.Context, job string) error {
 	if m.Kill == "" || !m.ready {
 		return nil
@@ -38,8 +39,8 @@ func (m *machine) killAtHalf(ctx context.Context, job string) error {
 	return nil
 }
 
-// revive starts again what was killed.
-func (m *machine) revive(ctx context.Context) error {
+// restartKilled restarts the workers and nodes that were killed, and waits for a leader.
+func (m *machine) restartKilled(ctx context.Context) error {
 	for i, p := range m.workers {
 		if !p.Running() {
 			if err := m.startWorker(i); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// order has three of the seven columns of the input.
+// order holds the three of the input's seven columns that the job uses.
 type order struct {
 	Customer string `json:"customer"`
 	Quantity int64  `json:"quantity"`
@@ -43,7 +43,7 @@ const (
 	ordersPerGiB = 5_000_000
 )
 
-// ordersIn is the workload for the extension of a format.
+// ordersIn returns the revenue workload for the file format with the given extension.
 func ordersIn(extension string, source func(pattern string) data.Source[order]) workload {
 	input := func(m *machine) ([]string, int64, error) {
 		paths, _, err := m.file(extension, func() (string, error) {
@@ -59,9 +59,9 @@ func ordersIn(extension string, source func(pattern string) data.Source[order]) 
 		}
 		return paths, info.Size(), nil
 	}
-	return workload{extension, input, duckRevenue, func(ctx context.Context, m *machine, paths []string) (answer, error) {
+	return workload{extension, input, duckRevenue, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
 		t, err := await(ctx, m, revenue.Workflow, source(paths[0]))
-		return answerOf(t, func(to *bufio.Writer, r data.Row[string, sales]) {
+		return outputOf(t, func(to *bufio.Writer, r data.Row[string, sales]) {
 			fmt.Fprintf(to, "%s,%d,%d", r.Key, r.Value.Orders, r.Value.Cents)
 		}), err
 	}}
@@ -86,7 +86,7 @@ func writeOrders(path string, n int64) error {
 	return errors.Join(to.Flush(), file.Close())
 }
 
-// errNoDuckDB makes Run pass over a workload.
+// errNoDuckDB makes Run skip a workload.
 var errNoDuckDB = errors.New("its baseline needs the duckdb command in PATH")
 
 func duckRevenue(ctx context.Context, paths []string, out string) error {

@@ -19,8 +19,8 @@ import (
 	"unsafe"
 )
 
-// The baselines: what somebody writes who has one machine and needs nothing to survive. Each uses all processors and writes
-// its answer as sorted lines.
+// The baselines are what a programmer would write for one machine, without fault tolerance. Each
+// uses all CPUs and writes its result as sorted lines.
 
 // plainWords counts the words of files.
 func plainWords(_ context.Context, paths []string, out string) error {
@@ -31,7 +31,7 @@ func plainWords(_ context.Context, paths []string, out string) error {
 	})
 }
 
-// plainGroups adds up the sizes of the lines that begin with the same letters.
+// plainGroups sums the lengths of the lines that share their first groupKey bytes.
 func plainGroups(_ context.Context, paths []string, out string) error {
 	return plainCounts(paths, out, func(counts map[string]int, text string) {
 		for line := range strings.Lines(text) {
@@ -41,7 +41,8 @@ func plainGroups(_ context.Context, paths []string, out string) error {
 	})
 }
 
-// plainCounts goes over files: each goroutine has a map of its own for the pieces that it takes.
+// plainCounts calls count on pieces of the files in parallel, with one map per goroutine, and
+// writes the merged counts to out.
 func plainCounts(paths []string, out string, count func(counts map[string]int, text string)) error {
 	type piece struct {
 		path     string
@@ -88,14 +89,14 @@ func plainCounts(paths []string, out string, count func(counts map[string]int, t
 	})
 }
 
-// readLines reads the lines that begin in a range.
+// readLines returns the lines that start in the byte range [from, to) of a file.
 func readLines(path string, from, to int64) (string, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer file.Close()
-	const beyond = 1 << 20 // for the last line
+	const beyond = 1 << 20 // extra bytes to read, to complete the last line
 	info, err := file.Stat()
 	if err != nil {
 		return "", err
@@ -107,7 +108,7 @@ func readLines(path string, from, to int64) (string, error) {
 	}
 	buf = buf[:n]
 	end := int(min(to-from, int64(n)))
-	if line := bytes.IndexByte(buf[end-1:], '\n'); line >= 0 { // from the last byte, which may end a line
+	if line := bytes.IndexByte(buf[end-1:], '\n'); line >= 0 { // the range's last byte may be the newline
 		end += line
 	} else {
 		end = n
@@ -126,7 +127,7 @@ func readLines(path string, from, to int64) (string, error) {
 	return unsafe.String(unsafe.SliceData(buf), len(buf)), nil
 }
 
-// plainIndex finds the files of each name.
+// plainIndex builds an inverted index from identifiers to the files that contain them.
 func plainIndex(_ context.Context, paths []string, out string) error {
 	found := make([]map[string][]int32, runtime.GOMAXPROCS(0))
 	for i := range found {
@@ -137,7 +138,7 @@ func plainIndex(_ context.Context, paths []string, out string) error {
 		if err != nil {
 			return err
 		}
-		for w := range names(text) {
+		for w := range identifiers(text) {
 			if files := found[hand][string(w)]; len(files) == 0 || files[len(files)-1] != int32(i) {
 				found[hand][string(w)] = append(files, int32(i))
 			}
@@ -166,7 +167,7 @@ func plainIndex(_ context.Context, paths []string, out string) error {
 	})
 }
 
-// plainSort is the system's sort.
+// plainSort runs the system's sort command.
 func plainSort(ctx context.Context, paths []string, out string) error {
 	cmd := exec.CommandContext(ctx, "sort", append([]string{"--parallel=" + strconv.Itoa(runtime.NumCPU()), "-o", out}, paths...)...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
@@ -176,7 +177,8 @@ func plainSort(ctx context.Context, paths []string, out string) error {
 	return nil
 }
 
-// parallel calls work for each i below n, from so many goroutines.
+// parallel calls work for each i in [0, n) from the given number of goroutines. g is the index of
+// the calling goroutine.
 func parallel(hands, n int, work func(hand, i int) error) error {
 	var next atomic.Int64
 	errs := make([]error, hands)

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// The programs under test, as a user would write them.
+// These are the programs under test, written as a user would write them.
 var (
 	words = data.MapReduce("bench.words", func(_ context.Context, line string, emit func(string, int)) error {
 		for w := range strings.FieldsSeq(line) {
@@ -46,7 +46,7 @@ var (
 			return err
 		}
 		seen := make(map[string]struct{}, min(len(text)/32, 4096))
-		for name := range names(string(text)) {
+		for name := range identifiers(string(text)) {
 			before := len(seen)
 			if seen[name] = struct{}{}; len(seen) > before {
 				emit(name, file.Path)
@@ -58,7 +58,7 @@ var (
 	})
 )
 
-// groupKey is how many letters of a record are its group.
+// groupKey is the length of the record prefix that identifies a group.
 const groupKey = 3
 
 // Tasks returns the tasks that a benchmark worker registers. It is not inlined, because the calling
@@ -67,8 +67,8 @@ const groupKey = 3
 //go:noinline
 func Tasks() []sdk.Registrable { return []sdk.Registrable{words, sorted, groups, index, revenue} }
 
-// names yields the words of a source text: letters, digits and underscores, as identifiers have them.
-func names[T string | []byte](text T) iter.Seq[T] {
+// identifiers yields the runs of ASCII letters, digits and underscores in text.
+func identifiers[T string | []byte](text T) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		start := -1
 		for i := range len(text) {

@@ -18,8 +18,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// The streaming workloads run `fanfold mapreduce --remote` with its defaults, beside the shell
-// pipeline of the same commands. Their outputs must be equal byte for byte.
+// The streaming workloads compare `fanfold mapreduce --remote`, with its default settings, to a
+// shell pipeline of the same commands. Their outputs must be equal byte for byte.
 
 // streamQueue is the queue of the benchmark's workers.
 const streamQueue = "default"
@@ -73,16 +73,16 @@ func streamed(name string, input func(*machine) ([]string, int64, error), spec s
 			return errors.Join(fmt.Errorf("the pipeline has failed: %.1000s", said), err)
 		}
 		return nil
-	}, func(ctx context.Context, m *machine, paths []string) (answer, error) {
+	}, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
 		return m.stream(ctx, spec, paths)
 	}}
 }
 
-func (m *machine) stream(ctx context.Context, spec streaming.Spec, paths []string) (answer, error) {
+func (m *machine) stream(ctx context.Context, spec streaming.Spec, paths []string) (jobOutput, error) {
 	path := filepath.Join(m.Dir, "streamed")
 	out, err := os.Create(path)
 	if err != nil {
-		return answer{}, err
+		return jobOutput{}, err
 	}
 	defer out.Close()
 	var job string
@@ -97,14 +97,14 @@ func (m *machine) stream(ctx context.Context, spec streaming.Spec, paths []strin
 			go func() { killed <- m.killAtHalf(ctx, id) }()
 		}})
 	if err != nil {
-		return answer{}, err
+		return jobOutput{}, err
 	}
 	var table data.Table[struct{}, string]
 	doc, err := m.client.Result(ctx, job)
 	if err == nil {
 		err = json.Unmarshal(doc, &table)
 	}
-	return answer{table.Stored, func(_ context.Context, to *bufio.Writer) error {
+	return jobOutput{table.Stored, func(_ context.Context, to *bufio.Writer) error {
 		file, err := os.Open(path)
 		if err != nil {
 			return err
@@ -115,7 +115,7 @@ func (m *machine) stream(ctx context.Context, spec streaming.Spec, paths []strin
 	}, func(ctx context.Context) error { return errors.Join(table.Remove(ctx), os.Remove(path)) }}, errors.Join(err, <-killed)
 }
 
-// logs is a web server's access log, in which a few of 100,000 paths get most requests.
+// logs generates a web server's access log, in which a few of 100,000 paths get most requests.
 func (m *machine) logs() ([]string, int64, error) {
 	return m.file("logs", func() (string, error) {
 		random := rand.New(rand.NewPCG(2, 0))
@@ -127,7 +127,8 @@ func (m *machine) logs() ([]string, int64, error) {
 	})
 }
 
-// sales has a customer on every tenth line, and orders of random customers on the others.
+// sales generates a file with a customer on every tenth line, and orders of random customers on the
+// others.
 func (m *machine) sales() ([]string, int64, error) {
 	return m.file("sales", func() (string, error) {
 		random, customers := rand.New(rand.NewPCG(3, 0)), max(1, m.Bytes/750)

@@ -15,10 +15,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// catchUp is how long a node that was killed may take to reach the others.
-const catchUp = 60 * time.Second
+// catchUpTimeout is how long a restarted node may take to catch up with the others.
+const catchUpTimeout = 60 * time.Second
 
-// check compares the results with those of other programs.
+// check compares the jobs' results with those of a sequential run and of a shell pipeline.
 func (r *run) check(ctx context.Context, counts map[string]uint64, index map[string][]int) error {
 	if err := r.compareSequential(counts, index); err != nil {
 		return err
@@ -28,7 +28,7 @@ func (r *run) check(ctx context.Context, counts map[string]uint64, index map[str
 
 // compareNodes compares the state hashes of all nodes at one index.
 func (r *run) compareNodes(ctx context.Context) error {
-	marker, hash, err := r.mark(ctx)
+	marker, hash, err := r.writeMarker(ctx)
 	if err != nil {
 		return err
 	}
@@ -42,12 +42,13 @@ func (r *run) compareNodes(ctx context.Context) error {
 				node.ID, marker, got, hash, r.Dir)
 		}
 	}
-	r.note("  equal: the state hash of all %d node(s) at log index %d is %s", len(r.cluster.Nodes), marker, short(hash))
+	r.note("  equal: the state hash of all %d node(s) at log index %d is %s", len(r.cluster.Nodes), marker, shortHash(hash))
 	return nil
 }
 
-// mark writes a marker to the log and returns its index and the leader's hash there.
-func (r *run) mark(ctx context.Context) (uint64, string, error) {
+// writeMarker appends a marker to the log, and returns its index and the leader's state hash at
+// that index.
+func (r *run) writeMarker(ctx context.Context) (uint64, string, error) {
 	answer, err := apiclient.Call(ctx, r.cluster.Remote(), apiv1connect.FanfoldClient.HashState, &apiv1.HashStateRequest{})
 	if err != nil {
 		return 0, "", fmt.Errorf("hash the state: %w", err)
@@ -58,9 +59,9 @@ func (r *run) mark(ctx context.Context) (uint64, string, error) {
 	return answer.GetIndex(), answer.GetHash(), nil
 }
 
-// hashOf asks one node for its hash at an index, until it has got there.
+// hashOf polls a node until it has applied index, and returns its state hash at that index.
 func (r *run) hashOf(ctx context.Context, node *localcluster.Node, index uint64) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, catchUp)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
@@ -81,9 +82,9 @@ func (r *run) hashOf(ctx context.Context, node *localcluster.Node, index uint64)
 	}
 }
 
-// finish stops everything and replays a node's log.
+// finish stops all processes, replays a random node's log, and checks the resulting state hash.
 func (r *run) finish(ctx context.Context) error {
-	marker, hash, err := r.mark(ctx)
+	marker, hash, err := r.writeMarker(ctx)
 	if err != nil {
 		return errors.Join(err, r.stop())
 	}
@@ -104,9 +105,9 @@ func (r *run) finish(ctx context.Context) error {
 			node.ID, got, marker, hash, r.Dir)
 	}
 	r.note("  equal: a replay of %s's log into an empty state gives the state hash of the cluster at index %d, %s (%s)",
-		node.ID, marker, short(hash), output.Duration(time.Since(started)))
+		node.ID, marker, shortHash(hash), output.Duration(time.Since(started)))
 	return nil
 }
 
-// short is the beginning of a hash, enough for people to compare.
-func short(hash string) string { return hash[:min(len(hash), 16)] }
+// shortHash abbreviates a hash for display.
+func shortHash(hash string) string { return hash[:min(len(hash), 16)] }

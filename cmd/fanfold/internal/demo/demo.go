@@ -14,52 +14,53 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Config says what the demo does.
+// Config configures the demo.
 type Config struct {
-	// Path is the folder of text.
+	// Path is the directory of text files to process.
 	Path string
 	// Dir holds the data of the nodes and the logs of all processes. It must be empty at first.
 	Dir string
 	// Nodes and Workers are how many processes of each kind run.
 	Nodes, Workers int
-	// Kill is what is killed in each round.
+	// Kill selects the process to kill in each round.
 	Kill Victim
-	// Rounds is how often the jobs are run, on the same cluster. From the second round on, and with
-	// Kill random in the first too, the moment of the kill is random; else it is the middle of the map.
+	// Rounds is how many times the jobs run on the same cluster. The kill happens at a random
+	// point, except in the first round, where it happens halfway through the map unless Kill is
+	// Random.
 	Rounds int
-	// Seed of the random choices.
+	// Seed seeds the random choices.
 	Seed uint64
-	// LeaseTTL is how long a silent worker keeps its tasks.
+	// LeaseTTL is how long an unresponsive worker keeps its tasks.
 	LeaseTTL time.Duration
 	// Replay replays the log of a stopped node in an empty directory and returns the state hash at
 	// an index.
 	Replay func(ctx context.Context, data string, index uint64) (hash string, err error)
-	// Open shows an address in a browser; nil: it is printed alone.
+	// Open opens a URL in a browser. If it is nil, the URL is only printed.
 	Open func(address string)
 }
 
 // slotsPerWorker is how many tasks a worker process of the demo runs at once.
 const slotsPerWorker = 2
 
-// run is a demo under way.
+// run is the state of a running demo.
 type run struct {
 	Config
-	display *progress.Display
-	random  *rand.Rand
-	corpus  *textfiles.Corpus
-	truth   *truth // what the sequential run found; nil until the first round ends
-	cluster *localcluster.Cluster
-	workers []*worker
-	client  *sdk.Client
-	watch   *monitor
-	faults  int
+	display   *progress.Display
+	random    *rand.Rand
+	corpus    *textfiles.Corpus
+	reference *reference // result of the sequential run; nil until the first round ends
+	cluster   *localcluster.Cluster
+	workers   []*worker
+	client    *sdk.Client
+	monitor   *monitor
+	faults    int
 }
 
 // Run runs the demo and returns an error when any check fails.
 func Run(ctx context.Context, display *progress.Display, config Config) (err error) {
 	r := &run{Config: config, display: display, random: rand.New(rand.NewPCG(config.Seed, config.Seed))}
 	started := time.Now()
-	if err := r.find(); err != nil {
+	if err := r.findCorpus(); err != nil {
 		return err
 	}
 	if err := r.start(ctx); err != nil {
@@ -79,8 +80,9 @@ func Run(ctx context.Context, display *progress.Display, config Config) (err err
 	return nil
 }
 
-// find lists the files, before any process is started for nothing.
-func (r *run) find() error {
+// findCorpus lists the input files. It runs first, so that a bad path fails before any process
+// starts.
+func (r *run) findCorpus() error {
 	corpus, err := textfiles.Find(r.Path)
 	if err != nil {
 		return fmt.Errorf("read the demo's input directory: %w", err)

@@ -19,7 +19,7 @@ import (
 )
 
 // library is a corpus of two small files and what is true of it.
-func library(t *testing.T) (*textfiles.Corpus, *truth) {
+func library(t *testing.T) (*textfiles.Corpus, *reference) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"a": "\n the cat's the", "b": "the dog na\xc3\xafve \xff x"} {
@@ -51,8 +51,8 @@ func TestSequential(t *testing.T) {
 	if diff := cmp.Diff(libraryFiles, found.files); diff != "" {
 		t.Error(diff)
 	}
-	if want := "b: not UTF-8 at byte 15; it looks like Latin-1"; found.foreign != 1 || fmt.Sprint(found.because) != want {
-		t.Errorf("%d files are not UTF-8 (%v), want 1: %s", found.foreign, found.because, want)
+	if want := "b: not UTF-8 at byte 15; it looks like Latin-1"; found.nonUTF8 != 1 || fmt.Sprint(found.firstNonUTF8) != want {
+		t.Errorf("%d files are not UTF-8 (%v), want 1: %s", found.nonUTF8, found.firstNonUTF8, want)
 	}
 }
 
@@ -128,21 +128,21 @@ func TestMonitor_MeasuresTheOutage(t *testing.T) {
 		return &apiv1.ClusterStatusResponse{LeaderId: leader, Term: term, Counters: &apiv1.Counters{Completions: completions}}
 	}
 	m := &monitor{}
-	m.take("n1", says("n1", 2, 10), at(0))
+	m.observe("n1", says("n1", 2, 10), at(0))
 	m.leaderKilled("n1")
-	m.open.killedAt = at(100)
-	m.take("n2", says("n1", 2, 12), at(110)) // what n1 had still replicated
-	m.take("n2", says("", 3, 12), at(500))   // a candidate
-	m.take("n3", says("n2", 3, 12), at(900)) // hearsay
-	m.take("n2", says("n2", 3, 12), at(1000))
-	m.take("n2", says("n2", 3, 13), at(1020))
-	m.take("n2", says("n2", 3, 14), at(1030))
-	got := m.measured()
+	m.outage.killedAt = at(100)
+	m.observe("n2", says("n1", 2, 12), at(110)) // what n1 had still replicated
+	m.observe("n2", says("", 3, 12), at(500))   // a candidate
+	m.observe("n3", says("n2", 3, 12), at(900)) // hearsay
+	m.observe("n2", says("n2", 3, 12), at(1000))
+	m.observe("n2", says("n2", 3, 13), at(1020))
+	m.observe("n2", says("n2", 3, 14), at(1030))
+	got := m.takeOutage()
 	want := &outage{killed: "n1", killedAt: at(100), term: 2, lastBefore: at(110), leader: "n2", leaderAt: at(1000), progressAt: at(1020)}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(outage{})); diff != "" {
 		t.Error(diff)
 	}
-	if m.measured() != nil {
+	if m.takeOutage() != nil {
 		t.Error("the outage is measured twice")
 	}
 }
@@ -150,11 +150,11 @@ func TestMonitor_MeasuresTheOutage(t *testing.T) {
 func TestPlan_RandomVictimsAreThereToKill(t *testing.T) {
 	r := &run{Config: Config{Kill: Random, Nodes: 1}, random: rand.New(rand.NewPCG(1, 2))}
 	for range 50 {
-		if f := r.plan(0); f.victim == Follower || f.inMap || f.at < 0 || f.at >= 1 {
+		if f := r.planFault(0); f.victim == Follower || f.inMap || f.at < 0 || f.at >= 1 {
 			t.Errorf("planned %+v for one node", f)
 		}
 	}
-	if f := (&run{Config: Config{Kill: Leader}}).plan(0); f.victim != Leader || !f.inMap || f.at != 0.5 {
+	if f := (&run{Config: Config{Kill: Leader}}).planFault(0); f.victim != Leader || !f.inMap || f.at != 0.5 {
 		t.Errorf("the first round plans %+v, want the leader in the middle of the map", f)
 	}
 }
@@ -164,20 +164,20 @@ func TestTally_WaitsUntilTheMapsAreLaidOut(t *testing.T) {
 		{Steps: []*apiv1.StepStatus{{Name: "plan", Succeeded: 1, Total: 1}, {Name: "map", Succeeded: 2, Total: 8}}},
 		{Steps: []*apiv1.StepStatus{{Name: "plan", Total: 1}, {Name: "map"}}},
 	}
-	if _, total := tally(jobs, false); total != 0 {
+	if _, total := countTasks(jobs, false); total != 0 {
 		t.Errorf("%d tasks are known before the second map is", total)
 	}
-	if done, total := tally(jobs, true); done != 2 || total != 8 {
+	if done, total := countTasks(jobs, true); done != 2 || total != 8 {
 		t.Errorf("the first map is at %d of %d, want 2 of 8", done, total)
 	}
 	jobs[1].Steps[1].Total = 5
-	if done, total := tally(jobs, false); done != 3 || total != 15 {
+	if done, total := countTasks(jobs, false); done != 3 || total != 15 {
 		t.Errorf("all is at %d of %d, want 3 of 15", done, total)
 	}
 }
 
 func TestShortened(t *testing.T) {
-	if got := shortened(strings.Repeat("x", 1000)); len(got) > 70 {
+	if got := truncateWord(strings.Repeat("x", 1000)); len(got) > 70 {
 		t.Errorf("%d characters are left", len(got))
 	}
 }

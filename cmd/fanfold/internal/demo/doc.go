@@ -1,10 +1,10 @@
-// Package demo counts and indexes the words of a folder on a cluster of real processes, kills one of
-// them on the way, and then checks the answer as hard as it can:
+// Package demo implements `fanfold dev --demo`. It counts and indexes the words in a directory on a
+// cluster of real processes, kills one process during the run, and then compares:
 //
-//   - against a plain sequential run of other code in this process,
-//   - against tr, sort and uniq where the machine has them and the folder is not large,
-//   - the state hashes of all nodes against one another, at one log index,
-//   - and those against a replay of one node's log into an empty directory.
+//   - the results with those of an independent sequential implementation in this process,
+//   - the word count with that of tr, sort and uniq, if they are installed and the input is small,
+//   - the state hashes of all nodes with each other, at one log index,
+//   - and the cluster's state hash with that from replaying one node's log into an empty directory.
 //
 // Any difference is an error.
 package demo

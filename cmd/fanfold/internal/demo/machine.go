@@ -17,27 +17,27 @@ import (
 )
 
 const (
-	// startPatience bounds the start of the cluster, and every wait for a leader.
-	startPatience = 60 * time.Second
-	// stopPatience is what a process has to stop by itself.
-	stopPatience = 20 * time.Second
-	// leastMap is how long the two maps should take together: long enough to see them, and to
-	// kill something in the middle. On a small corpus the workers pause after each split for it.
-	leastMap = 3 * time.Second
-	// expectedRate is how fast a small machine gets through both maps.
+	// startTimeout limits the startup of the cluster, and every wait for a leader.
+	startTimeout = 60 * time.Second
+	// stopTimeout is how long processes get to shut down gracefully.
+	stopTimeout = 20 * time.Second
+	// minMapDuration is the target for both map phases together: long enough to watch, and to kill
+	// a process halfway. On a small corpus, workers pause after each split to reach it.
+	minMapDuration = 3 * time.Second
+	// expectedRate is the throughput of both map phases on a small machine.
 	expectedRate = 15 << 20 // bytes per second
-	longestPause = 500 * time.Millisecond
+	maxPause     = 500 * time.Millisecond
 	// keptEntries makes the nodes keep their whole log, so that it can be replayed.
 	keptEntries = 1 << 40
 )
 
-// worker is one worker process's place.
+// worker is a named worker. Its process is replaced when it restarts.
 type worker struct {
 	name    string
 	process *child.Process
 }
 
-// start starts nodes and workers.
+// start starts the nodes, the client, the monitor and the workers.
 func (r *run) start(ctx context.Context) error {
 	cluster, err := localcluster.NewCluster(r.Dir, r.Nodes, "")
 	if err != nil {
@@ -46,7 +46,7 @@ func (r *run) start(ctx context.Context) error {
 	cluster.Args = []string{"--trailing-logs", strconv.Itoa(keptEntries)}
 	r.cluster = cluster
 	started := time.Now()
-	ready, cancel := context.WithTimeout(ctx, startPatience)
+	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := cluster.StartAll(ready); err != nil {
 		return err
@@ -68,10 +68,10 @@ func (r *run) start(ctx context.Context) error {
 	if r.client, err = sdk.NewClient(sdk.ClientConfig{Addresses: cluster.Addresses()}); err != nil {
 		return err
 	}
-	if err := os.Setenv(data.AddressVariable, filepath.Join(r.Dir, "store")); err != nil { // for the workers
+	if err := os.Setenv(data.AddressVariable, filepath.Join(r.Dir, "store")); err != nil { // the workers inherit it
 		return err
 	}
-	r.watch = watch(ctx, cluster)
+	r.monitor = startMonitor(ctx, cluster)
 	for n := range r.Workers {
 		w := &worker{name: "w" + strconv.Itoa(n+1)}
 		r.workers = append(r.workers, w)
@@ -94,15 +94,15 @@ func (r *run) startWorker(w *worker) error {
 	return nil
 }
 
-// pause is how long a worker waits after each split so that the maps take leastMap.
+// pause returns how long a worker waits after each split, so that the maps take minMapDuration.
 func (r *run) pause() time.Duration {
 	expected := time.Duration(float64(r.corpus.Bytes) / expectedRate * float64(time.Second))
-	if expected >= leastMap {
+	if expected >= minMapDuration {
 		return 0
 	}
 	tasks := 2 * len(r.corpus.Cut(0))
-	pause := (leastMap - expected) * time.Duration(r.Workers*slotsPerWorker) / time.Duration(tasks)
-	return min(pause, longestPause).Truncate(time.Millisecond)
+	pause := (minMapDuration - expected) * time.Duration(r.Workers*slotsPerWorker) / time.Duration(tasks)
+	return min(pause, maxPause).Truncate(time.Millisecond)
 }
 
 func (r *run) pauseNote() string {
@@ -112,9 +112,9 @@ func (r *run) pauseNote() string {
 	return ""
 }
 
-// stopWorkers lets the workers hand back what they hold.
+// stopWorkers shuts the workers down gracefully, so that they release their tasks.
 func (r *run) stopWorkers() error {
-	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	processes := make([]*child.Process, len(r.workers))
 	for i, w := range r.workers {
@@ -129,19 +129,19 @@ func (r *run) stop() error {
 	if r.cluster == nil {
 		return nil
 	}
-	if r.watch != nil {
-		r.watch.stop()
+	if r.monitor != nil {
+		r.monitor.stop()
 	}
 	if r.client != nil {
 		_ = r.client.Close()
 	}
 	workers := r.stopWorkers()
-	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	return errors.Join(workers, r.cluster.StopAll(ctx))
 }
 
-// crashed returns an error when a process has ended that nobody killed.
+// crashed returns an error if a process has exited unexpectedly.
 func (r *run) crashed() error {
 	all := []error{r.cluster.Crashed()}
 	for _, w := range r.workers {

@@ -9,35 +9,36 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// sampleEvery is how often each node is asked where it stands: the resolution of the failover times.
+// sampleEvery is how often each node's status is polled. It is the resolution of the reported
+// failover times.
 const sampleEvery = 10 * time.Millisecond
 
-// monitor asks every node for its own view, again and again, and remembers when there was progress.
+// monitor polls the status of every node to measure how long a failover interrupts progress.
 type monitor struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
 	mu       sync.Mutex
-	accepted uint64 // results, as the furthest node has counted them
+	accepted uint64 // highest count of accepted results that any node has reported
 	term     uint64
 	leader   string
 	progress time.Time // when the number of accepted results last grew
-	open     *outage   // being measured
+	outage   *outage   // the outage being measured, or nil
 }
 
-// outage is the time around the loss of a leader.
+// outage is the timeline of one leader failure.
 type outage struct {
 	killed     string
 	killedAt   time.Time
-	term       uint64    // of the killed leader
-	lastBefore time.Time // last progress before the new leader
-	leader     string    // the new one
+	term       uint64    // the killed leader's term
+	lastBefore time.Time // last progress before the new leader was seen
+	leader     string    // the new leader
 	leaderAt   time.Time
 	progressAt time.Time // first accepted result under the new leader
 }
 
-// watch starts a goroutine per node; stop ends them.
-func watch(ctx context.Context, cluster *localcluster.Cluster) *monitor {
+// startMonitor starts one polling goroutine per node. They run until stop is called.
+func startMonitor(ctx context.Context, cluster *localcluster.Cluster) *monitor {
 	ctx, cancel := context.WithCancel(ctx)
 	m := &monitor{cancel: cancel}
 	for _, node := range cluster.Nodes {
@@ -59,7 +60,7 @@ func (m *monitor) poll(ctx context.Context, cluster *localcluster.Cluster, id, a
 		status, err := cluster.StatusAt(asked, address)
 		cancel()
 		if err == nil {
-			m.take(id, status, time.Now())
+			m.observe(id, status, time.Now())
 		}
 		select {
 		case <-ctx.Done():
@@ -69,36 +70,36 @@ func (m *monitor) poll(ctx context.Context, cluster *localcluster.Cluster, id, a
 	}
 }
 
-// take notes what one node said.
-func (m *monitor) take(id string, status *apiv1.ClusterStatusResponse, now time.Time) {
+// observe records the status that node id reported.
+func (m *monitor) observe(id string, status *apiv1.ClusterStatusResponse, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if status.GetLeaderId() == id && status.GetTerm() > m.term {
 		m.term, m.leader = status.GetTerm(), id
-		if o := m.open; o != nil && o.leaderAt.IsZero() && m.term > o.term {
+		if o := m.outage; o != nil && o.leaderAt.IsZero() && m.term > o.term {
 			o.leader, o.leaderAt, o.lastBefore = id, now, m.progress
 		}
 	}
 	if n := status.GetCounters().GetCompletions(); n > m.accepted {
 		m.accepted, m.progress = n, now
-		if o := m.open; o != nil && !o.leaderAt.IsZero() && o.progressAt.IsZero() {
+		if o := m.outage; o != nil && !o.leaderAt.IsZero() && o.progressAt.IsZero() {
 			o.progressAt = now
 		}
 	}
 }
 
-// leaderKilled begins the measurement of an outage.
+// leaderKilled starts measuring an outage.
 func (m *monitor) leaderKilled(id string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.open = &outage{killed: id, killedAt: time.Now(), term: m.term}
+	m.outage = &outage{killed: id, killedAt: time.Now(), term: m.term}
 }
 
-// measured ends the measurement and returns it; nil when there was none.
-func (m *monitor) measured() *outage {
+// takeOutage ends the measurement and returns the outage, or nil if no leader was killed.
+func (m *monitor) takeOutage() *outage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o := m.open
-	m.open = nil
+	o := m.outage
+	m.outage = nil
 	return o
 }

@@ -11,16 +11,19 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// Programs are the two jobs of the demo. Their records are splits of the corpus: package textfiles knows what a word is, whatever a
-// file is written in, and that one which a cut goes through is counted once.
+// Programs holds the demo's two map-reduce programs. Each input record is a split of the corpus.
+// Package textfiles defines what a word is in any file encoding, and ensures that a word on a split
+// boundary is counted once.
 type Programs struct {
 	Count *data.Reduction[textfiles.Split, string, uint64, uint64]
-	Index *data.Reduction[textfiles.Split, string, int, []int] // the numbers of the files with a word, ascending
+	Index *data.Reduction[textfiles.Split, string, int, []int] // maps a word to its file numbers, ascending
 }
 
-// NewPrograms makes them. Workers pause after each split, so that a demo on a small folder can be watched.
+// NewPrograms returns the programs. Their mappers sleep for pause after each split, so that a demo
+// on a small corpus is slow enough to watch.
 func NewPrograms(pause time.Duration) Programs {
-	// A lost worker costs an attempt of its splits and nothing else, so the crash limit is generous: the demo kills workers for sport.
+	// The crash limit is high because the demo kills workers on purpose. A crash costs only one
+	// attempt of each split that the worker was running.
 	policy := sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5, First: time.Second, CrashLimit: 50})
 	return Programs{
 		Count: data.MapReduce("words", func(ctx context.Context, split textfiles.Split, emit func(string, uint64)) error {
@@ -58,7 +61,7 @@ func NewPrograms(pause time.Duration) Programs {
 			}
 			return wait(ctx, pause)
 		}, func(_ context.Context, _ string, files iter.Seq[int]) ([]int, error) {
-			return slices.Compact(slices.Sorted(files)), nil // a file that was cut is there twice
+			return slices.Compact(slices.Sorted(files)), nil // a file that spans splits can appear more than once
 		}, policy),
 	}
 }
@@ -72,6 +75,7 @@ func Tasks(pause time.Duration) []sdk.Registrable {
 	return []sdk.Registrable{p.Count, p.Index}
 }
 
+// wait sleeps for pause, or until ctx is done. Without a pause it always returns nil.
 func wait(ctx context.Context, pause time.Duration) error {
 	if pause <= 0 {
 		return nil
@@ -84,8 +88,8 @@ func wait(ctx context.Context, pause time.Duration) error {
 	}
 }
 
-// read is a table as a map: the checks go over it again and again.
-func read[V any](ctx context.Context, table data.Table[string, V]) (map[string]V, error) {
+// readTable loads a table into a map, because the checks read it several times.
+func readTable[V any](ctx context.Context, table data.Table[string, V]) (map[string]V, error) {
 	rows := make(map[string]V, table.Rows)
 	for row, err := range table.All(ctx) {
 		if err != nil {

@@ -23,13 +23,13 @@ func (r *run) reportWords(counts map[string]uint64, index map[string][]int) {
 	})
 	r.note("The %d most frequent words:", min(topWords, len(words)))
 	for _, word := range words[:min(topWords, len(words))] {
-		r.note("  %9d  %-16s in %d file(s)", counts[word], shortened(word), len(index[word]))
+		r.note("  %9d  %-16s in %d file(s)", counts[word], truncateWord(word), len(index[word]))
 	}
 }
 
-// reportOutage says what the loss of the leader cost.
+// reportOutage prints the failover times, if the leader was killed.
 func (r *run) reportOutage() {
-	o := r.watch.measured()
+	o := r.monitor.takeOutage()
 	if o == nil {
 		return
 	}
@@ -55,7 +55,7 @@ func later(a, b time.Time) time.Time {
 
 func ms(d time.Duration) string { return fmt.Sprintf("%d ms", d.Milliseconds()) }
 
-// reportCounters says what the round added to the cluster's counters.
+// reportCounters prints how the cluster's counters have changed during the round.
 func (r *run) reportCounters(ctx context.Context, before *apiv1.Counters) error {
 	now, err := r.counters(ctx)
 	if err != nil {
@@ -71,9 +71,9 @@ func (r *run) reportCounters(ctx context.Context, before *apiv1.Counters) error 
 	return nil
 }
 
-// counters are those of the leader, which has applied all that it has told anybody.
+// counters returns the leader's counters, which include everything that has been acknowledged.
 func (r *run) counters(ctx context.Context) (*apiv1.Counters, error) {
-	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
 		leader, err := r.cluster.AwaitLeader(ctx)

@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	// lookEvery is how often the jobs are looked at: how exactly the moment of a kill is met.
-	lookEvery = 20 * time.Millisecond
+	// pollEvery is how often the jobs' status is polled. It determines how precisely a kill is
+	// timed.
+	pollEvery = 20 * time.Millisecond
 	// drawEvery is how often the bars are drawn.
 	drawEvery = 250 * time.Millisecond
-	// stuckAfter ends a demo in which nothing moves any more.
+	// stuckAfter is how long the demo may make no progress before it fails.
 	stuckAfter = 90 * time.Second
 )
 
-// round runs both jobs once, with one kill on the way, and checks what they return.
+// round runs both jobs once, injects one fault while they run, and checks their results.
 func (r *run) round(ctx context.Context, n int) error {
 	if r.Rounds > 1 {
 		r.note("")
@@ -43,13 +44,13 @@ func (r *run) round(ctx context.Context, n int) error {
 	if err != nil {
 		return fmt.Errorf("submit the inverted index: %w", err)
 	}
-	f := r.plan(n)
+	f := r.planFault(n)
 	if err := r.follow(ctx, f, counting.ID(), indexing.ID()); err != nil {
 		return err
 	}
 	took := time.Since(started)
 	if f.victim == Freeze {
-		if err := r.awaitRefusal(ctx, before); err != nil {
+		if err := r.awaitRejection(ctx, before); err != nil {
 			return err
 		}
 	}
@@ -61,11 +62,11 @@ func (r *run) round(ctx context.Context, n int) error {
 	if err != nil {
 		return fmt.Errorf("result of the inverted index: %w", err)
 	}
-	counts, err := read(ctx, countTable)
+	counts, err := readTable(ctx, countTable)
 	if err != nil {
 		return fmt.Errorf("result of the word count: %w", err)
 	}
-	index, err := read(ctx, indexTable)
+	index, err := readTable(ctx, indexTable)
 	if err != nil {
 		return fmt.Errorf("result of the inverted index: %w", err)
 	}
@@ -90,21 +91,22 @@ func (r *run) round(ctx context.Context, n int) error {
 	return nil
 }
 
-// follow shows the jobs until both have ended, and carries out the fault on the way.
+// follow shows the jobs' progress until both have finished. It injects the fault when that is due,
+// and later repairs it.
 func (r *run) follow(ctx context.Context, f *fault, ids ...string) error {
-	ticker := time.NewTicker(lookEvery)
+	ticker := time.NewTicker(pollEvery)
 	defer ticker.Stop()
 	var drawn time.Time
 	var last uint64
 	moved, struck := time.Now(), false
 	for {
-		jobs, err := r.look(ctx, ids)
+		jobs, err := r.jobStatuses(ctx, ids)
 		if err != nil {
 			return err
 		}
 		now := time.Now()
-		done, total := tally(jobs, f.inMap)
-		if all, _ := tally(jobs, false); all != last {
+		done, total := countTasks(jobs, f.inMap)
+		if all, _ := countTasks(jobs, false); all != last {
 			last, moved = all, now
 		}
 		over := len(jobs) == len(ids) && ended(jobs)
@@ -113,11 +115,11 @@ func (r *run) follow(ctx context.Context, f *fault, ids ...string) error {
 			drawn = now
 		}
 		if !struck && (over || total > 0 && float64(done) >= f.at*float64(total)) {
-			if struck, err = r.strike(ctx, f, f.moment(done, total)); err != nil {
+			if struck, err = r.inject(ctx, f, f.moment(done, total)); err != nil {
 				return err
 			}
 		}
-		if struck && !f.repaired && (over && f.victim != Freeze || now.Sub(f.doneAt) >= f.downFor) {
+		if struck && !f.repaired && (over && f.victim != Freeze || now.Sub(f.injectedAt) >= f.downFor) {
 			if err := r.repair(f); err != nil {
 				return err
 			}
@@ -139,8 +141,8 @@ func (r *run) follow(ctx context.Context, f *fault, ids ...string) error {
 	}
 }
 
-// look reads both jobs. Without a leader there is nothing to see: then the list is empty.
-func (r *run) look(ctx context.Context, ids []string) ([]*apiv1.JobStatus, error) {
+// jobStatuses returns the status of the jobs, or an empty list while the cluster has no leader.
+func (r *run) jobStatuses(ctx context.Context, ids []string) ([]*apiv1.JobStatus, error) {
 	asked, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var jobs []*apiv1.JobStatus
@@ -148,7 +150,7 @@ func (r *run) look(ctx context.Context, ids []string) ([]*apiv1.JobStatus, error
 		answer, err := apiclient.Call(asked, r.cluster.Remote(), apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: id})
 		if err != nil {
 			if apiclient.Passing(err) || asked.Err() != nil {
-				return nil, ctx.Err() // an election, most likely: look again
+				return nil, ctx.Err() // probably an election; the caller polls again
 			}
 			return nil, err
 		}
@@ -157,9 +159,9 @@ func (r *run) look(ctx context.Context, ids []string) ([]*apiv1.JobStatus, error
 	return jobs, nil
 }
 
-// tally counts the tasks done and known so far: of all steps of all jobs, or of the word count's map.
-// The plans decide how many there are, so the total is 0 until the maps are laid out.
-func tally(jobs []*apiv1.JobStatus, mapOnly bool) (done, total uint64) {
+// countTasks returns the number of succeeded and known tasks in all steps of all jobs or, with
+// mapOnly, in the word count's map step. The total is 0 until the map steps have been planned.
+func countTasks(jobs []*apiv1.JobStatus, mapOnly bool) (done, total uint64) {
 	if mapOnly {
 		jobs = jobs[:min(1, len(jobs))]
 	}
@@ -197,7 +199,7 @@ func (r *run) draw(jobs []*apiv1.JobStatus) {
 	}
 }
 
-// purge removes the jobs of a round, so that twenty rounds do not keep twenty copies.
+// purge deletes a round's jobs, so that their data does not accumulate over many rounds.
 func (r *run) purge(ctx context.Context, ids ...string) error {
 	var all []error
 	for _, id := range ids {

@@ -20,14 +20,15 @@ import (
 )
 
 const (
-	// The pipeline sorts every word of every file: it is run only on corpora below these sizes.
-	shellBytes = 64 << 20
-	shellFiles = 2000
+	// The pipeline sorts every word of every file, so it runs only on a corpus within these limits.
+	maxShellBytes = 64 << 20
+	maxShellFiles = 2000
 
 	pipeline = `tr -cs 'A-Za-z' '\n' | sort | uniq -c`
 )
 
-// compareShell counts with the tools of the system, file by file, and compares.
+// compareShell counts the words of each file with the shell pipeline, and compares the sums with
+// counts.
 func (r *run) compareShell(ctx context.Context, counts map[string]uint64) error {
 	for _, tool := range []string{"sh", "tr", "sort", "uniq"} {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -35,7 +36,7 @@ func (r *run) compareShell(ctx context.Context, counts map[string]uint64) error 
 			return nil
 		}
 	}
-	if r.corpus.Bytes > shellBytes || len(r.corpus.Files) > shellFiles {
+	if r.corpus.Bytes > maxShellBytes || len(r.corpus.Files) > maxShellFiles {
 		r.note("  not compared with %s: the corpus is too large", pipeline)
 		return nil
 	}
@@ -52,7 +53,7 @@ func (r *run) compareShell(ctx context.Context, counts map[string]uint64) error 
 	if err := group.Wait(); err != nil {
 		return fmt.Errorf("%s: %w", pipeline, err)
 	}
-	sum := &truth{counts: make(map[string]uint64)}
+	sum := &reference{counts: make(map[string]uint64)}
 	for _, one := range found {
 		for word, n := range one {
 			sum.counts[word] += n
@@ -65,8 +66,8 @@ func (r *run) compareShell(ctx context.Context, counts map[string]uint64) error 
 	return nil
 }
 
-// shellCount runs the pipeline on one file. The empty word, which tr makes when a file does not begin
-// with a letter, is left out.
+// shellCount runs the pipeline on one file. It ignores the empty word that tr produces when a file
+// does not start with a letter.
 func shellCount(ctx context.Context, path string) (map[string]uint64, error) {
 	file, err := textfiles.Open(path)
 	if err != nil {

@@ -16,14 +16,14 @@ const (
 	Leader   Victim = "leader"
 	Follower Victim = "follower"
 	Worker   Victim = "worker"
-	// Freeze is a worker that is stopped (SIGSTOP) past the end of its leases and then goes on, not
-	// knowing that others have done its work: what it reports must be refused.
+	// Freeze suspends a worker (SIGSTOP) until its leases have expired, and then resumes it. Its
+	// tasks have been reassigned by then, so the cluster must reject the results that it reports.
 	Freeze Victim = "freeze"
 	Random Victim = "random"
 	None   Victim = "none"
 )
 
-// Check reports a kind that does not exist.
+// Check returns an error if v is not a known kind.
 func (v Victim) Check() error {
 	switch v {
 	case Leader, Follower, Worker, Freeze, Random, None:
@@ -32,25 +32,26 @@ func (v Victim) Check() error {
 	return fmt.Errorf("unknown victim %q: use leader, follower, worker, freeze, random or none", string(v))
 }
 
-// downFor is how long a killed process stays away: long enough for the others to go on without it.
+// downFor is how long a killed process stays down: long enough for the others to continue without
+// it.
 const downFor = 2 * time.Second
 
-// fault is one kill: planned, done, repaired.
+// fault is the kill or freeze of one round. It is planned, then injected, then repaired.
 type fault struct {
 	victim Victim
-	// at is the part of the tasks that is done when the kill happens, from 0 to 1: of the
-	// word count's map when inMap, else of all.
-	at       float64
-	inMap    bool
-	doneAt   time.Time
-	restart  func() error
-	repaired bool
-	undo     string // what the restart is called
-	downFor  time.Duration
+	// at is the fraction of tasks, from 0 to 1, that must be done before the fault is injected. It
+	// refers to the word count's map tasks if inMap is set, and otherwise to all tasks.
+	at         float64
+	inMap      bool
+	injectedAt time.Time
+	restart    func() error
+	repaired   bool
+	repairNote string // message that announces the repair
+	downFor    time.Duration
 }
 
-// plan chooses what a round kills and when.
-func (r *run) plan(round int) *fault {
+// planFault chooses what a round kills, and when.
+func (r *run) planFault(round int) *fault {
 	f := &fault{victim: r.Kill, at: 0.5, inMap: true, downFor: downFor}
 	if f.victim == Random {
 		kinds := []Victim{Leader, Follower, Worker}
@@ -65,7 +66,7 @@ func (r *run) plan(round int) *fault {
 	return f
 }
 
-// moment describes when the kill happens.
+// moment describes the jobs' progress at the time of the fault, for messages.
 func (f *fault) moment(done, total uint64) string {
 	what := "tasks"
 	if f.inMap {
@@ -74,22 +75,23 @@ func (f *fault) moment(done, total uint64) string {
 	return fmt.Sprintf("with %d of %d %s done", done, total, what)
 }
 
-// strike kills the victim. It returns false when there is none at this moment, such as no leader.
-func (r *run) strike(ctx context.Context, f *fault, moment string) (struck bool, err error) {
+// inject kills or freezes the victim. It returns false if the victim is a node and the cluster has
+// no leader at the moment.
+func (r *run) inject(ctx context.Context, f *fault, moment string) (struck bool, err error) {
 	switch f.victim {
 	case None:
 		return true, nil
 	case Worker:
 		w := r.workers[r.random.IntN(len(r.workers))]
 		w.process.Kill()
-		f.restart, f.undo = func() error { return r.startWorker(w) }, "Started "+w.name+" again"
+		f.restart, f.repairNote = func() error { return r.startWorker(w) }, "Started "+w.name+" again"
 		r.note("Killed worker %s (SIGKILL) %s", w.name, moment)
 	case Freeze:
 		w := r.workers[r.random.IntN(len(r.workers))]
 		if err := w.process.Freeze(); err != nil {
 			return false, err
 		}
-		f.restart, f.undo, f.downFor = w.process.Thaw, "Resumed "+w.name+" (SIGCONT)", r.LeaseTTL+downFor
+		f.restart, f.repairNote, f.downFor = w.process.Thaw, "Resumed "+w.name+" (SIGCONT)", r.LeaseTTL+downFor
 		r.note("Froze worker %s (SIGSTOP) %s", w.name, moment)
 	default:
 		leader := r.cluster.Leader(ctx)
@@ -100,34 +102,35 @@ func (r *run) strike(ctx context.Context, f *fault, moment string) (struck bool,
 		if f.victim == Follower {
 			node = r.otherThan(leader)
 		} else {
-			r.watch.leaderKilled(leader.ID)
+			r.monitor.leaderKilled(leader.ID)
 		}
 		node.Process.Kill()
-		f.restart, f.undo = func() error { return r.cluster.Start(node) }, "Started "+node.ID+" again"
+		f.restart, f.repairNote = func() error { return r.cluster.Start(node) }, "Started "+node.ID+" again"
 		r.note("Killed %s %s (SIGKILL) %s", f.victim, node.ID, moment)
 	}
-	f.doneAt = time.Now()
+	f.injectedAt = time.Now()
 	r.faults++
 	return true, nil
 }
 
-// repair starts what was killed again.
+// repair restarts or resumes the victim.
 func (r *run) repair(f *fault) error {
 	f.repaired = true
 	if f.restart == nil {
 		return nil
 	}
-	r.note("%s after %.1f s", f.undo, time.Since(f.doneAt).Seconds())
+	r.note("%s after %.1f s", f.repairNote, time.Since(f.injectedAt).Seconds())
 	return f.restart()
 }
 
-// reportPatience is what a worker that was let go on has to report what it still holds.
-const reportPatience = 10 * time.Second
+// staleResultTimeout is how long a resumed worker gets to report its stale results.
+const staleResultTimeout = 10 * time.Second
 
-// awaitRefusal waits until the results that a frozen worker held have been refused. When it held none,
-// or says nothing of them, the wait is over after a while: the counters tell.
-func (r *run) awaitRefusal(ctx context.Context, before *apiv1.Counters) error {
-	deadline := time.Now().Add(reportPatience)
+// awaitRejection waits until the cluster has rejected a stale result from the frozen worker. It
+// returns at once if the worker lost no tasks, and gives up without an error after
+// staleResultTimeout. The printed counters show which case occurred.
+func (r *run) awaitRejection(ctx context.Context, before *apiv1.Counters) error {
+	deadline := time.Now().Add(staleResultTimeout)
 	ticker := time.NewTicker(50 * time.Millisecond)
 	defer ticker.Stop()
 	for {
@@ -146,7 +149,7 @@ func (r *run) awaitRefusal(ctx context.Context, before *apiv1.Counters) error {
 	}
 }
 
-// otherThan picks a node at random.
+// otherThan returns a random node other than leader.
 func (r *run) otherThan(leader *localcluster.Node) *localcluster.Node {
 	var others []*localcluster.Node
 	for _, node := range r.cluster.Nodes {

@@ -1,4 +1,7 @@
-// Package exectask makes a task of a command: its input on standard input, its result on standard output, its log on standard error.
+// Package exectask runs an external command as a task. A [Program] writes the task's input to the
+// command's standard input, takes the result from its standard output, and logs its standard error.
+// [RunGroup] ensures that the processes that a command starts do not outlive it. The package also
+// finds the programs and files that a shell line names.
 package exectask
 
 import (
@@ -19,46 +22,47 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// What a command ends with to say more than that it has failed. They are EX_TEMPFAIL and EX_DATAERR of sysexits.h.
+// These exit codes have a special meaning. They are EX_TEMPFAIL and EX_DATAERR from sysexits.h.
 const (
-	Again = 75 // not now: the task runs again later, and nothing is counted
-	Never = 65 // no other attempt would do better
+	Again = 75 // run the task again later; does not count as an attempt
+	Never = 65 // fail permanently, without retries
 )
 
 const (
-	resultMax = 64 << 20        // as the SDK's
-	killAfter = 5 * time.Second // of a command that was asked to end
+	maxResult = 64 << 20        // the same limit as in the SDK
+	killAfter = 5 * time.Second // grace period between SIGTERM and SIGKILL
 )
 
-// Program is a command that runs tasks. All of it is its owner's choice: of a task, nothing is in its arguments.
+// Program is a command that runs once for each task. The worker's operator chooses the path and the
+// arguments; task data never appears in them.
 type Program struct {
 	Path         string
 	Args         []string
-	Text         bool          // its output is a text and no JSON
-	AgainIn      time.Duration // after Again
-	Address      string        // of the cluster, for commands that ask it themselves
-	Certificates string        // folder, for the same; "": none
+	Text         bool          // the output is plain text rather than JSON
+	AgainIn      time.Duration // delay after the exit code Again
+	Address      string        // the cluster's address, passed as FANFOLD_ADDR
+	Certificates string        // certificate directory, passed as FANFOLD_TLS; may be ""
 
 	running sync.WaitGroup
 }
 
-// Failed is a command that ended with another code than 0.
+// Failed is the error for a command that exited unsuccessfully.
 type Failed struct {
-	how  string
-	last string // that it wrote to standard error
+	status   string
+	lastLine string // last non-blank line of standard error
 }
 
 func (e *Failed) Error() string {
-	if e.last == "" {
-		return "the command ended with " + e.how
+	if e.lastLine == "" {
+		return "the command ended with " + e.status
 	}
-	return e.last + " (" + e.how + ")"
+	return e.lastLine + " (" + e.status + ")"
 }
 
-// Wait returns when no command runs any more.
+// Wait blocks until all running commands have exited.
 func (p *Program) Wait() { p.running.Wait() }
 
-// Run is the task's function.
+// Run is the task's handler. It runs the command once.
 func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessage, error) {
 	p.running.Add(1)
 	defer p.running.Done()
@@ -68,22 +72,22 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 	info := sdk.Info(ctx)
 	cmd.Env = append(os.Environ(), "FANFOLD_ADDR="+p.Address, "FANFOLD_TLS="+p.Certificates, "FANFOLD_JOB="+info.Job, "FANFOLD_TASK="+info.Task, "FANFOLD_KEY="+sdk.Key(ctx),
 		fmt.Sprintf("FANFOLD_ATTEMPT=%d", info.Attempt))
-	for _, name := range []string{"traceparent", "tracestate"} { // the submitter's trace, for the command to go on with
+	for _, name := range []string{"traceparent", "tracestate"} { // propagate the submitter's trace context
 		if value, ok := sdk.Headers(ctx)[name]; ok {
 			cmd.Env = append(cmd.Env, strings.ToUpper(name)+"="+value)
 		}
 	}
 	cmd.Stdin = bytes.NewReader(input)
-	out := &result{full: func() { cancel(errTooLong) }}
-	log := &lines{say: func(line string) {
+	out := &resultBuffer{full: func() { cancel(errTooLong) }}
+	log := &lineWriter{emit: func(line string) {
 		sdk.Log(ctx).Info(line)
 		sdk.Heartbeat(ctx)
 	}}
 	cmd.Stdout, cmd.Stderr = out, log
-	var told atomic.Bool // to end
+	var told atomic.Bool // the command was told to stop
 	cmd.WaitDelay = killAfter
 	err := runGroup(cmd, func() { told.Store(true) }, func() {})
-	log.end()
+	log.flush()
 	switch {
 	case told.Load() && errors.Is(context.Cause(ctx), errTooLong):
 		return nil, sdk.Permanent(errTooLong)
@@ -94,7 +98,7 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 	case cmd.ProcessState.Success():
 		return p.result(out.text.Bytes())
 	}
-	failed := &Failed{how: cmd.ProcessState.String(), last: log.last}
+	failed := &Failed{status: cmd.ProcessState.String(), lastLine: log.last}
 	switch cmd.ProcessState.ExitCode() {
 	case Again:
 		return nil, sdk.Snooze(p.AgainIn)
@@ -105,9 +109,11 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 }
 
 var errTooLong = fmt.Errorf("the command wrote more than %d MiB to standard output, the maximum result size; "+
-	"write the data to a file and print its path", resultMax>>20)
+	"write the data to a file and print its path", maxResult>>20)
 
-// result is what the command has written. Nothing at all is null. The work is done, so what is no JSON does not make another attempt.
+// result converts the command's output to the task's result. Empty output becomes null, unless
+// p.Text is set. Invalid output is a permanent error, because a retry would repeat work that is
+// already done.
 func (p *Program) result(out []byte) (json.RawMessage, error) {
 	if p.Text {
 		if !utf8.Valid(out) {
@@ -125,31 +131,31 @@ func (p *Program) result(out []byte) (json.RawMessage, error) {
 	return doc, nil
 }
 
-// result takes standard output, as much as a result may have.
-type result struct {
+// resultBuffer collects standard output. It calls full if the output exceeds maxResult.
+type resultBuffer struct {
 	text bytes.Buffer
 	full func()
 }
 
-func (r *result) Write(b []byte) (int, error) {
-	if r.text.Len()+len(b) > resultMax {
+func (r *resultBuffer) Write(b []byte) (int, error) {
+	if r.text.Len()+len(b) > maxResult {
 		r.full()
-		return len(b), nil // the command is being ended, and must not hang until then
+		return len(b), nil // keep draining, so that the command does not block while it is stopped
 	}
 	return r.text.Write(b)
 }
 
-// lineMax is where a line is cut in two: the log keeps no longer ones.
-const lineMax = 4 << 10
+// maxLine is the longest line that the task log keeps. Longer lines are split.
+const maxLine = 4 << 10
 
-// lines cuts what is written into lines.
-type lines struct {
-	say  func(string)
-	rest []byte
-	last string // that was not blank
+// lineWriter splits its input into lines and passes each non-blank one to emit.
+type lineWriter struct {
+	emit    func(string)
+	partial []byte
+	last    string // the last line passed to emit
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *lineWriter) Write(b []byte) (int, error) {
 	n := len(b)
 	for len(b) > 0 {
 		end := bytes.IndexByte(b, '\n')
@@ -157,45 +163,45 @@ func (l *lines) Write(b []byte) (int, error) {
 		if end >= 0 {
 			piece = b[:end]
 		}
-		if room := lineMax - len(l.rest); len(piece) > room {
-			l.rest = append(l.rest, piece[:room]...)
+		if room := maxLine - len(l.partial); len(piece) > room {
+			l.partial = append(l.partial, piece[:room]...)
 			b = b[room:]
-			l.cut()
+			l.split()
 			continue
 		}
-		l.rest = append(l.rest, piece...)
+		l.partial = append(l.partial, piece...)
 		b = b[len(piece):]
 		if end >= 0 {
 			b = b[1:]
-			l.end()
+			l.flush()
 		}
 	}
 	return n, nil
 }
 
-// cut ends a line that is too long, before a character that would be torn.
-func (l *lines) cut() {
-	whole := len(l.rest)
+// split emits an overlong line. An incomplete UTF-8 sequence at its end moves to the next line.
+func (l *lineWriter) split() {
+	whole := len(l.partial)
 	for i := whole - 1; i > whole-utf8.UTFMax; i-- {
-		if utf8.RuneStart(l.rest[i]) {
-			if !utf8.FullRune(l.rest[i:]) {
+		if utf8.RuneStart(l.partial[i]) {
+			if !utf8.FullRune(l.partial[i:]) {
 				whole = i
 			}
 			break
 		}
 	}
-	torn := append([]byte(nil), l.rest[whole:]...)
-	l.rest = l.rest[:whole]
-	l.end()
-	l.rest = append(l.rest, torn...)
+	torn := append([]byte(nil), l.partial[whole:]...)
+	l.partial = l.partial[:whole]
+	l.flush()
+	l.partial = append(l.partial, torn...)
 }
 
-// end says the line that is there, if it is one.
-func (l *lines) end() {
-	line := strings.ToValidUTF8(strings.TrimRight(string(l.rest), "\r"), "\uFFFD")
-	l.rest = l.rest[:0]
+// flush emits the buffered line unless it is blank.
+func (l *lineWriter) flush() {
+	line := strings.ToValidUTF8(strings.TrimRight(string(l.partial), "\r"), "\uFFFD")
+	l.partial = l.partial[:0]
 	if strings.TrimSpace(line) != "" {
 		l.last = line
-		l.say(line)
+		l.emit(line)
 	}
 }

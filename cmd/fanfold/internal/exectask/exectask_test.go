@@ -7,18 +7,18 @@ import (
 )
 
 func TestLines_AreCutWhereTheyEndOrAreTooLong(t *testing.T) {
-	long := strings.Repeat("é", lineMax) // two lines and no torn character
+	long := strings.Repeat("é", maxLine) // two lines and no torn character
 	text := "one\r\n\n  \ntwo " + long + "\n\xff\nend"
-	want := []string{"one", "two " + long[:lineMax-4], long[lineMax-4 : 2*lineMax-4], long[2*lineMax-4:], "\uFFFD", "end"}
+	want := []string{"one", "two " + long[:maxLine-4], long[maxLine-4 : 2*maxLine-4], long[2*maxLine-4:], "\uFFFD", "end"}
 	for _, size := range []int{1, 7, len(text)} {
 		var got []string
-		l := &lines{say: func(line string) { got = append(got, line) }}
+		l := &lineWriter{emit: func(line string) { got = append(got, line) }}
 		for piece := range slices.Chunk([]byte(text), size) {
 			if n, err := l.Write(piece); n != len(piece) || err != nil {
 				t.Fatal(n, err)
 			}
 		}
-		l.end()
+		l.flush()
 		if !slices.Equal(got, want) {
 			t.Errorf("in pieces of %d: %.60q", size, got)
 		}

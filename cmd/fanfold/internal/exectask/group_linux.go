@@ -2,7 +2,8 @@ package exectask
 
 import "syscall"
 
-// group: a worker that is killed takes its commands with it, for others get their tasks.
-func group() *syscall.SysProcAttr {
+// groupAttr puts a command in its own process group, and kills the command if the worker dies,
+// because its task is then reassigned.
+func groupAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

@@ -4,4 +4,5 @@ package exectask
 
 import "syscall"
 
-func group() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// groupAttr puts a command in its own process group.
+func groupAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -8,17 +8,18 @@ import (
 	"syscall"
 )
 
-// runGroup runs a command in a process group of its own, so that all that it starts ends with it, and Ctrl-C on the worker's terminal
-// reaches only the worker. When the command's context ends, told is called and the group is asked to end; what is left of it when the
-// command has ended, or after WaitDelay, is killed.
+// runGroup implements RunGroup with a process group, so that the command's descendants can be
+// killed with it, and Ctrl-C in the worker's terminal reaches only the worker. When the command's
+// context is done, the group gets SIGTERM. Whatever remains after the command has exited, or after
+// cmd.WaitDelay, gets SIGKILL.
 func runGroup(cmd *exec.Cmd, told, exited func()) error {
-	cmd.SysProcAttr = group()
+	cmd.SysProcAttr = groupAttr()
 	cmd.Cancel = func() error {
 		told()
 		return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
 	}
 	guard := watchdog()    // started first, so that the command is registered without delay
-	runtime.LockOSThread() // Linux ends the command with the thread that has started it
+	runtime.LockOSThread() // Linux sends Pdeathsig when the thread that started the command exits
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
 		return err

@@ -7,14 +7,15 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// runGroup runs a command in a job object, which ends all that the command has started, and ends with the worker. Windows has no way to
-// ask a program without a window to end, so it is ended at once.
+// runGroup implements RunGroup with a job object, which kills the command's descendants when it is
+// closed or the worker exits. Windows cannot ask a program without a window to stop, so
+// cancellation kills the command immediately.
 func runGroup(cmd *exec.Cmd, told, exited func()) error {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = windows.CloseHandle(job) }() // ends what is left
+	defer func() { _ = windows.CloseHandle(job) }() // kills the remaining processes
 	limits := windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{
 		BasicLimitInformation: windows.JOBOBJECT_BASIC_LIMIT_INFORMATION{LimitFlags: windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE},
 	}
@@ -31,7 +32,7 @@ func runGroup(cmd *exec.Cmd, told, exited func()) error {
 		return err
 	}
 	if process, err := windows.OpenProcess(windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE, false, uint32(cmd.Process.Pid)); err == nil {
-		_ = windows.AssignProcessToJobObject(job, process) // one that has ended already needs none
+		_ = windows.AssignProcessToJobObject(job, process) // harmless to fail if the process has exited
 		_ = windows.CloseHandle(process)
 	}
 	defer exited()

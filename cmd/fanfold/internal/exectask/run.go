@@ -2,7 +2,7 @@ package exectask
 
 import "os/exec"
 
-// RunGroup runs a command and ends all that it has started with it, or when the command's context ends; then told is called
-// first. exited is called after the command has exited, while the processes that it has started
-// still run.
+// RunGroup runs cmd, and kills all processes that it started once it exits or its context is done.
+// If the context is done, onCancel is called before the command is signaled. onExit is called after
+// the command has exited, but before its remaining descendants are killed.
 func RunGroup(cmd *exec.Cmd, told, exited func()) error { return runGroup(cmd, told, exited) }

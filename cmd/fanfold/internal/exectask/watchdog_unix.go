@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// watchdogScript tracks the process groups that it is told about, and kills those that remain when
-// its input closes.
+// watchdogScript reads "+ ID" and "- ID" lines that register and unregister process groups. When
+// its input closes, it kills the groups that are still registered.
 const watchdogScript = `trap '' HUP INT TERM
 while read -r op id; do
 	case $op in +) eval "group_$id=1" ;; -) unset "group_$id" ;; esac
@@ -20,9 +20,10 @@ set | while IFS='=' read -r name rest; do
 	case $name in group_*) kill -s KILL -- "-${name#group_}" ;; esac
 done`
 
-// watchdog is the input of a process that outlives this one just long enough to kill its commands.
-// A process that gets SIGKILL cannot do that itself, and the parent-death signal of Linux reaches
-// only direct children. It is nil on a system without a shell.
+// watchdog returns the standard input of a shell that runs watchdogScript, or nil if it cannot be
+// started. The shell outlives this process just long enough to kill its commands. A process that
+// gets SIGKILL cannot do that itself, and the parent-death signal of Linux reaches only direct
+// children.
 var watchdog = sync.OnceValue(func() *os.File {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -40,7 +41,8 @@ var watchdog = sync.OnceValue(func() *os.File {
 	return w
 })
 
-// watch has a process group killed if this process dies before it calls release.
+// watch registers a process group with the watchdog, which kills the group if this process dies
+// before release is called.
 func watch(to *os.File, group int) (release func()) {
 	fmt.Fprintf(to, "+ %d\n", group) // writing to a nil file only returns an error
 	return func() { fmt.Fprintf(to, "- %d\n", group) }

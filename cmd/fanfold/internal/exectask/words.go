@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// IsShellLine reports whether sh is to read a command.
+// IsShellLine reports whether command contains whitespace, and so must be run by sh.
 func IsShellLine(command string) bool { return strings.ContainsAny(command, " \t\n") }
 
-// SimpleCommands divides a shell line into the words of its commands. It knows quotes and operators
-// but expands nothing, so it serves only to recognize programs and the files that they read. It
-// leaves out the targets of >.
+// SimpleCommands splits a shell line into commands, and those into words. It handles quotes and
+// operators but expands nothing, so it is only good for recognizing programs and the files that
+// they read. It omits the targets of > redirections.
 func SimpleCommands(line string) [][]string {
 	if !IsShellLine(line) {
 		return [][]string{{line}}
@@ -48,8 +48,9 @@ func SimpleCommands(line string) [][]string {
 	return all
 }
 
-// NamedFiles returns the regular files that a command's arguments, or its one shell line, may name.
-// Results are reused only while these are unchanged, so it prefers a file too many to one too few.
+// NamedFiles returns the regular files that a command's arguments or shell line may refer to.
+// Earlier results are reused only while these files are unchanged, so it errs on the side of
+// including too many.
 func NamedFiles(args ...string) (files []string) {
 	words := nestedWords(args)
 	dirs := []string{""}
@@ -85,7 +86,8 @@ func NamedFiles(args ...string) (files []string) {
 	return files
 }
 
-// nestedWords follows each argument with its own words, because it may be a script, as in sh -c.
+// nestedWords returns each argument followed by the words inside it, because an argument may be a
+// script, as in sh -c.
 func nestedWords(args []string) (words []string) {
 	for _, arg := range args {
 		words = append(words, arg)
@@ -97,7 +99,7 @@ func nestedWords(args []string) (words []string) {
 	return words
 }
 
-// expand replaces variables and a leading ~.
+// expand expands environment variables and a leading ~.
 func expand(word string) string {
 	if word == "~" || strings.HasPrefix(word, "~/") {
 		word = "${HOME}" + word[1:]

@@ -18,26 +18,26 @@ import (
 )
 
 const (
-	killAfter  = 5 * time.Second
-	again      = 10 * time.Second // after the exit code for it
-	notStarted = 127              // the exit code that shells use
+	killAfter   = 5 * time.Second
+	snoozeDelay = 10 * time.Second // delay after the exit code exectask.Again
+	notStarted  = 127              // as in shells, for a command that cannot be started
 )
 
-// ending is how an attempt ended.
-type ending struct {
-	Started time.Time     `json:"started"`
-	Took    time.Duration `json:"took"`
-	Code    int           `json:"code"`
-	Signal  int           `json:"signal,omitempty"`
-	State   string        `json:"state"`           // for people
-	Said    string        `json:"said,omitempty"`  // to standard error
-	Printed int64         `json:"printed"`         // bytes, to standard output
-	Final   bool          `json:"final,omitempty"` // the command could not be started
-	told    bool          // to end, because the task was canceled
+// exitStatus describes how one run of the command ended.
+type exitStatus struct {
+	Started  time.Time     `json:"started"`
+	Took     time.Duration `json:"took"`
+	Code     int           `json:"code"`
+	Signal   int           `json:"signal,omitempty"`
+	State    string        `json:"state"`           // human-readable, such as "exit status 1"
+	Stderr   string        `json:"said,omitempty"`  // excerpt of standard error
+	Printed  int64         `json:"printed"`         // bytes written to standard output
+	Final    bool          `json:"final,omitempty"` // the command could not be started
+	canceled bool          // it was stopped because the task was canceled
 }
 
-// execute runs a command whose standard output goes to a file. A timeout of 0 is none.
-func execute(ctx context.Context, t template, b binding, timeout time.Duration, out *os.File) (args []string, end ending) {
+// execute runs the command once, with its standard output in out. A timeout of 0 means no timeout.
+func execute(ctx context.Context, t template, b binding, timeout time.Duration, out *os.File) (args []string, end exitStatus) {
 	b.slot = slots.take()
 	defer slots.release(b.slot)
 	end.Started = time.Now()
@@ -61,29 +61,29 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	err = exectask.RunGroup(cmd, func() { stopped.Store(true) }, func() {})
 	end.Took = time.Since(end.Started)
 	if cmd.ProcessState == nil {
-		end.Code, end.Final, end.State, end.told = notStarted, true, "cannot start the command: "+err.Error(), ctx.Err() != nil
+		end.Code, end.Final, end.State, end.canceled = notStarted, true, "cannot start the command: "+err.Error(), ctx.Err() != nil
 		return args, end
 	}
-	if info, err := out.Stat(); err == nil { // not the offset: the command may have reopened /dev/stdout
+	if info, err := out.Stat(); err == nil { // use the size, not the offset: the command may have reopened /dev/stdout
 		end.Printed = info.Size()
 	}
-	end.Code, end.Signal, end.State, end.Said = cmd.ProcessState.ExitCode(), signalOf(cmd.ProcessState), cmd.ProcessState.String(), said.String()
+	end.Code, end.Signal, end.State, end.Stderr = cmd.ProcessState.ExitCode(), signalOf(cmd.ProcessState), cmd.ProcessState.String(), said.String()
 	if errors.Is(err, exec.ErrWaitDelay) {
-		end.Said += "warning: the command left a process running, which was killed; its output may be incomplete\n"
+		end.Stderr += "warning: the command left a process running, which was killed; its output may be incomplete\n"
 	}
-	if end.told = stopped.Load() && ctx.Err() != nil; stopped.Load() && !end.told {
+	if end.canceled = stopped.Load() && ctx.Err() != nil; stopped.Load() && !end.canceled {
 		end.Code, end.State = -1, fmt.Sprintf("timed out after %v", timeout) // even if it caught the signal and exited with 0
 	}
 	return args, end
 }
 
-// verdict is the task's error for this ending.
-func (e *ending) verdict(ctx context.Context) error {
+// taskError returns the error that the task reports for this status, or nil for success.
+func (e *exitStatus) taskError(ctx context.Context) error {
 	switch {
-	case e.told:
+	case e.canceled:
 		return context.Cause(ctx)
 	case e.Code == exectask.Again:
-		return sdk.Snooze(again)
+		return sdk.Snooze(snoozeDelay)
 	case e.permanent():
 		return sdk.Permanent(e.failure())
 	case e.Code != 0:
@@ -92,10 +92,11 @@ func (e *ending) verdict(ctx context.Context) error {
 	return nil
 }
 
-func (e *ending) permanent() bool { return e.Final || e.Code == exectask.Never }
+func (e *exitStatus) permanent() bool { return e.Final || e.Code == exectask.Never }
 
-func (e *ending) failure() error { return errors.New(lastLine(e.Said) + e.State) }
+func (e *exitStatus) failure() error { return errors.New(lastLine(e.Stderr) + e.State) }
 
+// lastLine returns the last line of text followed by ": ", or "" if the text is blank.
 func lastLine(said string) string {
 	said = strings.TrimSpace(said)
 	if said == "" {
@@ -104,7 +105,7 @@ func lastLine(said string) string {
 	return strings.TrimSpace(said[strings.LastIndexByte(said, '\n')+1:]) + ": "
 }
 
-// How much of the start and of the end of a long diagnostic output is kept.
+// An excerpt keeps this many bytes from the start and from the end of a long output.
 const (
 	excerptHead = 64 << 10
 	excerptTail = 16 << 10
@@ -149,7 +150,7 @@ type slotPool struct {
 	busy []bool
 }
 
-// take returns the lowest free number, from 1.
+// take reserves and returns the lowest free slot number, starting at 1.
 func (p *slotPool) take() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

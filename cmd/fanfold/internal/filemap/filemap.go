@@ -1,8 +1,10 @@
-// Package filemap runs a command for each of many files or lines, as a job that survives this
-// process, a reboot and the loss of nodes.
+// Package filemap implements `fanfold map`, which runs a command for each of many files or lines.
+// The work is a job, so it survives the end of this process, a reboot and the loss of nodes.
 //
 // The job schedules and retries the commands. A local journal records what each successful command
-// read and produced; it decides what a resumed run still has to do.
+// read and produced, and determines what a resumed run still has to do. A mapping submits and
+// follows jobs, an executor runs their commands locally or on remote workers, and a runner records
+// and prints the outcomes.
 package filemap
 
 import (
@@ -24,23 +26,23 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// Config is a command line.
+// Config holds the arguments and flags of one `fanfold map` command line.
 type Config struct {
 	Command []string
 
-	// The inputs are the files that match Pattern, or else the combinations of Sources, or else
-	// the lines of the file Lines, where - is In.
+	// The inputs are the files that match Pattern, or else the combinations of Sources, or else the
+	// lines of the file named Lines. The file name "-" reads from In.
 	Pattern   string
 	Sources   []Source
 	Lines     string
 	In        io.Reader
-	Delimiter string         // between lines; "" is a newline
+	Delimiter string         // separates lines; "" means a newline
 	Columns   *regexp.Regexp // splits each line into values
 	Link      bool           // pair the sources instead of combining them
 	SkipEmpty bool
 
-	Output    string // directory or bucket; "" is standard output
-	Ext       string // of the files in Output; "" is that of the input
+	Output    string // directory or bucket; "" means standard output
+	Ext       string // extension of the files in Output; "" keeps the input's
 	KeepOrder bool
 	Tag       bool
 	JobLog    string
@@ -48,13 +50,13 @@ type Config struct {
 
 	Parallel int
 	Attempts int
-	Timeout  time.Duration // of an attempt; 0 is none
+	Timeout  time.Duration // per attempt; 0 means none
 	Halt     Halt
-	Need     Amount      // how many results are enough; zero is all
+	Need     Amount      // how many inputs must succeed; zero means all
 	DryRun   bool        // only print the commands
 	Fresh    bool        // ignore earlier progress
-	CopySlow bool        // run the last items twice if they are slow
-	Reuse    *data.Reuse // cache results; nil is no cache
+	CopySlow bool        // speculative execution: run slow items twice near the end
+	Reuse    *data.Reuse // result cache settings; nil disables the cache
 	Remote   bool        // run the commands on workers that allow them
 
 	// Cluster is the address of the cluster that runs the job. If it is "", Connect starts an
@@ -112,8 +114,9 @@ func withoutFileScheme(path string) string {
 	return path
 }
 
-// settleInputs fixes the list of inputs and their targets.
-func (r *runner) settleInputs(ctx context.Context, earlier map[string]*record) error {
+// finalizeInputs removes this command line's outputs from the inputs, and assigns each remaining
+// input its key, number and target.
+func (r *runner) finalizeInputs(ctx context.Context, earlier map[string]*record) error {
 	if err := r.excludeOutputs(ctx, r.in, earlier); err != nil {
 		return err
 	}
@@ -122,7 +125,7 @@ func (r *runner) settleInputs(ctx context.Context, earlier map[string]*record) e
 }
 
 func (r *runner) dryRun(ctx context.Context) error {
-	if err := r.settleInputs(ctx, nil); err != nil {
+	if err := r.finalizeInputs(ctx, nil); err != nil {
 		return err
 	}
 	if err := checkOverwrites(r.in); err != nil {
@@ -154,7 +157,7 @@ func (r *runner) connectAndRun(ctx context.Context, n note) (err error) {
 		defer func() { err = errors.Join(err, r.log.close()) }()
 	}
 	if r.Reuse != nil {
-		if r.memory, err = remember(ctx, *r.Reuse, r.command, r.in); err != nil {
+		if r.cache, err = openCache(ctx, *r.Reuse, r.command, r.in); err != nil {
 			return err
 		}
 	}
@@ -165,15 +168,16 @@ func (r *runner) connectAndRun(ctx context.Context, n note) (err error) {
 	defer func() { err = errors.Join(err, stop()) }()
 	m := &mapping{runner: r, client: client, note: n}
 	if !r.Remote {
-		m.place = newHere(client, r, n)
-	} else if m.place, err = newElsewhere(client, r); err != nil {
+		m.executor = newLocalExecutor(client, r, n)
+	} else if m.executor, err = newRemoteExecutor(client, r); err != nil {
 		return err
 	}
 	return m.run(ctx)
 }
 
-// note tells command lines apart by everything that affects their results. Files count by their
-// pattern, because they may come and go between runs.
+// note returns the resume note of this command line, which is keyed by everything that affects the
+// results. Input files are identified by their pattern, because they may be added or removed
+// between runs.
 func (c *Config) note(all *inputs) (note, error) {
 	dir, err := os.Getwd()
 	if err != nil {

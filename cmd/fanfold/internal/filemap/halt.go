@@ -13,7 +13,7 @@ type Amount struct {
 	percent float64
 }
 
-// ParseAmount reads 10 or 90%.
+// ParseAmount parses a count such as 10, or a percentage such as 90%.
 func ParseAmount(text string) (Amount, error) {
 	if share, ok := strings.CutSuffix(text, "%"); ok {
 		if n, err := strconv.ParseFloat(share, 64); err == nil && n >= 0.1 && n <= 100 {
@@ -25,6 +25,7 @@ func ParseAmount(text string) (Amount, error) {
 	return Amount{}, errors.New("expected a count of at least 1, or a percentage from 0.1% to 100%")
 }
 
+// of returns the amount as a count out of total inputs, rounded up.
 func (a Amount) of(total int) int {
 	return a.count + int(math.Ceil(a.percent*float64(total)/100-1e-9))
 }
@@ -36,7 +37,7 @@ type Halt struct {
 	After Amount
 }
 
-// ParseHalt reads never, or a condition such as now,fail=1.
+// ParseHalt parses "never", or a condition such as "now,fail=1".
 func ParseHalt(text string) (h Halt, err error) {
 	if long, ok := map[string]string{"0": "never", "1": "soon,fail=1", "2": "now,fail=1"}[text]; ok {
 		text = long
@@ -62,8 +63,8 @@ type halter struct {
 	cancel   chan struct{} // receives a value when the job is to be canceled
 }
 
-// count notes the final outcome of an input.
-func (r *runner) count(outcome string) {
+// countOutcome counts the final outcome of an input, "success" or "fail", toward --halt.
+func (r *runner) countOutcome(outcome string) {
 	if r.Halt.On == outcome || r.Halt.On == "done" {
 		r.outcomes++
 		r.halted = r.outcomes >= r.Halt.After.of(len(r.in.list))

@@ -12,12 +12,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// input is one run of the command.
+// input is one file, line or combination of values for which the command runs.
 type input struct {
 	key    string   // identifies it in the job and in the journal
 	values []string // one for each source or column
-	number int      // from 1
-	listed string   // the stamp of a file from --input when it was listed
+	number int      // the value of {#}, starting at 1
+	listed string   // for --input, the file's stamp when it was listed
 	target string   // its file in --output, or ""
 
 	// Guarded by runner.mu.
@@ -30,15 +30,15 @@ type input struct {
 
 func (in *input) String() string { return strings.Join(in.values, " ") }
 
-// inputs is what the command runs for, in order.
+// inputs is the ordered list of all inputs.
 type inputs struct {
 	list    []*input
 	byKey   map[string]*input
-	files   bool // they come from --input
-	bucket  bool // and are objects in a bucket
+	files   bool // the inputs are files that match --input
+	bucket  bool // those files are objects in a bucket
 	columns int  // how many positional placeholders there are
 
-	numbered []string // the keys that the journal has no number for yet
+	numbered []string // keys whose newly assigned numbers are not yet in the journal
 }
 
 func (c *Config) inputs(ctx context.Context) (*inputs, error) {
@@ -77,7 +77,7 @@ func (all *inputs) index() {
 
 func keyOf(values []string) string {
 	if len(values) == 1 {
-		return wired(values[0])
+		return encodeName(values[0])
 	}
 	quoted := make([]string, len(values))
 	for i, value := range values {
@@ -86,15 +86,17 @@ func keyOf(values []string) string {
 	return strings.Join(quoted, " ")
 }
 
-// wired returns a name as JSON can carry it: one that is not UTF-8 becomes a Go string literal.
-func wired(name string) string {
+// encodeName makes a name safe for JSON. A name that is not valid UTF-8, or that starts with a
+// quotation mark, becomes a Go string literal.
+func encodeName(name string) string {
 	if utf8.ValidString(name) && !strings.HasPrefix(name, `"`) {
 		return name
 	}
 	return strconv.Quote(name)
 }
 
-func unwired(name string) string {
+// decodeName reverses encodeName.
+func decodeName(name string) string {
 	if strings.HasPrefix(name, `"`) {
 		if path, err := strconv.Unquote(name); err == nil {
 			return path
@@ -103,10 +105,11 @@ func unwired(name string) string {
 	return name
 }
 
-// stamp identifies a version of a file.
+// stamp returns a string that identifies a file's version: its size, and its ETag or modification
+// time.
 func stamp(f data.Entry) string {
 	if f.ETag != "" {
-		return wired(fmt.Sprintf("%d %s", f.Size, f.ETag))
+		return encodeName(fmt.Sprintf("%d %s", f.Size, f.ETag))
 	}
 	return fmt.Sprintf("%d %d", f.Size, f.Changed.UnixNano())
 }
@@ -125,8 +128,8 @@ func (all *inputs) stamps(in *input) []string {
 	return stamps
 }
 
-// changed reports whether a file of the input differs from the recorded one. A file that has
-// disappeared does not count: the command could only fail on it.
+// changed reports whether one of the input's files differs from its recorded stamp. A deleted file
+// does not count as changed, because running the command again could only fail.
 func (all *inputs) changed(in *input, recorded []string) bool {
 	for i, now := range all.stamps(in) {
 		if i < len(recorded) && now != "" && now != recorded[i] {

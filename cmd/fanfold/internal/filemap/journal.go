@@ -18,8 +18,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// record describes an input that has succeeded. The job knows only that it did; the record lets a
-// resumed run check that the result is still valid, and print it again.
+// record describes an input that has succeeded. The job stores only the fact of success; the record
+// lets a resumed run check that the result is still valid, and print it again.
 type record struct {
 	Key     string   `json:"key"`
 	Stamps  []string `json:"stamps,omitempty"`
@@ -28,21 +28,23 @@ type record struct {
 	Stdout  string   `json:"stdout,omitempty"`  // file in the journal's directory; "" if not kept
 	Printed int64    `json:"printed,omitempty"` // size of Stdout, or -1 if unknown
 
-	shown bool // its output is in the file that is standard output
+	shown bool // the output has been written to the file that standard output is redirected to
 }
 
 // event is a line of the journal. One field is set.
 type event struct {
 	Done    *record   `json:"done,omitempty"`
 	Opened  *position `json:"opened,omitempty"`  // a run starts with this standard output
-	Shown   *position `json:"shown,omitempty"`   // an input's output was written to that file
+	Shown   *position `json:"shown,omitempty"`   // an input's output was written to the Opened file
 	Dropped *string   `json:"dropped,omitempty"` // the key of an input whose output is no longer kept
 	// Numbered are the keys of the files that get the next values of {#}.
 	Numbered []string `json:"numbered,omitempty"`
-	// Inherited is a job that a release without journals started. Its progress has to be trusted.
+	// Inherited is the ID of a job that was started by a release that kept no journal. The job's
+	// own record of its progress has to be trusted.
 	Inherited string `json:"inherited,omitempty"`
 }
 
+// position is the size of redirected standard output at the time of an event.
 type position struct {
 	Name string `json:"name"` // a file ID in Opened, an input's key in Shown
 	Size int64  `json:"size"`
@@ -90,7 +92,7 @@ func openJournal(dir string, fresh bool) (*journal, error) {
 
 func (j *journal) path(name string) string { return filepath.Join(j.dir, name) }
 
-// load skips damaged lines: their inputs simply run again.
+// load reads the journal. It skips damaged lines, whose inputs simply run again.
 func (j *journal) load() error {
 	file, err := os.Open(j.path("journal"))
 	if err != nil {
@@ -135,8 +137,8 @@ func (j *journal) apply(e event) {
 	}
 }
 
-// append syncs within a second instead of at once, which would double the cost of short commands.
-// Only a power failure can lose a line.
+// append writes an event and applies it. The file is synced within a second rather than
+// immediately, which would double the cost of short commands. Only a power failure can lose a line.
 func (j *journal) append(e event) error {
 	line, err := json.Marshal(e)
 	if err == nil && j.file == nil {
@@ -171,7 +173,7 @@ func (j *journal) hasStdout(r *record) bool {
 	return exists && size == r.Printed
 }
 
-// close removes the journal if the work is finished or never began.
+// close releases the journal, and deletes it if the work is finished or never started.
 func (j *journal) close(finished bool) (err error) {
 	if j.file != nil {
 		if !finished {

@@ -7,7 +7,8 @@ import (
 	"sync"
 )
 
-// jobLog is a table of all commands that have ended, in the form that GNU parallel writes.
+// jobLog writes one row for each finished command, in the format of GNU parallel's --joblog. A nil
+// jobLog does nothing.
 type jobLog struct {
 	mu   sync.Mutex
 	file *os.File
@@ -28,7 +29,7 @@ func openLog(path string) (*jobLog, error) {
 	return l, nil
 }
 
-func (l *jobLog) add(number int, end ending, command []string) {
+func (l *jobLog) add(number int, end exitStatus, command []string) {
 	if l == nil {
 		return
 	}

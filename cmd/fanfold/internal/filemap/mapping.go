@@ -16,19 +16,21 @@ type mapping struct {
 	*runner
 	client    *sdk.Client
 	note      note
-	place     place
-	inherited []string // the inputs of an inherited job; see event
+	executor  executor
+	inherited []string // the input keys of an inherited job; see event.Inherited
 }
 
-// place is where the commands of a job run.
-type place interface {
+// executor runs the commands of a job, either locally or on remote workers.
+type executor interface {
 	submit(ctx context.Context, id string, list []*input, options []sdk.EachOption) error
-	// reopen fetches the results that an earlier job has produced since. It returns the keys of the
-	// job's inputs, given its input document, and whether the job has their current content.
+	// reopen fetches any uncollected results of an earlier run's job, whose input document is doc.
+	// It returns the keys of the job's inputs, and whether the job still matches the current files
+	// and command.
 	reopen(ctx context.Context, id string, doc []byte) (keys []string, current bool, err error)
-	// restock provides the pending inputs of a job that continues.
-	restock(ctx context.Context, id string, pending []*input) error
-	// start begins to run or collect a job's commands in the background, until stop.
+	// stageInputs makes the pending inputs available to the job's workers.
+	stageInputs(ctx context.Context, id string, pending []*input) error
+	// start runs the job's commands, or collects their results, in the background until stop is
+	// called.
 	start(ctx context.Context, id string)
 	stop() error
 	// collect fetches the remaining results of a finished job.
@@ -47,7 +49,7 @@ func (m *mapping) run(interrupted context.Context) error {
 	} else if ctx.Err() != nil && interrupted.Err() == nil {
 		err = context.Cause(ctx)
 	}
-	if stopped := m.place.stop(); !errors.Is(err, stopped) {
+	if stopped := m.executor.stop(); !errors.Is(err, stopped) {
 		err = errors.Join(err, stopped)
 	}
 	return err
@@ -72,7 +74,7 @@ func (m *mapping) runJobs(ctx context.Context) error {
 			return err
 		}
 		if m.halted && m.Halt.On != "fail" && (m.Halt.On == "success" || !m.anyGaveUp()) {
-			err = m.place.clean(ctx, id)
+			err = m.executor.clean(ctx, id)
 			break
 		}
 		if sdk.State(last.GetState()) != sdk.Success {
@@ -82,7 +84,7 @@ func (m *mapping) runJobs(ctx context.Context) error {
 			return m.failures(last)
 		}
 		if err = m.adopt(ctx); err == nil {
-			err = m.place.clean(ctx, id)
+			err = m.executor.clean(ctx, id)
 		}
 		if pending := len(m.in.pending()); pending > 0 && m.stillNeeded() > 0 {
 			fmt.Fprintf(m.Err, "%d results are missing and will be recomputed\n", pending)
@@ -91,7 +93,7 @@ func (m *mapping) runJobs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return m.printAll(m.in.list) // what --keep-order holds behind inputs that never ran
+	return m.printAll(m.in.list) // output that --keep-order held back behind inputs that never ran
 }
 
 // stillNeeded is the number of inputs that have yet to succeed.
@@ -120,12 +122,12 @@ func (m *mapping) submit(ctx context.Context) (id string, err error) {
 	if err := m.note.write(id); err != nil {
 		return "", fmt.Errorf("save the job ID for resuming: %w", err)
 	}
-	return id, m.place.submit(ctx, id, m.in.pending(), options)
+	return id, m.executor.submit(ctx, id, m.in.pending(), options)
 }
 
-// reuse takes the results that are in the cache.
+// reuse completes the pending inputs that have a cached result.
 func (m *mapping) reuse(ctx context.Context) error {
-	if m.memory == nil || m.Fresh {
+	if m.cache == nil || m.Fresh {
 		return nil
 	}
 	pending, reused := m.in.pending(), 0
@@ -147,10 +149,11 @@ func (m *mapping) reuse(ctx context.Context) error {
 	return nil
 }
 
-// follow works on a job and shows its progress until it finishes. Afterwards no command runs.
+// follow runs the executor and shows the job's progress until the job finishes. After a successful
+// return, no command is running.
 func (m *mapping) follow(ctx context.Context, id string) (last *sdk.JobStatus, err error) {
 	m.job.Store(&id)
-	m.place.start(ctx, id)
+	m.executor.start(ctx, id)
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() {
@@ -170,31 +173,32 @@ func (m *mapping) follow(ctx context.Context, id string) (last *sdk.JobStatus, e
 		m.display.Show(progress.OfJob("", status)...)
 	}
 	m.display.Finish()
-	if err := m.place.stop(); err != nil {
+	if err := m.executor.stop(); err != nil {
 		return nil, err
 	}
-	return last, m.place.collect(ctx, id)
+	return last, m.executor.collect(ctx, id)
 }
 
 func (m *mapping) anyGaveUp() bool {
 	return slices.ContainsFunc(m.in.pending(), func(in *input) bool { return in.gaveUp })
 }
 
-// shownMax is how many inputs a message lists.
-const shownMax = 20
+// maxListed is the maximum number of inputs that a message lists.
+const maxListed = 20
 
+// failures prints the inputs that failed, and returns the error for an unsuccessful job.
 func (m *mapping) failures(last *sdk.JobStatus) error {
 	if sdk.State(last.GetState()) == sdk.Canceled && !m.halted {
 		return exit.With(exit.JobCanceled, "", fmt.Errorf("job %s was canceled: %s", last.GetId(), last.GetCancelReason()))
 	}
-	// Unless the job was cut short, every pending input has failed, even if no report arrived.
+	// Unless the job ended early, every pending input has failed, even if no report arrived.
 	complete := !m.halted && m.Need == (Amount{}) && m.inherited == nil
 	pending, failed := m.in.pending(), 0
 	for _, in := range pending {
 		if in.err == nil && !complete {
 			continue
 		}
-		if failed++; failed > shownMax {
+		if failed++; failed > maxListed {
 			continue
 		}
 		if in.err != nil {
@@ -203,8 +207,8 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 			fmt.Fprintf(m.Err, "failed: %s: see fanfold job tasks %s\n", in, last.GetId())
 		}
 	}
-	if failed > shownMax {
-		fmt.Fprintf(m.Err, "and %d more\n", failed-shownMax)
+	if failed > maxListed {
+		fmt.Fprintf(m.Err, "and %d more\n", failed-maxListed)
 	}
 	err := fmt.Errorf("%d of %d failed", failed, len(m.in.list))
 	if m.halted {

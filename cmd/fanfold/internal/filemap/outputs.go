@@ -73,7 +73,7 @@ func (r *runner) workDir(job string) string {
 	return filepath.Join(r.Output, ".fanfold-"+job)
 }
 
-// publish moves what a command has made to its target. The size of a directory is 0.
+// publish moves a command's output from made to target, and returns its size, or 0 for a directory.
 func publish(ctx context.Context, made, target string) (size int64, err error) {
 	if _, err := os.Lstat(made); errors.Is(err, fs.ErrNotExist) {
 		return 0, errNoOutput
@@ -127,8 +127,9 @@ func (c *Config) outputSizes(ctx context.Context) (func(target string) (size int
 	return func(target string) (int64, bool) { size, ok := sizes[target]; return size, ok }, nil
 }
 
-// fetchOutput copies an output from the cache or a worker to the input's target, and notes its size
-// in result. Without a target it returns a file for runner.succeed.
+// fetchOutput copies an output from the cache or a remote worker to the input's target, and records
+// its size in result. If the input has no target, it returns the output in a spool file for
+// runner.succeed. whole is false if copy found the content damaged.
 func (r *runner) fetchOutput(ctx context.Context, in *input, result *record, copy func(io.Writer) (size int64, whole bool, err error)) (stdout *os.File, whole bool, err error) {
 	if in.target != "" {
 		whole, err = replace(ctx, in.target, r.Remote, func(to io.Writer) (whole bool, err error) {

@@ -18,7 +18,7 @@ import (
 // not tell earlier outputs, which it must skip, from inputs, which it must not overwrite.
 const marker = ".fanfold-output"
 
-// excludeOutputs removes from the matches of --input what this command line writes.
+// excludeOutputs removes the files that this command line writes from the matches of --input.
 func (c *Config) excludeOutputs(ctx context.Context, all *inputs, earlier map[string]*record) error {
 	if !all.files {
 		return nil
@@ -35,7 +35,7 @@ func (c *Config) excludeOutputs(ctx context.Context, all *inputs, earlier map[st
 	paths, targets := realPaths{}, map[string]bool{}
 	for _, r := range earlier {
 		if r.Target != "" {
-			targets[paths.file(unwired(r.Target))] = true
+			targets[paths.file(decodeName(r.Target))] = true
 		}
 	}
 	nested := c.Output != "" && c.searches(paths.dir(c.Output), paths)
@@ -126,7 +126,8 @@ func below(dir, path string) bool {
 	return err == nil && rel != "." && filepath.IsLocal(rel)
 }
 
-// realPaths makes paths comparable. It caches the directories that it has resolved.
+// realPaths converts paths to absolute ones without symbolic links, so that they can be compared.
+// It caches the directories that it has resolved.
 type realPaths map[string]string
 
 // file resolves the links in a file's directory, but not the file itself.

@@ -19,8 +19,8 @@ var maxKeptStdout int64 = 1 << 30
 type printer struct {
 	started bool  // nothing is printed before the earlier progress has been checked
 	next    int   // with --keep-order, the first input that has no outcome yet
-	kept    int64 // bytes
-	// stdout is the file behind standard output, if any, before this process wrote anything.
+	kept    int64 // bytes of printed output that are kept on disk
+	// stdout is the ID and initial size of the file that standard output is redirected to, if any.
 	stdout position
 }
 
@@ -43,7 +43,7 @@ func (r *runner) replay() error {
 			if !r.journal.hasStdout(done) {
 				done.Stdout = ""
 			}
-			consumed = append(consumed, &input{key: key, values: []string{unwired(key)}, done: done})
+			consumed = append(consumed, &input{key: key, values: []string{decodeName(key)}, done: done})
 		}
 	}
 	replayed, missing := 0, 0
@@ -79,7 +79,8 @@ func (r *runner) warnMissing(inputs int) {
 	}
 }
 
-// printReady prints what can be printed now that in has an outcome.
+// printReady prints the outputs that are ready once in has an outcome: its own or, with
+// --keep-order, all up to the first unfinished input.
 func (r *runner) printReady(in *input) error {
 	if !r.started {
 		return nil
@@ -117,7 +118,7 @@ func (r *runner) print(in *input) error {
 	if err != nil {
 		return err
 	}
-	err = r.write(r.Out, in, file, output.Terminal(r.Out)) // the bar would hide an incomplete line
+	err = r.write(r.Out, in, file, output.Terminal(r.Out)) // the progress bar would hide an incomplete line
 	_ = file.Close()
 	if err != nil {
 		return fmt.Errorf("write to standard output: %w", err)
@@ -140,8 +141,8 @@ func (r *runner) print(in *input) error {
 	return os.Remove(file.Name())
 }
 
-// write copies a command's output above the progress bar, with --tag applied. endLine completes
-// the last line.
+// write copies a command's output above the progress bar, with --tag applied. If endLine is set, it
+// adds a missing final newline.
 func (r *runner) write(to io.Writer, in *input, from io.Reader, endLine bool) error {
 	return r.display.Above(func() error {
 		if !r.Tag && !endLine {
@@ -170,8 +171,8 @@ func (r *runner) write(to io.Writer, in *input, from io.Reader, endLine bool) er
 	})
 }
 
-// diagnose shows text on standard error. It is written in one piece, because the writer there
-// escapes control characters and needs whole UTF-8 sequences.
+// diagnose prints text on standard error. It uses a single write, because that writer escapes
+// control characters and needs complete UTF-8 sequences.
 func (r *runner) diagnose(in *input, text string) {
 	if text == "" {
 		return

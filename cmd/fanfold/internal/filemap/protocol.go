@@ -12,24 +12,25 @@ import (
 
 // Remote commands get their files through the data store, and return their results the same way:
 //
-//	jobs/ID/map/in/HASH    an input, by a hash of its name
+//	jobs/ID/map/in/HASH    an input file, named by a hash of its key
 //	jobs/ID/map/out/FENCE  an attempt's report, as a line of JSON, followed by its output
 //
-// The command itself is in the job's headers, which only those who may submit jobs can set.
+// The command itself is in the job's headers, so setting it requires permission to submit jobs.
 
 const (
-	// CommandTask and CommandQueue are where workers that allow commands take them from.
+	// CommandTask and CommandQueue are the task and queue that workers with --allow-commands serve.
 	CommandTask  = "map/command"
 	CommandQueue = "commands"
 
-	orderHeader = "map-command"
-	storeHeader = "map-store"
-	orderMax    = 6 << 10 // all headers of a job have 8 KiB
+	commandHeader   = "map-command"
+	storeHeader     = "map-store"
+	maxCommandBytes = 6 << 10 // a job's headers are limited to 8 KiB in total
 )
 
-// order is the command. It is in Args if a worker of release 0.2 runs it correctly. Otherwise it is
-// in Command, and such a worker rejects it instead of ignoring what it does not know.
-type order struct {
+// commandSpec is the command as it is sent to workers. The arguments are in Args if a release 0.2
+// worker can run them correctly. Otherwise they are in Command, so that such a worker rejects the
+// job instead of ignoring features that it does not support.
+type commandSpec struct {
 	Args    []string      `json:"args"`
 	Command []string      `json:"command,omitempty"`
 	Shell   bool          `json:"shell,omitempty"`
@@ -38,13 +39,13 @@ type order struct {
 	Timeout time.Duration `json:"timeout,omitempty"`
 }
 
-func (r *runner) order() order {
-	o := order{Args: r.command.args, Shell: r.command.shell, Lines: !r.in.files, Columns: r.in.columns, Timeout: r.Timeout}
+func (r *runner) commandSpec() commandSpec {
+	o := commandSpec{Args: r.command.args, Shell: r.command.shell, Lines: !r.in.files, Columns: r.in.columns, Timeout: r.Timeout}
 	newer := o.Columns > 0 || o.Timeout > 0 || r.command.has(func(p placeholder) bool {
 		return p.name == "%" || p.site != nil && p.name != "#" && (!o.Shell || p.site.quote != 0 || p.site.inner != nil || p.site.opaque)
 	})
 	for _, in := range r.in.list {
-		newer = newer || in.key != wired(in.values[0])
+		newer = newer || in.key != encodeName(in.values[0])
 	}
 	if newer {
 		o.Args, o.Command = nil, o.Args
@@ -52,33 +53,33 @@ func (r *runner) order() order {
 	return o
 }
 
-// parcel is the input of an item. Its texts are encoded by wired.
+// parcel is the task input of one remote command. Its strings are encoded with encodeName.
 type parcel struct {
 	N      int      `json:"n"`
 	Name   string   `json:"name"`             // the input's key
 	Values []string `json:"values,omitempty"` // if they differ from the key
 	Stamp  string   `json:"stamp,omitempty"`  // of the file that was uploaded
-	Made   string   `json:"made,omitempty"`   // name of the file to return; "" is standard output
+	Made   string   `json:"made,omitempty"`   // name of the output file; "" means standard output
 }
 
-// report precedes an attempt's output.
+// report describes a remote attempt. It is stored in front of the attempt's output.
 type report struct {
-	Name  string   `json:"name"`
-	N     int      `json:"n"`
-	Args  []string `json:"args"`
-	End   ending   `json:"end"`
-	Error string   `json:"error,omitempty"`
+	Name  string     `json:"name"`
+	N     int        `json:"n"`
+	Args  []string   `json:"args"`
+	End   exitStatus `json:"end"`
+	Error string     `json:"error,omitempty"`
 	// Printed is an excerpt of the standard output of a command that failed or that wrote {out}.
 	Printed string `json:"printed,omitempty"`
 	Size    int64  `json:"size"`
 	Sum     string `json:"sum"`
 }
 
-func folderOf(job string) string { return "jobs/" + job + "/map/" }
+func jobPrefix(job string) string { return "jobs/" + job + "/map/" }
 
 func inputFile(job, key string) string {
 	sum := sha256.Sum256([]byte(key))
-	return folderOf(job) + "in/" + hex.EncodeToString(sum[:16])
+	return jobPrefix(job) + "in/" + hex.EncodeToString(sum[:16])
 }
 
 // packReport writes a report and the output. content may be nil.

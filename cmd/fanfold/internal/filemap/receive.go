@@ -12,14 +12,14 @@ import (
 	"strings"
 )
 
-// collect receives the reports that are in the store, and removes them.
-func (e *elsewhere) collect(ctx context.Context, id string) error {
+// collect processes the job's reports in the data store, and deletes them.
+func (e *remoteExecutor) collect(ctx context.Context, id string) error {
 	var all []string
-	for f, err := range e.store.List(ctx, folderOf(id)+"out/") {
+	for f, err := range e.store.List(ctx, jobPrefix(id)+"out/") {
 		if err != nil {
 			return err
 		}
-		if !strings.HasPrefix(path.Base(f.Name), ".") { // else it is still being written
+		if !strings.HasPrefix(path.Base(f.Name), ".") { // a dot file is still being written
 			all = append(all, f.Name)
 		}
 	}
@@ -38,8 +38,8 @@ func (e *elsewhere) collect(ctx context.Context, id string) error {
 	return nil
 }
 
-// receive handles one report. It returns the input that has succeeded with it, if any.
-func (e *elsewhere) receive(ctx context.Context, file string) (*input, error) {
+// receive processes one report. It returns the input if the report completed it, and otherwise nil.
+func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, error) {
 	from, err := e.store.Read(ctx, file, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -61,7 +61,7 @@ func (e *elsewhere) receive(ctx context.Context, file string) (*input, error) {
 		return nil, nil
 	}
 	e.runner.log.add(r.N, r.End, r.Args)
-	e.runner.diagnose(in, r.End.Said)
+	e.runner.diagnose(in, r.End.Stderr)
 	if r.Error != "" {
 		e.runner.fail(in, r.End, r.Printed, errors.New(r.Error))
 		return nil, nil
@@ -86,7 +86,7 @@ func (e *elsewhere) receive(ctx context.Context, file string) (*input, error) {
 		}
 	}
 	if key := e.cacheKeys[in]; key != "" && err == nil {
-		err = e.runner.memory.keep(ctx, in, key, output)
+		err = e.runner.cache.put(ctx, in, key, output)
 	}
 	if err != nil {
 		if stdout != nil {

@@ -19,57 +19,57 @@ import (
 )
 
 const (
-	transfers   = 8 // concurrent uploads
-	collectWait = time.Second
+	maxUploads   = 8 // concurrent uploads
+	collectEvery = time.Second
 )
 
-// elsewhere runs the commands on workers that were started with --allow-commands.
-type elsewhere struct {
+// remoteExecutor runs the commands on workers that were started with --allow-commands.
+type remoteExecutor struct {
 	client  *sdk.Client
 	runner  *runner
 	store   data.Store
 	address string
-	order   []byte
+	command []byte
 
-	cacheKeys map[*input]string // of the inputs as they were uploaded
+	cacheKeys map[*input]string // each input's cache key at the time of its upload
 	outdated  map[*input]bool   // the job has an older version of these files
 	cancel    context.CancelFunc
 	working   sync.WaitGroup
 }
 
-func newElsewhere(client *sdk.Client, r *runner) (*elsewhere, error) {
+func newRemoteExecutor(client *sdk.Client, r *runner) (*remoteExecutor, error) {
 	address, err := data.Address()
 	if err != nil {
 		return nil, err
 	}
-	e := &elsewhere{client: client, runner: r, address: address, cacheKeys: map[*input]string{}, outdated: map[*input]bool{}}
+	e := &remoteExecutor{client: client, runner: r, address: address, cacheKeys: map[*input]string{}, outdated: map[*input]bool{}}
 	if e.store, err = data.Open(address); err != nil {
 		return nil, exit.With(exit.Usage, "", err)
 	}
-	if e.order, err = json.Marshal(r.order()); err != nil {
+	if e.command, err = json.Marshal(r.commandSpec()); err != nil {
 		return nil, err
 	}
-	if len(e.order) > orderMax {
-		return nil, exit.Usagef("the command is longer than %d bytes: put it in a script on the workers", orderMax)
+	if len(e.command) > maxCommandBytes {
+		return nil, exit.Usagef("the command is longer than %d bytes: put it in a script on the workers", maxCommandBytes)
 	}
 	return e, nil
 }
 
-func (e *elsewhere) submit(ctx context.Context, id string, list []*input, options []sdk.EachOption) error {
+func (e *remoteExecutor) submit(ctx context.Context, id string, list []*input, options []sdk.EachOption) error {
 	clear(e.outdated)
-	if err := e.restock(ctx, id, list); err != nil {
+	if err := e.stageInputs(ctx, id, list); err != nil {
 		return err
 	}
 	parcels := make([]parcel, len(list))
 	for i, in := range list {
 		p := parcel{N: in.number, Name: in.key, Stamp: in.listed}
-		if in.key != wired(in.values[0]) {
+		if in.key != encodeName(in.values[0]) {
 			for _, value := range in.values {
-				p.Values = append(p.Values, wired(value))
+				p.Values = append(p.Values, encodeName(value))
 			}
 		}
 		if in.target != "" {
-			p.Made = wired(filepath.Base(in.target))
+			p.Made = encodeName(filepath.Base(in.target))
 		}
 		parcels[i] = p
 	}
@@ -79,17 +79,17 @@ func (e *elsewhere) submit(ctx context.Context, id string, list []*input, option
 	}
 	task := sdk.Declare[parcel, done](CommandTask)
 	workflow := sdk.NewWorkflow("map", func(all sdk.Ref[[]parcel]) sdk.Ref[[]done] { return sdk.Each(all, task, options...) })
-	_, err := workflow.Submit(ctx, e.client, parcels, sdk.JobID(id), sdk.Header(orderHeader, string(e.order)), sdk.Header(storeHeader, e.address))
+	_, err := workflow.Submit(ctx, e.client, parcels, sdk.JobID(id), sdk.Header(commandHeader, string(e.command)), sdk.Header(storeHeader, e.address))
 	return err
 }
 
-// restock uploads the input files that the store does not have in their current version.
-func (e *elsewhere) restock(ctx context.Context, id string, list []*input) error {
+// stageInputs uploads the input files that are missing or outdated in the data store.
+func (e *remoteExecutor) stageInputs(ctx context.Context, id string, list []*input) error {
 	if !e.runner.in.files {
 		return nil
 	}
 	there := map[string]data.Entry{}
-	for f, err := range e.store.List(ctx, folderOf(id)+"in/") {
+	for f, err := range e.store.List(ctx, jobPrefix(id)+"in/") {
 		if err != nil {
 			return err
 		}
@@ -98,13 +98,13 @@ func (e *elsewhere) restock(ctx context.Context, id string, list []*input) error
 	var mu sync.Mutex
 	sent := uint64(0)
 	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(transfers)
+	all.SetLimit(maxUploads)
 	for _, in := range list {
 		all.Go(func() error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			key, err := e.runner.memory.key(in)
+			key, err := e.runner.cache.key(in)
 			if err == nil {
 				err = e.put(ctx, in.values[0], inputFile(id, in.key), there)
 			}
@@ -123,7 +123,7 @@ func (e *elsewhere) restock(ctx context.Context, id string, list []*input) error
 	return all.Wait()
 }
 
-func (e *elsewhere) put(ctx context.Context, path, name string, there map[string]data.Entry) error {
+func (e *remoteExecutor) put(ctx context.Context, path, name string, there map[string]data.Entry) error {
 	file, err := openFile(ctx, path)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (e *elsewhere) put(ctx context.Context, path, name string, there map[string
 	return to.Commit(true)
 }
 
-func (e *elsewhere) reopen(ctx context.Context, id string, doc []byte) (keys []string, current bool, err error) {
+func (e *remoteExecutor) reopen(ctx context.Context, id string, doc []byte) (keys []string, current bool, err error) {
 	var parcels []parcel
 	if err := json.Unmarshal(doc, &parcels); err != nil {
 		return nil, false, err
@@ -160,11 +160,11 @@ func (e *elsewhere) reopen(ctx context.Context, id string, doc []byte) (keys []s
 	if err != nil {
 		return nil, false, err
 	}
-	current = len(e.outdated) == 0 && status.GetHeaders()[orderHeader] == string(e.order) // --timeout may differ
+	current = len(e.outdated) == 0 && status.GetHeaders()[commandHeader] == string(e.command) // --timeout may differ
 	return keys, current, e.collect(ctx, id)
 }
 
-func (e *elsewhere) start(ctx context.Context, id string) {
+func (e *remoteExecutor) start(ctx context.Context, id string) {
 	stopped, cancel := context.WithCancel(ctx)
 	e.cancel = cancel
 	e.working.Go(func() {
@@ -175,13 +175,13 @@ func (e *elsewhere) start(ctx context.Context, id string) {
 			select {
 			case <-stopped.Done():
 				return
-			case <-time.After(collectWait):
+			case <-time.After(collectEvery):
 			}
 		}
 	})
 }
 
-func (e *elsewhere) stop() error {
+func (e *remoteExecutor) stop() error {
 	if e.cancel != nil {
 		e.cancel()
 	}
@@ -189,6 +189,6 @@ func (e *elsewhere) stop() error {
 	return nil
 }
 
-func (e *elsewhere) clean(ctx context.Context, id string) error {
+func (e *remoteExecutor) clean(ctx context.Context, id string) error {
 	return e.store.Remove(ctx, "jobs/"+id+"/")
 }

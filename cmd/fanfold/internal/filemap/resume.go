@@ -9,9 +9,10 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// check accepts the results in the journal whose inputs are unchanged and whose outputs exist.
+// check marks an input as done if the journal has its result, its files are unchanged, and its
+// output still exists.
 func (r *runner) check(ctx context.Context) error {
-	if err := r.settleInputs(ctx, r.journal.records); err != nil {
+	if err := r.finalizeInputs(ctx, r.journal.records); err != nil {
 		return err
 	}
 	r.keepNumbers()
@@ -68,7 +69,7 @@ func (m *mapping) resume(ctx context.Context) (id string, err error) {
 	}
 	status, err := m.client.Status(ctx, id)
 	if errors.Is(err, sdk.ErrNotFound) {
-		return "", m.place.clean(ctx, id)
+		return "", m.executor.clean(ctx, id)
 	} else if err != nil {
 		return "", err
 	}
@@ -86,7 +87,7 @@ func (m *mapping) resume(ctx context.Context) (id string, err error) {
 	if err := m.client.ReadInput(ctx, id, &doc); err != nil {
 		return "", err
 	}
-	keys, current, err := m.place.reopen(ctx, id, doc.Bytes())
+	keys, current, err := m.executor.reopen(ctx, id, doc.Bytes())
 	if err != nil {
 		return "", err
 	}
@@ -112,21 +113,22 @@ func (m *mapping) resume(ctx context.Context) (id string, err error) {
 		m.inherited = nil
 		return "", m.abandon(ctx, id)
 	}
-	if err := m.place.restock(ctx, id, pending); err != nil {
+	if err := m.executor.stageInputs(ctx, id, pending); err != nil {
 		return "", err
 	}
 	if state != sdk.Failure && m.Cluster != "" {
 		return id, nil
 	}
-	// An embedded node died with the worker, and would wait for its leases to expire.
+	// A failed job must be retried. So must a job on an embedded node: the node stopped together
+	// with the worker, and would otherwise wait for the worker's leases to expire.
 	if err := m.cancelJob(ctx, id, "the command line was run again"); err != nil {
 		return "", err
 	}
 	return id, m.client.Retry(ctx, id)
 }
 
-// stillPending counts the inputs of an earlier job that have never succeeded: those that are still
-// inputs, and those that are gone, which it lists.
+// stillPending examines the inputs of an earlier job that never succeeded. It returns how many are
+// still inputs and how many are gone, and prints those that are gone.
 func (m *mapping) stillPending(keys []string) (open, gone int) {
 	for _, key := range keys {
 		switch {
@@ -134,13 +136,13 @@ func (m *mapping) stillPending(keys []string) (open, gone int) {
 		case m.in.byKey[key] != nil:
 			open++
 		default:
-			if gone++; gone <= shownMax {
-				fmt.Fprintf(m.Err, "skipping %s: it is no longer among the inputs\n", unwired(key))
+			if gone++; gone <= maxListed {
+				fmt.Fprintf(m.Err, "skipping %s: it is no longer among the inputs\n", decodeName(key))
 			}
 		}
 	}
-	if gone > shownMax {
-		fmt.Fprintf(m.Err, "and %d more\n", gone-shownMax)
+	if gone > maxListed {
+		fmt.Fprintf(m.Err, "and %d more\n", gone-maxListed)
 	}
 	return open, gone
 }
@@ -181,7 +183,7 @@ func (m *mapping) abandon(ctx context.Context, id string) error {
 	if err := m.cancelJob(ctx, id, "replaced by a new run of the command line"); err != nil {
 		return err
 	}
-	return m.place.clean(ctx, id)
+	return m.executor.clean(ctx, id)
 }
 
 // cancelJob cancels a job unless it has finished.

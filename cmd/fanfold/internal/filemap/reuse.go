@@ -15,26 +15,27 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// memory has what commands have made of each input, so that what has not changed does not run again. nil has nothing.
-type memory struct {
+// resultCache stores the command's output for each input, so that unchanged inputs do not run
+// again. A nil resultCache caches nothing.
+type resultCache struct {
 	store   data.Store
 	shelf   *data.Shelf
 	command template
 	in      *inputs
 }
 
-// made is the note of a result.
-type made struct {
+// cacheEntry holds the name of a cached output in the data store, and the hash of its content.
+type cacheEntry struct {
 	File string `json:"file"`
 	Sum  string `json:"sum"`
 }
 
-func remember(ctx context.Context, reuse data.Reuse, command template, in *inputs) (*memory, error) {
+func openCache(ctx context.Context, reuse data.Reuse, command template, in *inputs) (*resultCache, error) {
 	address, err := data.Address()
 	if err != nil {
 		return nil, err
 	}
-	m := &memory{command: command, in: in}
+	m := &resultCache{command: command, in: in}
 	if m.store, err = data.Open(address); err != nil {
 		return nil, err
 	}
@@ -43,11 +44,12 @@ func remember(ctx context.Context, reuse data.Reuse, command template, in *input
 	return m, err
 }
 
-// version is a hash of the programs and files that are named in a command: a script that was changed does something else.
+// version returns a hash of the programs and files that the command names, so that editing a script
+// invalidates cached results.
 func (t template) version() string {
 	sum := sha256.New()
 	for _, path := range exectask.NamedFiles(t.args...) {
-		if hashFile(sum, path) == nil { // otherwise we may not read it
+		if hashFile(sum, path) == nil { // unreadable files are skipped
 			fmt.Fprintf(sum, "%q", path)
 		}
 	}
@@ -63,14 +65,15 @@ func hashFile(sum hash.Hash, path string) error {
 	return errors.Join(err, file.Close())
 }
 
-// key identifies a result by the whole command and the content of its input files. It is "" for
-// a directory, whose content it does not cover.
-func (m *memory) key(in *input) (string, error) {
+// key returns the cache key of an input: a hash of the whole command and the content of the input's
+// files. It returns "" for a directory, which is not cached.
+func (m *resultCache) key(in *input) (string, error) {
 	if m == nil {
 		return "", nil
 	}
 	sum := sha256.New()
-	// An input that does not fit the command fails, so nothing is cached under its key.
+	// The error can be ignored: the command fails for such an input, so nothing is cached under its
+	// key.
 	args, _ := m.command.fill(binding{values: in.values, out: "{out}" + filepath.Ext(in.target), number: in.number})
 	fmt.Fprintf(sum, "%q %t ", args, in.target != "")
 	if m.in.bucket {
@@ -92,38 +95,39 @@ func (m *memory) key(in *input) (string, error) {
 // takeCached completes an input with a cached result, if there is one.
 func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
 	result := &record{Stamps: r.in.stamps(in)}
-	key, err := r.memory.key(in)
+	key, err := r.cache.key(in)
 	if key == "" || err != nil {
 		return false, err
 	}
-	var note made
-	if found, err := r.memory.shelf.Get(ctx, key, &note); !found || err != nil {
+	var note cacheEntry
+	if found, err := r.cache.shelf.Get(ctx, key, &note); !found || err != nil {
 		return false, err
 	}
-	stdout, whole, err := r.fetchOutput(ctx, in, result, func(to io.Writer) (int64, bool, error) { return r.memory.copy(ctx, note, to) })
+	stdout, whole, err := r.fetchOutput(ctx, in, result, func(to io.Writer) (int64, bool, error) { return r.cache.copy(ctx, note, to) })
 	if !whole || err != nil {
 		return false, err
 	}
 	return true, r.succeed(in, result, stdout)
 }
 
-// copy reports whether what is kept is still what was put there.
-func (m *memory) copy(ctx context.Context, note made, to io.Writer) (size int64, whole bool, err error) {
+// copy writes a cached output to to. whole reports whether the output exists and matches its hash.
+func (m *resultCache) copy(ctx context.Context, note cacheEntry, to io.Writer) (size int64, whole bool, err error) {
 	from, err := m.store.Read(ctx, note.File, 0, -1)
 	if err != nil {
-		return 0, false, nil // it is made again
+		return 0, false, nil // a cache miss: the command runs again
 	}
 	size, sum, err := copySum(to, from)
 	return size, sum == note.Sum, errors.Join(err, from.Close())
 }
 
-// keep caches the output in a file. before is the input's key from before the command ran.
-func (m *memory) keep(ctx context.Context, in *input, before, file string) error {
+// put caches the output that is in file. before is the input's cache key from before the command
+// ran.
+func (m *resultCache) put(ctx context.Context, in *input, before, file string) error {
 	if m == nil || before == "" {
 		return nil
 	}
 	if after, err := m.key(in); err != nil || after != before {
-		return nil // the command has changed its input, or somebody else has
+		return nil // the input changed while the command ran
 	}
 	if info, err := os.Stat(file); !inBucket(file) && (err != nil || !info.Mode().IsRegular()) {
 		return nil // a missing file is reported elsewhere, and directories are not cached
@@ -133,7 +137,7 @@ func (m *memory) keep(ctx context.Context, in *input, before, file string) error
 		return err
 	}
 	defer from.Close()
-	note := made{File: m.shelf.File(before)}
+	note := cacheEntry{File: m.shelf.File(before)}
 	to, err := m.store.Create(ctx, note.File)
 	if err != nil {
 		return err

@@ -20,10 +20,10 @@ type runner struct {
 	Config
 	command template
 	in      *inputs
-	display *progress.Display // on Err
+	display *progress.Display // writes to Err
 	log     *jobLog
-	memory  *memory                // nil without --reuse
-	job     atomic.Pointer[string] // whose items this process runs
+	cache   *resultCache           // nil without --reuse
+	job     atomic.Pointer[string] // ID of the job whose items this process runs
 	abort   context.CancelCauseFunc
 
 	mu      sync.Mutex
@@ -37,15 +37,15 @@ type done struct {
 	Seconds float64 `json:"seconds"`
 }
 
-// item is the task. The cluster only selects one of the inputs that were listed here, so it cannot
-// influence the command.
+// item is the handler of the local task. The key only selects one of the inputs that this process
+// listed, so the cluster cannot influence the command.
 func (r *runner) item(ctx context.Context, key string) (done, error) {
 	if info := sdk.Info(ctx); info.Job != *r.job.Load() {
-		return done{}, sdk.Snooze(time.Second) // another command line's, whose process takes it
+		return done{}, sdk.Snooze(time.Second) // leave it for the process that submitted that job
 	}
 	in := r.in.byKey[key]
 	if in == nil || r.succeeded(in) {
-		return done{}, nil // deleted, or finished just before a crash
+		return done{}, nil // the input was deleted, or it finished just before a crash
 	}
 	if !r.admit() {
 		<-ctx.Done()
@@ -66,7 +66,7 @@ func (r *runner) succeeded(in *input) bool {
 	return in.done != nil
 }
 
-// admit reports whether another command may start.
+// admit reports whether another command may start. If so, the caller must call leave afterward.
 func (r *runner) admit() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,7 +84,7 @@ func (r *runner) leave() {
 }
 
 // attempt runs the command once. If it fails, stdout is an excerpt of what it printed.
-func (r *runner) attempt(ctx context.Context, in *input) (end ending, stdout string, err error) {
+func (r *runner) attempt(ctx context.Context, in *input) (end exitStatus, stdout string, err error) {
 	dir := filepath.Join(r.workDir(sdk.Info(ctx).Job), fmt.Sprintf("%x", sdk.Fence(ctx)))
 	if in.target != "" || r.in.bucket {
 		defer os.RemoveAll(dir)
@@ -93,11 +93,11 @@ func (r *runner) attempt(ctx context.Context, in *input) (end ending, stdout str
 	if err != nil {
 		return end, "", err
 	}
-	cacheKey, err := r.memory.key(in)
+	cacheKey, err := r.cache.key(in)
 	if err != nil {
 		return end, "", err
 	}
-	var out, printed *os.File // printed is set if out is meant for our standard output
+	var out, printed *os.File // printed is set if out is destined for this process's standard output
 	if b.out != "" && !r.command.writesOut() {
 		out, err = os.Create(b.out)
 	} else {
@@ -109,12 +109,12 @@ func (r *runner) attempt(ctx context.Context, in *input) (end ending, stdout str
 	}
 	args, end := execute(ctx, r.command, b, r.Timeout, out)
 	r.log.add(in.number, end, args)
-	r.diagnose(in, end.Said)
-	if err := end.verdict(ctx); err != nil {
+	r.diagnose(in, end.Stderr)
+	if err := end.taskError(ctx); err != nil {
 		defer discard(out)
 		return end, excerptOf(out, end.Printed), err
 	}
-	if err := r.memory.keep(ctx, in, cacheKey, cmp.Or(b.out, out.Name())); err != nil {
+	if err := r.cache.put(ctx, in, cacheKey, cmp.Or(b.out, out.Name())); err != nil {
 		sdk.Log(ctx).Warn("could not cache the result", "error", err.Error())
 	}
 	result := &record{}
@@ -128,7 +128,8 @@ func (r *runner) attempt(ctx context.Context, in *input) (end ending, stdout str
 		discard(out)
 		return end, "", err
 	}
-	// Taken after the command, so that one that edits its input in place is not applied twice.
+	// Take the stamps after the command, so that a command that edits its input in place does not
+	// run again on resume.
 	result.Stamps = r.in.stamps(in)
 	return end, "", r.succeed(in, result, printed)
 }
@@ -138,7 +139,7 @@ func (r *runner) attempt(ctx context.Context, in *input) (end ending, stdout str
 func (r *runner) prepare(ctx context.Context, in *input, dir string) (b binding, err error) {
 	b = binding{values: in.values, number: in.number}
 	if r.in.bucket {
-		local, err := within(dir, "in", in.values[0])
+		local, err := stagingPath(dir, "in", in.values[0])
 		if err != nil {
 			return b, err
 		}
@@ -158,8 +159,8 @@ func (r *runner) prepare(ctx context.Context, in *input, dir string) (b binding,
 	return b, err
 }
 
-// succeed records and prints the first successful attempt of an input. It takes over stdout, which
-// is nil or a file from journal.spool. An error ends the whole run.
+// succeed records and prints the first successful attempt of an input. It takes ownership of
+// stdout, which is nil or a file from journal.spool. An error aborts the whole run.
 func (r *runner) succeed(in *input, result *record, stdout *os.File) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,13 +175,13 @@ func (r *runner) succeed(in *input, result *record, stdout *os.File) (err error)
 	if in.done != nil {
 		return nil
 	}
-	result.Key, result.Target = in.key, wired(in.target)
+	result.Key, result.Target = in.key, encodeName(in.target)
 	if err == nil {
 		err = r.journal.append(event{Done: result})
 	}
 	if err == nil {
 		in.done, in.err = result, nil
-		r.count("success")
+		r.countOutcome("success")
 		err = r.printReady(in)
 	}
 	if err != nil {
@@ -189,9 +190,9 @@ func (r *runner) succeed(in *input, result *record, stdout *os.File) (err error)
 	return err
 }
 
-// fail notes a failed attempt. What the last attempt printed goes to standard error, because many
-// programs explain a failure on standard output.
-func (r *runner) fail(in *input, end ending, stdout string, err error) {
+// fail records a failed attempt. After the last attempt, it prints the command's standard output on
+// standard error, because many programs explain their failures on standard output.
+func (r *runner) fail(in *input, end exitStatus, stdout string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if in.done != nil || in.gaveUp || end.Code == exectask.Again {
@@ -207,7 +208,7 @@ func (r *runner) fail(in *input, end ending, stdout string, err error) {
 		r.diagnose(in, fmt.Sprintf("standard output of the failed command for %s:\n%s", in, stdout))
 	}
 	in.gaveUp = true
-	r.count("fail")
+	r.countOutcome("fail")
 	if err := r.printReady(in); err != nil {
 		r.abort(err)
 	}

@@ -13,16 +13,17 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// Commands is the task that runs the commands of others' command lines. Whoever may submit jobs can do what its worker's user can.
+// Commands returns the task that runs the commands of `fanfold map --remote`. On a worker that
+// registers it, anyone who may submit jobs can run any command as the worker's user.
 func Commands() sdk.Registrable {
 	return sdk.NewTask(CommandTask, serve).WithChore(data.Sweeping).With(sdk.Queue(CommandQueue))
 }
 
-// serve runs a command for one input, in a directory of its own.
+// serve runs the command for one input in a temporary directory, and uploads the report.
 func serve(ctx context.Context, p parcel) (done, error) {
-	var o order
+	var o commandSpec
 	headers := sdk.Headers(ctx)
-	if err := json.Unmarshal([]byte(headers[orderHeader]), &o); err != nil || len(o.Args)+len(o.Command) == 0 {
+	if err := json.Unmarshal([]byte(headers[commandHeader]), &o); err != nil || len(o.Args)+len(o.Command) == 0 {
 		return done{}, sdk.Permanent(errors.New("the job contains no command: submit it with `fanfold map --remote`"))
 	}
 	store, err := data.Open(headers[storeHeader])
@@ -49,8 +50,8 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	}
 	defer out.Close()
 	args, end := execute(ctx, t, b, o.Timeout, out)
-	verdict := end.verdict(ctx)
-	if end.told {
+	verdict := end.taskError(ctx)
+	if end.canceled {
 		return done{}, verdict
 	}
 	r := report{Name: p.Name, N: p.N, Args: args, End: end}
@@ -65,7 +66,7 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	if verdict != nil {
 		r.Error, r.Printed, content = verdict.Error(), excerptOf(out, end.Printed), nil
 	}
-	if err := give(ctx, store, r, content); err != nil {
+	if err := uploadReport(ctx, store, r, content); err != nil {
 		return done{}, fmt.Errorf("upload the result to data store %s: %w", headers[storeHeader], err)
 	}
 	return done{end.Took.Seconds()}, verdict
@@ -75,24 +76,25 @@ func serve(ctx context.Context, p parcel) (done, error) {
 func (p parcel) unpack(ctx context.Context, store data.Store, dir string, lines bool) (b binding, err error) {
 	b.number = p.N
 	for _, value := range p.Values {
-		b.values = append(b.values, unwired(value))
+		b.values = append(b.values, decodeName(value))
 	}
 	if b.values == nil {
-		b.values = []string{unwired(p.Name)}
+		b.values = []string{decodeName(p.Name)}
 	}
 	if !lines {
-		if b.values[0], err = within(dir, "in", b.values[0]); err == nil {
+		if b.values[0], err = stagingPath(dir, "in", b.values[0]); err == nil {
 			err = fetch(ctx, store, inputFile(sdk.Info(ctx).Job, p.Name), b.values[0])
 		}
 	}
 	if err == nil && p.Made != "" {
-		b.out, err = within(dir, "out", unwired(p.Made))
+		b.out, err = stagingPath(dir, "out", decodeName(p.Made))
 	}
 	return b, err
 }
 
-// within names a file in a folder of its own, by the last part of a path.
-func within(dir, folder, path string) (string, error) {
+// stagingPath creates the directory dir/subdir, and returns the path in it that has the base name
+// of path.
+func stagingPath(dir, folder, path string) (string, error) {
 	name := filepath.Base(path)
 	if name == "." || name == ".." || name == string(filepath.Separator) {
 		return "", sdk.Permanent(fmt.Errorf("%q is not a file name", path))
@@ -111,8 +113,8 @@ func fetch(ctx context.Context, store data.Store, name, to string) error {
 	return save(to, from)
 }
 
-func give(ctx context.Context, store data.Store, r report, content *os.File) error {
-	to, err := store.Create(ctx, fmt.Sprintf("%sout/%016x", folderOf(sdk.Info(ctx).Job), sdk.Fence(ctx)))
+func uploadReport(ctx context.Context, store data.Store, r report, content *os.File) error {
+	to, err := store.Create(ctx, fmt.Sprintf("%sout/%016x", jobPrefix(sdk.Info(ctx).Job), sdk.Fence(ctx)))
 	if err != nil {
 		return err
 	}

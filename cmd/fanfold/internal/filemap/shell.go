@@ -12,7 +12,7 @@ import (
 type site struct {
 	quote     byte // the open quotation mark, or 0
 	wordStart bool
-	dollar    bool // follows a $, so the braces are the shell's
+	dollar    bool // follows a $, so the braces are shell syntax and not a placeholder
 	afterName bool // follows $name, which a value must not extend
 	// indirect means that the script has syntax that we only approximate, such as command
 	// substitution. Values are then passed in variables, which the shell never parses as code.
@@ -109,7 +109,7 @@ func siteAfter(script string) site {
 	return s
 }
 
-// reparses reports whether a command hands its arguments to a shell.
+// reparses reports whether a command passes its arguments to a shell.
 func reparses(command string) bool {
 	return slices.Contains([]string{"ssh", "eval", "su"}, filepath.Base(command))
 }

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	lineMax         = 128 << 10 // a line becomes an argument of a command
+	maxLine         = 128 << 10 // limited because a line becomes a command argument
 	maxCombinations = 5_000_000
 )
 
@@ -101,7 +101,7 @@ func (c *Config) rows() ([][]string, error) {
 	return rows, nil
 }
 
-// zip makes n pairs, repeating a list that is too short.
+// zip joins the rows of a and b pairwise into n rows, cycling through a list that is too short.
 func zip(a, b [][]string, n int) [][]string {
 	rows := make([][]string, n)
 	for i := range rows {
@@ -152,7 +152,7 @@ func (c *Config) readLines(path string) (lines []string, err error) {
 		from = file
 	}
 	scanner := bufio.NewScanner(from)
-	scanner.Buffer(nil, lineMax)
+	scanner.Buffer(nil, maxLine)
 	if delimiter := []byte(cmp.Or(c.Delimiter, "\n")); string(delimiter) != "\n" {
 		scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
 			if i := bytes.Index(data, delimiter); i >= 0 {
@@ -170,7 +170,7 @@ func (c *Config) readLines(path string) (lines []string, err error) {
 		lines[0] = strings.TrimPrefix(lines[0], "\uFEFF") // the byte order mark of Windows programs
 	}
 	if errors.Is(scanner.Err(), bufio.ErrTooLong) {
-		return nil, fmt.Errorf("line %d of the input is longer than %d KiB (if NUL bytes separate the inputs, add -0)", len(lines)+1, lineMax>>10)
+		return nil, fmt.Errorf("line %d of the input is longer than %d KiB (if NUL bytes separate the inputs, add -0)", len(lines)+1, maxLine>>10)
 	}
 	return lines, scanner.Err()
 }

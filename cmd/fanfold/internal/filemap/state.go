@@ -14,13 +14,14 @@ import (
 	"github.com/oklog/ulid/v2"
 )
 
-// note is a file of this machine that remembers the job of a command line, so that the same one typed again goes on with it.
+// note is a local file that stores the job ID of a command line, so that running the same command
+// line again resumes the job.
 type note struct {
 	path string
 	key  [32]byte
 }
 
-// newNote finds the note of a command line. What is in parts tells command lines apart.
+// newNote returns the note of the command line that parts identify. It also deletes expired state.
 func newNote(parts ...string) (note, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
@@ -35,9 +36,10 @@ func newNote(parts ...string) (note, error) {
 	return note{filepath.Join(dir, hex.EncodeToString(key[:12])), key}, nil
 }
 
-// keep is how long a job that has failed is there to go on with.
+// keep is how long a failed job remains available for resuming.
 const keep = 7 * 24 * time.Hour
 
+// sweep deletes the entries of dir that have not been modified for four times keep.
 func sweep(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -47,19 +49,20 @@ func sweep(dir string) {
 	}
 }
 
-// job is the id that was written; "" is none.
+// job returns the stored job ID, or "" if there is none.
 func (n note) job() (string, error) {
 	id, err := os.ReadFile(n.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
 	if _, bad := ulid.ParseStrict(string(id)); bad != nil {
-		return "", err // torn by a power cut: a new job begins
+		return "", err // corrupted by a power failure: start a new job
 	}
 	return string(id), err
 }
 
-// write is called before the job is submitted, so that none is ever forgotten.
+// write stores a job ID durably. It is called before the job is submitted, so that a crash cannot
+// leave a job without a note.
 func (n note) write(id string) error {
 	file, err := os.CreateTemp(filepath.Dir(n.path), ".new-*")
 	if err != nil {

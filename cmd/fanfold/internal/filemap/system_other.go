@@ -4,8 +4,9 @@ package filemap
 
 import "os"
 
-// signalOf: there are none.
+// signalOf returns 0, because this system has no signals.
 func signalOf(*os.ProcessState) int { return 0 }
 
-// fileID is not available here, so a resumed run always replays earlier output.
+// fileID returns "", because this system has no file IDs. A resumed run therefore always replays
+// earlier output.
 func fileID(os.FileInfo) string { return "" }

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// signalOf is the signal that has ended a process, or 0.
+// signalOf returns the signal that terminated a process, or 0.
 func signalOf(state *os.ProcessState) int {
 	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		return int(status.Signal())

@@ -26,13 +26,13 @@ type argument struct {
 type placeholder struct {
 	before string // text since the previous placeholder
 	name   string // "", ".", "/", "//" and "/." are parts of the input; the others are "#", "%" and "out"
-	column int    // from 1, or from -1 for the last; 0 is all
+	column int    // 1 is the first column, -1 the last, and 0 means all
 	site   *site  // nil outside shell scripts
 }
 
 func (p placeholder) isInput() bool { return p.name != "#" && p.name != "%" && p.name != "out" }
 
-// binding is what the placeholders stand for in one attempt.
+// binding holds the values of the placeholders for one attempt.
 type binding struct {
 	values       []string
 	out          string
@@ -41,8 +41,8 @@ type binding struct {
 
 var placeholderSyntax = regexp.MustCompile(`\{(?:(in|out|#|%)|(-?[1-9][0-9]*)?(|\.|/|//|/\.))\}`)
 
-// newTemplate treats a single argument that contains a space as a shell line. A command without a
-// placeholder for the input gets the input as its last argument.
+// newTemplate parses a command. A single argument that contains whitespace is a shell line. A
+// command without a placeholder for the input gets the input as its last argument.
 func newTemplate(args []string, columns int) template {
 	t := parseTemplate(args, len(args) == 1 && strings.ContainsAny(args[0], " \t\n"), columns)
 	switch {
@@ -114,7 +114,8 @@ func (t template) fill(b binding) (args []string, err error) {
 	return args, nil
 }
 
-// words fills an ordinary argument. A placeholder with several values splits it, as in a shell.
+// words expands an argument that no shell parses. A placeholder with several values splits it into
+// several arguments.
 func (a argument) words(b binding) []string {
 	words := []string{""}
 	for _, p := range a.placeholders {
@@ -127,7 +128,7 @@ func (a argument) words(b binding) []string {
 	return words
 }
 
-// script fills an argument that a shell parses.
+// script expands an argument that a shell parses, and quotes the values.
 func (a argument) script(b binding) (string, error) {
 	var variables, script strings.Builder
 	count := 0
@@ -154,13 +155,14 @@ func (a argument) script(b binding) (string, error) {
 			after = a.placeholders[n+1].before
 		}
 		if p.site.quote == 0 && !p.site.opaque && strings.IndexAny(after, "<>") == 0 {
-			script.WriteString(`""`) // or `echo {}>file` would take the input 2 for a descriptor
+			script.WriteString(`""`) // otherwise `echo {}>file` would treat the input 2 as a file descriptor
 		}
 	}
 	return variables.String() + script.String() + a.tail, nil
 }
 
-// values returns at least one value. wordStart says whether the first one begins an argument.
+// values returns the placeholder's values, of which there is at least one. wordStart is true if the
+// first one starts an argument.
 func (p placeholder) values(b binding, wordStart bool) []string {
 	switch p.name {
 	case "#":
@@ -177,7 +179,7 @@ func (p placeholder) values(b binding, wordStart bool) []string {
 			i = len(inputs) + p.column
 		}
 		if i < 0 || i >= len(inputs) {
-			return []string{""} // a short row
+			return []string{""} // the row has no such column
 		}
 		inputs = inputs[i : i+1]
 	}
@@ -225,7 +227,7 @@ func dirname(path string) string {
 	return trimmed
 }
 
-// notOption spells a path so that no command takes it for an option.
+// notOption prefixes "./" to a path that starts with "-", so that it is not parsed as an option.
 func notOption(path string) string {
 	if strings.HasPrefix(path, "-") {
 		return "." + string(filepath.Separator) + path

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 )
 
-// connectionWarnings passes on a worker's warnings, except those about tasks: the map reports failed
-// commands, and shows their output, itself.
+// connectionWarnings is a log handler that passes only a worker's warnings and errors. It drops
+// those about tasks, because the runner reports failed commands itself.
 type connectionWarnings struct{ slog.Handler }
 
 func (h connectionWarnings) Enabled(ctx context.Context, level slog.Level) bool {

@@ -1,6 +1,7 @@
 // Package sample is the workload of `fanfold dev --sample`: a small shop with steady traffic, and
 // five incidents to find in the dashboard. A queue has no workers, a tenant is throttled, a deploy
-// breaks a task, a worker is stuck, and a map-reduce is skewed. All but the first pass and recur.
+// breaks a task, a worker is stuck, and a map-reduce is skewed. The first is permanent; the others
+// resolve themselves and recur.
 package sample
 
 import (
@@ -25,7 +26,7 @@ const (
 	deployAfter, brokenFor = 15 * time.Second, 2 * time.Minute
 )
 
-// retain keeps a sample that runs for days small.
+// retain expires finished jobs, so that the state stays small if the sample runs for days.
 var retain = sdk.Retain(time.Hour)
 
 type shop struct{ client *sdk.Client }
@@ -39,12 +40,13 @@ func Run(ctx context.Context, addresses []string) error {
 	defer client.Close()
 	s := shop{client}
 	g, running := errgroup.WithContext(ctx)
-	// This handler ignores the context of its attempt, and so its timeout.
+	// This handler simulates a stuck worker: it ignores the attempt's context, and therefore its
+	// timeout.
 	hang := render.Bind(func(_ context.Context, name string) (string, error) {
 		if name == "annual" {
 			return name, sleep(running, 3*time.Minute)
 		}
-		return name, pretend(running, time.Second/2)
+		return name, simulateWork(running, time.Second/2)
 	})
 	for _, part := range []func(context.Context) error{
 		s.worker("shop-1", "", map[string]int{"orders": 4, "mail": 4}, checkout, refund, sendMail),
@@ -69,10 +71,10 @@ func (s shop) worker(name, version string, queues map[string]int, units ...sdk.R
 	}
 }
 
-// deploys replaces the image worker again and again. Every other version is broken.
+// deploys keeps replacing the image worker with a new version. Every other version is broken.
 func (s shop) deploys(ctx context.Context) error {
 	for n := 1; ctx.Err() == nil; n++ {
-		handler, lasts := passOn[photo](100*time.Millisecond), cycle-brokenFor
+		handler, lasts := passThrough[photo](100*time.Millisecond), cycle-brokenFor
 		if n == 1 {
 			lasts = deployAfter
 		} else if n%2 == 0 {
@@ -88,7 +90,8 @@ func (s shop) deploys(ctx context.Context) error {
 	return nil
 }
 
-// traffic submits a few jobs a second, in waves. It outlasts failovers, so it ignores errors.
+// traffic submits a few jobs a second, at a rate that rises and falls. It ignores submit errors, so
+// that it survives failovers.
 func (s shop) traffic(ctx context.Context) error {
 	for n := 0; ctx.Err() == nil; n++ {
 		_, _ = checkout.Submit(ctx, s.client, newOrder(n), retain)
@@ -99,16 +102,16 @@ func (s shop) traffic(ctx context.Context) error {
 			_, _ = refund.Submit(ctx, s.client, newOrder(n), retain)
 			_, _ = sendMail.Submit(ctx, s.client, newMessage(tenants[0], "reminder"), retain, sdk.RunIn(10*time.Minute))
 		}
-		if err := pretend(ctx, time.Duration(float64(time.Second)/(2+math.Sin(float64(n)/60)))); err != nil {
+		if err := simulateWork(ctx, time.Duration(float64(time.Second)/(2+math.Sin(float64(n)/60)))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// incidents stages all but the bad deploy.
+// incidents triggers every incident except the bad deploy.
 func (s shop) incidents(ctx context.Context) error {
-	// The node may still be starting.
+	// Retry, because the node may still be starting.
 	for {
 		err := s.client.SetLimit(ctx, sdk.Limit{Scope: sdk.LimitQueue, Name: "mail", PerPartition: true, Kind: sdk.LimitWindow, N: 45, Period: time.Minute})
 		if err == nil {

@@ -35,20 +35,20 @@ type (
 	}
 )
 
-// pretend takes about as long as usual, with a tail as real work has.
-func pretend(ctx context.Context, usual time.Duration) error {
+// simulateWork sleeps for a random time with mean usual and an exponential tail, like real work.
+func simulateWork(ctx context.Context, usual time.Duration) error {
 	return sleep(ctx, time.Duration(float64(usual)*(.6+.4*rand.ExpFloat64())))
 }
 
-// passOn is a handler that only takes time.
-func passOn[T any](usual time.Duration) sdk.Func[T, T] {
-	return func(ctx context.Context, in T) (T, error) { return in, pretend(ctx, usual) }
+// passThrough returns a handler that simulates work and returns its input.
+func passThrough[T any](usual time.Duration) sdk.Func[T, T] {
+	return func(ctx context.Context, in T) (T, error) { return in, simulateWork(ctx, usual) }
 }
 
 var (
-	reserve = sdk.NewTask("orders.reserve", passOn[order](60*time.Millisecond))
-	release = sdk.NewTask("orders.release", passOn[sdk.Undo[order, order]](2*time.Second))
-	ship    = sdk.NewTask("orders.ship", passOn[order](150*time.Millisecond))
+	reserve = sdk.NewTask("orders.reserve", passThrough[order](60*time.Millisecond))
+	release = sdk.NewTask("orders.release", passThrough[sdk.Undo[order, order]](2*time.Second))
+	ship    = sdk.NewTask("orders.ship", passThrough[order](150*time.Millisecond))
 	charge  = sdk.NewTask("orders.charge", func(ctx context.Context, o order) (order, error) {
 		switch {
 		case o.ID%97 == 10:
@@ -56,7 +56,7 @@ var (
 		case o.ID%31 == 5 && sdk.Info(ctx).Attempt == 1:
 			return o, errors.New("payment gateway: 503 Service Unavailable")
 		}
-		return o, pretend(ctx, 300*time.Millisecond)
+		return o, simulateWork(ctx, 300*time.Millisecond)
 	}, sdk.Retry(sdk.RetryPolicy{First: 20 * time.Second}))
 
 	checkout = sdk.NewWorkflow("checkout", func(o sdk.Ref[order]) sdk.Ref[order] {
@@ -68,9 +68,9 @@ var (
 		return sdk.AwaitSignal(sdk.Then(o, reserve), approved, sdk.Within(15*time.Minute))
 	}, sdk.Queue("orders"))
 
-	sendMail = sdk.NewTask("mail.send", passOn[message](120*time.Millisecond), sdk.Queue("mail"), sdk.PartitionBy("/tenant"))
+	sendMail = sdk.NewTask("mail.send", passThrough[message](120*time.Millisecond), sdk.Queue("mail"), sdk.PartitionBy("/tenant"))
 
-	resize    = sdk.NewTask("images.resize", passOn[photo](400*time.Millisecond), sdk.Queue("images"))
+	resize    = sdk.NewTask("images.resize", passThrough[photo](400*time.Millisecond), sdk.Queue("images"))
 	thumbnail = sdk.Declare[photo, photo]("images.thumbnail", sdk.Queue("images"), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5, First: 15 * time.Second}))
 
 	render = sdk.Declare[string, string]("reports.render", sdk.Queue("reports"), sdk.Timeout(3*time.Second), sdk.NoRetry())
@@ -89,7 +89,7 @@ var visits = data.MapReduce("visits",
 			}
 			emit(page, day)
 		}
-		return pretend(ctx, 200*time.Millisecond)
+		return simulateWork(ctx, 200*time.Millisecond)
 	},
 	func(ctx context.Context, _ string, days iter.Seq[int]) (n int, _ error) {
 		for range days {
@@ -99,7 +99,7 @@ var visits = data.MapReduce("visits",
 	}, sdk.Queue("analytics")).Partitions(8)
 
 func brokenThumbnail(ctx context.Context, p photo) (photo, error) {
-	return p, cmp.Or(pretend(ctx, 20*time.Millisecond), fmt.Errorf("cannot decode %q: unknown color profile", p.Path))
+	return p, cmp.Or(simulateWork(ctx, 20*time.Millisecond), fmt.Errorf("cannot decode %q: unknown color profile", p.Path))
 }
 
 var tenants = []string{"globex", "initech", "umbrella", "hooli", "soylent", "stark"}

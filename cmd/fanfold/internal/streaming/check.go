@@ -20,14 +20,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// check rejects a command line before any work is done, and completes what --remote needs.
+// check validates the command line before any work starts, and fills in the fields that --remote
+// needs.
 func (c *Config) check(ctx context.Context) error {
 	if err := c.Spec.pipeline(new(runner)).Check(); err != nil {
 		return exit.With(exit.Usage, "", err)
 	}
 	if c.Output != "" {
 		if err := checkWritable(ctx, c.Output); err != nil {
-			return unusable(ctx, fmt.Errorf("--output: %w", err))
+			return accessError(ctx, fmt.Errorf("--output: %w", err))
 		}
 	}
 	for _, path := range c.Files {
@@ -50,8 +51,8 @@ func (c *Config) check(ctx context.Context) error {
 	return nil
 }
 
-// unusable chooses the exit code for an input or output that cannot be reached.
-func unusable(ctx context.Context, err error) error {
+// accessError adds the exit code to an error from accessing an input or output.
+func accessError(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -66,7 +67,8 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// checkWritable creates no directory, because the job may yet fail.
+// checkWritable checks that output is usable. It creates no directory, because the job may still
+// fail.
 func checkWritable(ctx context.Context, output string) error {
 	if strings.Contains(output, "://") {
 		store, err := data.Open(output)
@@ -93,7 +95,8 @@ func checkWritable(ctx context.Context, output string) error {
 	return os.Remove(probe.Name())
 }
 
-// checkRemote decides which files are shipped: those of --file, and programs such as ./parse.py.
+// checkRemote validates a --remote command line, and selects the files to ship to workers: those
+// given with --file, and local programs such as ./parse.py.
 func (c *Config) checkRemote() (err error) {
 	for _, command := range c.Spec.commands() {
 		if !utf8.ValidString(command) {
@@ -133,22 +136,22 @@ func (c *Config) checkRemote() (err error) {
 func (s *Spec) encode() string {
 	var doc strings.Builder
 	encoder := json.NewEncoder(&doc)
-	encoder.SetEscapeHTML(false) // people read it in `job show`
-	_ = encoder.Encode(s)        // it has only strings and numbers
+	encoder.SetEscapeHTML(false) // keep it readable in `job show`
+	_ = encoder.Encode(s)        // cannot fail: Spec holds only plain values
 	return strings.TrimSpace(doc.String())
 }
 
 var partName = regexp.MustCompile(`^part-\d{5}\.txt$`)
 
-// fingerprint identifies the versions of the inputs and of the files that the commands name. It
-// fails if the job would read the output of an earlier run and then replace it.
+// fingerprint returns a hash of the versions of the inputs and of the files that the commands name.
+// It fails if the job would read the output of an earlier run and then replace it.
 func (c *Config) fingerprint(ctx context.Context) (string, error) {
 	sum := sha256.New()
 	target, _ := os.Stat(c.Output)
 	for _, pattern := range c.Inputs {
 		files, err := data.Find(ctx, pattern)
 		if err != nil {
-			return "", unusable(ctx, err)
+			return "", accessError(ctx, err)
 		}
 		for _, f := range files {
 			if dir, base := path.Split(filepath.ToSlash(f.Name)); c.Output != "" && partName.MatchString(base) {
@@ -156,7 +159,7 @@ func (c *Config) fingerprint(ctx context.Context) (string, error) {
 					return "", exit.With(exit.Usage, "write to another directory, or narrow --input", fmt.Errorf("the output would replace the input %s", f.Name))
 				}
 			}
-			if f.Size > 0 { // such as the file that the shell has just created for standard output
+			if f.Size > 0 { // ignore empty files, such as one that the shell has just created for standard output
 				fmt.Fprintf(sum, "%q %d %d %q\n", f.Name, f.Size, f.Changed.UnixNano(), f.ETag)
 			}
 		}

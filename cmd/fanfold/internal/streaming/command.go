@@ -23,23 +23,24 @@ import (
 )
 
 const (
-	killAfter   = 5 * time.Second  // of a command that was asked to end
-	snooze      = 10 * time.Second // after the exit code for it
-	maxLogLine  = 4 << 10
-	noSuchFile  = 127 // the shell's exit code for a command that it does not find
-	counterLine = "reporter:counter:"
-	statusLine  = "reporter:status:"
+	killAfter       = 5 * time.Second  // grace period between SIGTERM and SIGKILL
+	snoozeDelay     = 10 * time.Second // delay after the exit code exectask.Again
+	maxLogLine      = 4 << 10
+	commandNotFound = 127 // the shell's exit code for "command not found"
+	counterLine     = "reporter:counter:"
+	statusLine      = "reporter:status:"
 )
 
 // runner starts the commands of a job.
 type runner struct {
-	env     []string
-	dir     func(context.Context) (string, error) // their working directory; nil: this process's
-	say     func(line string)                     // shows a line of standard error; may be nil
-	running *sync.WaitGroup
+	env      []string
+	dir      func(context.Context) (string, error) // returns the working directory; nil means the current one
+	showLine func(line string)                     // shows a line of standard error; may be nil
+	running  *sync.WaitGroup
 }
 
-// filter returns nil for no command.
+// filter returns a data.Filter that runs command, or nil if command is "". role prefixes its
+// errors.
 func (r *runner) filter(role, command string) data.Filter {
 	if command == "" {
 		return nil
@@ -67,7 +68,7 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 		}
 	}
 	cmd.Env, cmd.WaitDelay = slices.Concat(r.env, environment(ctx)), killAfter
-	said := diagnostics{say: r.say}
+	said := stderrReader{showLine: r.showLine}
 	var copyErr error
 	startErr, err := withPipes(ctx, cmd, in, func(stdout io.Reader) {
 		if _, copyErr = io.CopyBuffer(out, stdout, make([]byte, pipeSize/4)); copyErr != nil {
@@ -84,10 +85,11 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 		}
 		return err
 	}
-	return verdict(command, cmd.ProcessState, said.last)
+	return exitError(command, cmd.ProcessState, said.last)
 }
 
-// environment has the variables that scripts for Hadoop Streaming read.
+// environment returns the task's environment variables, including those that Hadoop Streaming
+// scripts read.
 func environment(ctx context.Context) []string {
 	env := []string{"FANFOLD_KEY=" + sdk.Key(ctx), "mapreduce_task_partition=" + strconv.FormatUint(sdk.Info(ctx).Shard, 10)}
 	if file := data.InputFile(ctx); file.Path != "" {
@@ -96,7 +98,9 @@ func environment(ctx context.Context) []string {
 	return env
 }
 
-func verdict(command string, end *os.ProcessState, said string) error {
+// exitError returns the task's error for a command that has exited, or nil for success. stderr is
+// the last line that the command logged.
+func exitError(command string, end *os.ProcessState, said string) error {
 	code, err := end.ExitCode(), errors.New(end.String())
 	if said != "" {
 		err = fmt.Errorf("%s (%w)", said, err)
@@ -105,18 +109,20 @@ func verdict(command string, end *os.ProcessState, said string) error {
 	case code == 0, code == 1 && said == "" && endsInGrep(command):
 		return nil
 	case code == exectask.Again:
-		return sdk.Snooze(snooze)
-	case code == exectask.Never, code == noSuchFile:
+		return sdk.Snooze(snoozeDelay)
+	case code == exectask.Never, code == commandNotFound:
 		return sdk.Permanent(err)
 	}
 	return err
 }
 
-// pipeSize lets a command and its task work for milliseconds without waking each other.
+// pipeSize is large enough that a command and its task can work for milliseconds without waking
+// each other.
 const pipeSize = 1 << 20
 
-// withPipes runs a command, feeds it in, and has two functions read its outputs to their ends. It
-// returns the error of the command and that of the pipes.
+// withPipes runs cmd with in as its standard input. The functions stdout and stderr run
+// concurrently and must read their streams to the end. runErr is the error from running the
+// command, and err the error from creating the pipes.
 func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (ran, err error) {
 	var ends [6]*os.File // the read and write ends for each of the three streams
 	defer func() {
@@ -135,7 +141,8 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 	outputs := [2]*outputPipe{{pipe: ends[2]}, {pipe: ends[4]}}
 	var copying sync.WaitGroup
 	copying.Go(func() {
-		_, _ = io.Copy(ends[1], in) // the command need not read it all, and in remembers its own errors
+		// The command need not read all of its input, and the reader records its own errors.
+		_, _ = io.Copy(ends[1], in)
 		_ = ends[1].Close()
 	})
 	drained := make(chan struct{})
@@ -145,7 +152,8 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 	})
 	copying.Go(func() { stderr(outputs[1]) })
 	ran = exectask.RunGroup(cmd, func() {}, func() {
-		// As in a shell pipeline, the output ends with its last writer, such as the a in tee >(a).
+		// As in a shell pipeline, the output ends when its last writer closes it. That may be a
+		// child of the command, such as a in `tee >(a)`.
 		_ = ends[3].Close()
 		outputs[0].expire()
 		select {
@@ -189,16 +197,16 @@ func (o *outputPipe) Read(to []byte) (int, error) {
 	return n, err
 }
 
-// diagnostics reads a command's standard error, which has its counters and its log.
-type diagnostics struct {
-	say  func(string)
-	last string // that was logged
+// stderrReader reads a command's standard error, which carries counter updates and log lines.
+type stderrReader struct {
+	showLine func(string)
+	last     string // the last log line that was not a status line
 }
 
-func (d *diagnostics) read(ctx context.Context, stderr io.Reader) {
+func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
 	lines := bufio.NewReaderSize(stderr, maxLogLine)
 	for {
-		text, _, err := lines.ReadLine() // a longer one comes in parts
+		text, _, err := lines.ReadLine() // a line over maxLogLine is returned in parts
 		if err != nil {
 			return
 		}
@@ -210,14 +218,14 @@ func (d *diagnostics) read(ctx context.Context, stderr io.Reader) {
 			if strings.HasPrefix(line, statusLine) {
 				continue
 			}
-			if d.last = strings.TrimSpace(line); d.say != nil {
-				d.say(line)
+			if d.last = strings.TrimSpace(line); d.showLine != nil {
+				d.showLine(line)
 			}
 		}
 	}
 }
 
-// parseCounter reads reporter:counter:GROUP,NAME,AMOUNT as the counter GROUP.NAME. The group is
+// parseCounter parses reporter:counter:GROUP,NAME,AMOUNT as the counter GROUP.NAME. The group is
 // optional.
 func parseCounter(line string) (name string, n int64, ok bool) {
 	rest, ok := strings.CutPrefix(line, counterLine)

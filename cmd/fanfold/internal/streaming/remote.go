@@ -14,19 +14,19 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// With --remote, the Spec is a header of the job, and shipped files are in the store, beside the
-// job's other files and with their lifetime.
+// With --remote, the Spec travels in a job header. Shipped files are stored with the job's other
+// files in the data store, and are deleted with them.
 
 const (
 	specHeader = "mapreduce"
-	maxSpec    = 6 << 10 // all headers of a job have 8 KiB
+	maxSpec    = 6 << 10 // a job's headers are limited to 8 KiB in total
 	// MapTask is the task that workers must offer for --remote.
 	MapTask = workflowName + ".map"
 )
 
 func shippedName(job string, n int) string { return fmt.Sprintf("jobs/%s/files/%d", job, n) }
 
-// ship puts the files of a job into the store.
+// ship uploads the files that a job's commands need to the data store.
 func ship(ctx context.Context, address, job string, paths []string) error {
 	store, err := data.Open(address)
 	for n := 0; n < len(paths) && err == nil; n++ {
@@ -54,11 +54,12 @@ func upload(ctx context.Context, store data.Store, name, path string) error {
 	return to.Commit(true)
 }
 
-// Commands returns the tasks that run the commands of others' command lines, from a queue. Whoever
-// may submit jobs can do what their worker's user can. wait returns when no command runs any more.
+// Commands returns the tasks that run the commands of `fanfold mapreduce --remote` from queue. On a
+// worker that registers them, anyone who may submit jobs can run any command as the worker's user.
+// wait blocks until all running commands have exited.
 func Commands(queue string) (tasks sdk.Registrable, wait func()) {
 	running := new(sync.WaitGroup)
-	return declare(queue, 3, func(ctx context.Context) (data.Pipeline, error) {
+	return newWorkflow(queue, 3, func(ctx context.Context) (data.Pipeline, error) {
 		var spec Spec
 		if err := json.Unmarshal([]byte(sdk.Headers(ctx)[specHeader]), &spec); err != nil {
 			return data.Pipeline{}, sdk.Permanent(errors.New("the job contains no commands: submit it with `fanfold mapreduce --remote`"))

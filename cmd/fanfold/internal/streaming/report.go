@@ -21,7 +21,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// follow shows the job until it ends, and returns an error unless it has succeeded.
+// follow shows the job's progress until it finishes, and returns an error unless it succeeded.
 func (s *session) follow(ctx context.Context) error {
 	defer s.display.Finish()
 	tracker := progress.Tracker{Result: s.stepResult, Tasks: s.tasks}
@@ -70,7 +70,8 @@ func (s *session) deliver(ctx context.Context, result table) (err error) {
 	if s.Output != "" {
 		_, err = result.Write(ctx, s.Output, data.AsLines)
 	} else {
-		// A reader such as head may leave early. The job is complete then, and must be cleaned up.
+		// A reader such as head may close the pipe early. Catch SIGPIPE, because the job is
+		// complete and must still be cleaned up.
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		if err = result.Print(ctx, output.PlainOnTerminal(s.Out), data.AsLines, -1); errors.Is(err, syscall.EPIPE) {
 			return nil

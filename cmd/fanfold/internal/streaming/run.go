@@ -17,31 +17,31 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// Config is a command line.
+// Config holds the arguments and flags of one `fanfold mapreduce` command line.
 type Config struct {
 	Spec       Spec
-	Inputs     []string // patterns
-	Output     string   // directory or bucket; "": Out
-	Files      []string // that the commands need
-	SplitBytes int64    // 0: by the size of the input
-	SkipLines  int      // at the start of each file
-	Parallel   int      // tasks at once, unless Remote is set
+	Inputs     []string // file patterns
+	Output     string   // directory or bucket; "" writes to Out
+	Files      []string // files that the commands need
+	SplitBytes int64    // 0 derives it from the input size
+	SkipLines  int      // lines to skip at the start of each file
+	Parallel   int      // concurrent tasks; ignored if Remote is set
 	Attempts   int
 	Fresh      bool // do not resume
-	// Remote runs the commands on the workers that serve RemoteQueue, and not here.
+	// Remote runs the commands on the workers that serve RemoteQueue instead of in this process.
 	Remote      bool
 	RemoteQueue string
 	Out, Err    io.Writer
-	// Cluster is the address of the cluster that runs the job. Without one, Connect starts a node
-	// with its data in dir.
+	// Cluster is the address of the cluster that runs the job. If it is "", Connect starts an
+	// embedded node with its data in dir.
 	Cluster string
 	Connect func(ctx context.Context, dir string) (client *sdk.Client, stop func() error, err error)
 	// Submitted, if set, is called with the ID of a new job.
 	Submitted func(id string)
 }
 
-// localQueue has the tasks of command lines that run their own commands. Each job is pinned to its
-// own ID as a worker version, so that no other command line receives its tasks.
+// localQueue is the queue for jobs whose commands run in the submitting process. Each job is pinned
+// to its own ID as a worker version, so that no other process receives its tasks.
 const localQueue = "mapreduce"
 
 // session is one run of a command line.
@@ -55,7 +55,7 @@ type session struct {
 	job      string
 }
 
-// Run runs the job, or resumes that of the same command line, and writes its result.
+// Run runs the job, or resumes an earlier job of the same command line, and writes its result.
 func Run(ctx context.Context, c Config) (err error) {
 	if err := c.check(ctx); err != nil {
 		return err
@@ -65,11 +65,12 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	s := &session{Config: c, display: progress.New(output.Behind(c.Err))}
-	s.runner = runner{env: os.Environ(), say: s.display.Note, running: new(sync.WaitGroup)}
+	s.runner = runner{env: os.Environ(), showLine: s.display.Note, running: new(sync.WaitGroup)}
 	if s.state, err = c.openState(); err != nil {
 		return err
 	}
-	if c.Cluster == "" && os.Getenv(data.AddressVariable) == "" { // so that the files go with the node
+	// Keep the data store beside the embedded node, so that both are deleted together.
+	if c.Cluster == "" && os.Getenv(data.AddressVariable) == "" {
 		if err := os.Setenv(data.AddressVariable, s.state.path("store")); err != nil {
 			return err
 		}
@@ -94,7 +95,7 @@ func (s *session) run(ctx context.Context, fingerprint string) error {
 	if s.Remote {
 		queue = s.RemoteQueue
 	}
-	s.workflow = declare(queue, s.Attempts, s.pipeline)
+	s.workflow = newWorkflow(queue, s.Attempts, s.pipeline)
 	resumed, err := s.resume(ctx, fingerprint)
 	if err == nil && !resumed {
 		err = s.submit(ctx, fingerprint)
@@ -117,7 +118,8 @@ func (s *session) run(ctx context.Context, fingerprint string) error {
 	return s.deliver(ctx, result)
 }
 
-// pipeline never takes commands from a job, because others may submit jobs to the queue.
+// pipeline returns the pipeline of this command line, and rejects tasks of other jobs. It never
+// takes commands from the job, because other users may submit jobs to the queue.
 func (s *session) pipeline(ctx context.Context) (data.Pipeline, error) {
 	if sdk.Info(ctx).Job != s.job {
 		return data.Pipeline{}, sdk.Permanent(errors.New("this worker runs only the job of its own `fanfold mapreduce`"))
@@ -125,7 +127,8 @@ func (s *session) pipeline(ctx context.Context) (data.Pipeline, error) {
 	return s.Spec.pipeline(&s.runner), nil
 }
 
-// resume takes up the job of an earlier run, or discards it if its results are out of date.
+// resume continues the job of an earlier run and returns true, or discards the job if its results
+// are out of date.
 func (s *session) resume(ctx context.Context, fingerprint string) (bool, error) {
 	id, planned, err := s.state.job()
 	if id == "" {
@@ -159,7 +162,8 @@ func (s *session) resume(ctx context.Context, fingerprint string) (bool, error) 
 	return false, s.removeFiles(ctx, id)
 }
 
-// removeFiles deletes the files of an embedded node's job. A cluster's workers collect their own.
+// removeFiles deletes the files of a job on an embedded node. In a cluster, the workers delete
+// them.
 func (s *session) removeFiles(ctx context.Context, job string) error {
 	if s.Cluster != "" {
 		return nil

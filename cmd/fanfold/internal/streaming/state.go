@@ -23,7 +23,8 @@ type state string
 // keepState is how long an unfinished job can be resumed. Its files may be as large as its input.
 const keepState = 7 * 24 * time.Hour
 
-// openState tells command lines apart by everything that determines their results.
+// openState creates or opens the state directory of this command line, which is keyed by everything
+// that determines the results. It also deletes expired state.
 func (c *Config) openState() (state, error) {
 	cwd, err := os.Getwd()
 	if err != nil {
@@ -50,7 +51,7 @@ func (s state) path(name string) string { return filepath.Join(string(s), name) 
 // touch protects the state of a running job from expiry.
 func (s state) touch() { _ = os.Chtimes(string(s), time.Time{}, time.Now()) }
 
-// job returns an empty ID if there is no job.
+// job returns the stored job ID and fingerprint. The ID is empty if there is no job.
 func (s state) job() (id, fingerprint string, err error) {
 	text, err := os.ReadFile(s.path("job"))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -63,7 +64,8 @@ func (s state) job() (id, fingerprint string, err error) {
 	return id, fingerprint, nil
 }
 
-// setJob is called before the job is submitted, so that none is ever forgotten.
+// setJob stores the job ID and fingerprint durably. It is called before the job is submitted, so
+// that a crash cannot leave a job unrecorded.
 func (s state) setJob(ctx context.Context, id, fingerprint string) error {
 	dir, err := data.Open(string(s)) // for its atomic, durable writes
 	if err != nil {
