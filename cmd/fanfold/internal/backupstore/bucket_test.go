@@ -32,7 +32,8 @@ type unreliable struct {
 }
 
 func (s *unreliable) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, error] {
-	if s.listings.Add(1); s.down.Load() {
+	s.listings.Add(1)
+	if s.down.Load() {
 		return func(yield func(data.Entry, error) bool) { yield(data.Entry{}, os.ErrDeadlineExceeded) }
 	}
 	return s.Store.List(ctx, prefix)
@@ -71,7 +72,10 @@ func (w *world) inBucket() (bucket, files *unreliable) {
 	store, err := data.Open(w.t.TempDir())
 	w.must(err)
 	bucket, files = &unreliable{Store: w.vault.store}, &unreliable{Store: store}
-	w.vault.store, w.vault.Files, w.vault.bucket, w.vault.Dir = bucket, files, w.vault.Dir+"/", ""
+	w.vault.store = bucket
+	w.vault.Files = files
+	w.vault.bucket = w.vault.Dir + "/"
+	w.vault.Dir = ""
 	return bucket, files
 }
 

@@ -77,12 +77,12 @@ func (v *Vault) readChanges(ctx context.Context, p segment, base backup.Header) 
 // lost silently.
 func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, until time.Time) (reached time.Time, err error) {
 	reached = base.Taken
-	pieces, err := v.segments(ctx, m.ClusterID())
+	segments, err := v.segments(ctx, m.ClusterID())
 	if err != nil {
 		return reached, err
 	}
 	at, _ := m.Applied()
-	for _, p := range pieces {
+	for _, p := range segments {
 		if p.last <= at {
 			continue
 		}
@@ -110,7 +110,8 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 					return reached, fmt.Errorf("entry %d in %s: %w", c.Index, v.Path(p.name()), err)
 				}
 			}
-			if at = c.Index; c.At.After(reached) {
+			at = c.Index
+			if c.At.After(reached) {
 				reached = c.At
 			}
 		}

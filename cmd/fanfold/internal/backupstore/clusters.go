@@ -42,7 +42,8 @@ func (v *Vault) Mixed(clusters []Latest) error {
 	}
 	var each []string
 	for _, c := range clusters {
-		each = append(each, fmt.Sprintf("cluster %s, last backed up at %s with %d log entries applied", c.Cluster, c.Taken.Format(time.RFC3339), c.Index))
+		each = append(each, fmt.Sprintf("cluster %s, last backed up at %s with %d log entries applied",
+			c.Cluster, c.Taken.Format(time.RFC3339), c.Index))
 	}
 	return fmt.Errorf("%s contains backups of %d different clusters: %s", v.Path(""), len(clusters), strings.Join(each, "; "))
 }

@@ -89,7 +89,8 @@ func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
 		if _, marked := v.gone[name]; there || marked {
 			continue
 		}
-		if _, err := v.Write(ctx, goneDir+name, backup.File, backup.Header{Name: name, Taken: time.Now().UTC()}, func(io.Writer) error { return nil }); err != nil {
+		tombstone := backup.Header{Name: name, Taken: time.Now().UTC()}
+		if _, err := v.Write(ctx, goneDir+name, backup.File, tombstone, func(io.Writer) error { return nil }); err != nil {
 			return err
 		}
 		v.gone[name] = e

@@ -59,8 +59,8 @@ type backupResult struct {
 // access or is not the repository's cluster, or on a permanent error before the first backup. Other
 // errors are logged and retried.
 func (f *Follower) Run(ctx context.Context) error {
-	var beside sync.WaitGroup
-	defer beside.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if err := f.start(ctx); ctx.Err() != nil {
@@ -69,9 +69,9 @@ func (f *Follower) Run(ctx context.Context) error {
 		return err
 	}
 	f.changed = make(chan struct{}, 1)
-	beside.Go(func() { f.copyFiles(ctx) })
+	background.Go(func() { f.copyFiles(ctx) })
 	var taking chan backupResult
-	trouble := failureLog{what: "changes", note: f.Vault.Note}
+	failures := failureLog{what: "changes", note: f.Vault.Note}
 	for {
 		more, err := f.fetch(ctx)
 		if ctx.Err() != nil {
@@ -80,11 +80,11 @@ func (f *Follower) Run(ctx context.Context) error {
 		if code, _ := exit.Of(err); code == exit.Denied || code == exit.Conflict || err != nil && f.cluster == "" {
 			return err
 		}
-		trouble.report(err)
+		failures.report(err)
 		if err == nil && taking == nil && f.backupDue() {
 			done := make(chan backupResult, 1)
 			taking, f.bytes = done, 0
-			beside.Go(func() { done <- f.takeBackup(ctx) })
+			background.Go(func() { done <- f.takeBackup(ctx) })
 		}
 		pause := FollowEvery
 		if more {
@@ -94,7 +94,8 @@ func (f *Follower) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-time.After(pause):
 		case t := <-taking:
-			switch taking = nil; {
+			taking = nil
+			switch {
 			case t.err == nil:
 				f.base = t
 			case ctx.Err() != nil:
@@ -110,7 +111,7 @@ func (f *Follower) Run(ctx context.Context) error {
 
 // start loads the position in the repository, retrying while the bucket is temporarily unavailable.
 func (f *Follower) start(ctx context.Context) error {
-	trouble := failureLog{what: "changes", note: f.Vault.Note}
+	failures := failureLog{what: "changes", note: f.Vault.Note}
 	for {
 		// This request tells a node that backups are expected, so that its alert fires even if none
 		// is ever stored. Errors can be ignored here, because fetch gets them again.
@@ -124,7 +125,7 @@ func (f *Follower) start(ctx context.Context) error {
 		if !transient(err) {
 			return err
 		}
-		trouble.report(err)
+		failures.report(err)
 		select {
 		case <-ctx.Done():
 			return nil
@@ -153,15 +154,17 @@ func (f *Follower) resume(ctx context.Context) error {
 	} else if err != nil || h.Index == 0 {
 		return nil // Run takes a new full backup
 	}
-	f.base, f.cluster, f.from, f.at = backupResult{Header: h}, h.Cluster, h.Index, h.Index
+	f.base = backupResult{Header: h}
+	f.cluster = h.Cluster
+	f.from, f.at = h.Index, h.Index
 	for file, err := range f.Vault.store.List(ctx, name) {
 		if err != nil {
 			return err
 		}
 		f.base.size = max(f.base.size, file.Size)
 	}
-	pieces, err := f.Vault.segments(ctx, h.Cluster)
-	for _, p := range pieces {
+	segments, err := f.Vault.segments(ctx, h.Cluster)
+	for _, p := range segments {
 		if p.first <= f.at+1 {
 			f.at = max(f.at, p.last)
 		}
@@ -199,7 +202,8 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 			fmt.Errorf("%s contains backups of cluster %s, but the nodes belong to cluster %s", f.Vault.Path(""), f.owner, now.Cluster))
 	}
 	if cut || f.cluster == "" {
-		f.owner, f.cluster, f.from, f.at = now.Cluster, now.Cluster, now.Index, now.Index
+		f.owner, f.cluster = now.Cluster, now.Cluster
+		f.from, f.at = now.Index, now.Index
 		return false, nil
 	}
 	if len(all) == 0 {
@@ -222,7 +226,8 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 // takeBackup takes a full backup and then deletes old ones.
 func (f *Follower) takeBackup(ctx context.Context) (t backupResult) {
 	name := Dated()
-	if t.Header, t.size, t.err = f.Vault.Take(ctx, f.From, name); t.err != nil {
+	t.Header, t.size, t.err = f.Vault.Take(ctx, f.From, name)
+	if t.err != nil {
 		return t
 	}
 	f.Vault.Note("%s: %s, from node %s; backing up changes every %v", f.Vault.Path(name), output.Bytes(t.size), t.Node, FollowEvery)
@@ -235,7 +240,7 @@ func (f *Follower) takeBackup(ctx context.Context) (t backupResult) {
 // copyFiles copies the jobs' files until ctx is done. It runs in its own goroutine, so that a large
 // file does not delay log entries.
 func (f *Follower) copyFiles(ctx context.Context) {
-	trouble := failureLog{what: "files", note: f.Vault.Note}
+	failures := failureLog{what: "files", note: f.Vault.Note}
 	for {
 		select {
 		case <-ctx.Done():
@@ -246,7 +251,8 @@ func (f *Follower) copyFiles(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if trouble.report(err); err != nil {
+		failures.report(err)
+		if err != nil {
 			continue
 		}
 		select {

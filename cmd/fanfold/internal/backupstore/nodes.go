@@ -74,7 +74,7 @@ func (n *Nodes) Changes(ctx context.Context, cluster string, after uint64, kept 
 
 // get requests path from each node in turn until one succeeds, and passes the response to take.
 // That node is tried first on the next call.
-func (n *Nodes) get(ctx context.Context, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
+func (n *Nodes) get(ctx context.Context, path string, idleTimeout time.Duration, take func(backup.Header, io.Reader) error) error {
 	n.mu.Lock()
 	r := n.route
 	n.mu.Unlock()
@@ -86,7 +86,7 @@ func (n *Nodes) get(ctx context.Context, path string, silence time.Duration, tak
 	}
 	var errs []error
 	for i, address := range r.addresses {
-		err := n.getFrom(ctx, address, path, silence, func(h backup.Header, body io.Reader) error {
+		err := n.getFrom(ctx, address, path, idleTimeout, func(h backup.Header, body io.Reader) error {
 			if r.cluster != "" && h.Cluster != "" && h.Cluster != r.cluster {
 				return fmt.Errorf("%s now leads to cluster %s, not %s", address, h.Cluster, r.cluster)
 			}
@@ -136,14 +136,15 @@ func (n *Nodes) discover(ctx context.Context) (*route, error) {
 	return r, nil
 }
 
-func (n *Nodes) getFrom(ctx context.Context, address, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
+func (n *Nodes) getFrom(ctx context.Context, address, path string, idleTimeout time.Duration, take func(backup.Header, io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silent := time.AfterFunc(silence, func() { cancel(fmt.Errorf("%s has sent nothing for %v", address, silence)) })
+	timer := time.AfterFunc(idleTimeout, func() { cancel(fmt.Errorf("%s has sent nothing for %v", address, idleTimeout)) })
 	answer, err := n.Client.Get(ctx, address, path)
-	if silent.Stop(); err == nil {
+	timer.Stop()
+	if err == nil {
 		defer answer.Body.Close()
-		err = take(headerOf(answer.Header), &idleTimeoutReader{answer.Body, silent, silence})
+		err = take(headerOf(answer.Header), &idleTimeoutReader{answer.Body, timer, idleTimeout})
 	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -126,11 +126,11 @@ func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
 		}
 		needed[oldest.Cluster] = oldest.Index
 	}
-	pieces, err := v.segments(ctx, "")
+	segments, err := v.segments(ctx, "")
 	if err != nil {
 		return err
 	}
-	for _, p := range pieces {
+	for _, p := range segments {
 		if after, some := needed[p.cluster]; !some || p.last <= after {
 			if err := v.store.Remove(ctx, p.name()); err != nil {
 				return err

@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"time"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 )
 
 const smallBacklog = 10_000
@@ -30,7 +32,7 @@ func backlog(ctx context.Context, m *machine) ([]Value, error) {
 		return nil, err
 	}
 	submitting := time.Since(started)
-	waiting, anonymous := m.rss("VmRSS"), m.rss("RssAnon")
+	waiting, anonymous := m.rss(usage.RSS), m.rss(usage.AnonRSS)
 	m.Note("draining")
 	first, err := m.drainAll(ctx, 2*smallBacklog)
 	if err != nil {
@@ -53,10 +55,10 @@ func backlog(ctx context.Context, m *machine) ([]Value, error) {
 
 // rss returns the largest value of a /proc memory field among the nodes, in MiB. It is negative if
 // the field cannot be read.
-func (m *machine) rss(field string) float64 {
+func (m *machine) rss(field usage.MemoryField) float64 {
 	most := int64(-1)
 	for _, node := range m.cluster.Nodes {
-		most = max(most, rssOf(node.Process.PID(), field))
+		most = max(most, usage.Memory(node.Process.PID(), field))
 	}
 	return float64(most) / (1 << 20)
 }

@@ -30,6 +30,8 @@ import (
 	"runtime"
 	"slices"
 	"time"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 )
 
 // Config selects the workloads and configures the cluster.
@@ -101,7 +103,16 @@ type workload struct {
 }
 
 var workloads = []workload{
-	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"signals", signals}, {"features", features}, {"neighbours", neighbours}, {"failover", failover}, {"backlog", backlog},
+	{"submit", submit},
+	{"drain", drain},
+	{"latency", latency},
+	{"chain", chain},
+	{"map", mapReduce},
+	{"signals", signals},
+	{"features", features},
+	{"neighbours", neighbours},
+	{"failover", failover},
+	{"backlog", backlog},
 }
 
 // Workloads returns the names of all workloads, in the order in which "all" runs them.
@@ -126,7 +137,7 @@ func Run(ctx context.Context, config Config, version string) (*Report, error) {
 		Nodes: config.Nodes, TLS: config.TLS, Payload: config.Payload, Clients: config.Clients,
 		Started: time.Now().UTC().Format(time.RFC3339),
 	}
-	if !readable() {
+	if !usage.Available() {
 		config.Note("this system has no /proc: the nodes' CPU time and memory are not measured")
 	}
 	var err error
@@ -160,14 +171,14 @@ func measure(ctx context.Context, config Config, w workload) (result *Result, er
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, m.stop()) }()
-	client := cpuOf(os.Getpid())
+	client := usage.CPU(os.Getpid())
 	values, err := w.run(ctx, m)
 	if err != nil {
 		return nil, err
 	}
 	result = &Result{Workload: w.name, Values: values, ServerCPU: -1, ClientCPU: -1, ServerRSS: m.maxRSS()}
-	if readable() {
-		result.ServerCPU, result.ClientCPU = m.serverCPU(), cpuOf(os.Getpid())-client
+	if usage.Available() {
+		result.ServerCPU, result.ClientCPU = m.serverCPU(), usage.CPU(os.Getpid())-client
 	}
 	return result, nil
 }

@@ -94,8 +94,8 @@ func (m *machine) closedLoop(ctx context.Context, clients, payload int, opts fun
 		return m.echo(ctx, payload, opts(client, i)...)
 	})
 	values := t.values(0)
-	if told := meter.read(ctx, values); err == nil {
-		err = told
+	if meterErr := meter.read(ctx, values); err == nil {
+		err = meterErr
 	}
 	return values, err
 }

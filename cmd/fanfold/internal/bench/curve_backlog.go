@@ -32,7 +32,11 @@ var backlogCurve = &curve{
 		"time.",
 	axis: plot.Axis{Label: "tasks waiting", Log: true},
 	panels: []panel{
-		{label: "throughput (tasks/s)", keys: []string{keyDrain, keySubmit, keyRate, keyFillTasks}, names: []string{"drain", "bulk submit", "the other queue", "submitting the backlog"}},
+		{
+			label: "throughput (tasks/s)",
+			keys:  []string{keyDrain, keySubmit, keyRate, keyFillTasks},
+			names: []string{"drain", "bulk submit", "the other queue", "submitting the backlog"},
+		},
 		latencyPanel,
 		{label: memoryPanel.label, keys: memoryPanel.keys, names: memoryPanel.names, aim: targetMemoryMiB, aimName: "at most 1 GiB"},
 		logPanel,
@@ -52,12 +56,14 @@ var backlogCurve = &curve{
 		for _, m := range []struct{ key, name string }{{keyDrain, "drain"}, {keySubmit, "bulk submit"}, {keyRate, "the other queue"}} {
 			ratio := deep[m.key] / little[m.key]
 			all = append(all, Verdict{
-				Aim:   fmt.Sprintf("%s with %s waiting at least %g of that with %s", m.name, plot.SI(targetBacklog), minRateRatio, plot.SI(baselineBacklog)),
+				Aim: fmt.Sprintf("%s with %s waiting at least %g of that with %s",
+					m.name, plot.SI(targetBacklog), minRateRatio, plot.SI(baselineBacklog)),
 				Value: ratio, Unit: "of its rate", Held: ratio >= minRateRatio,
 			})
 		}
 		return append(all, Verdict{
-			Aim: fmt.Sprintf("resident size with %s waiting under 1 GiB", plot.SI(targetBacklog)), Value: deep[keyRSS], Unit: "MiB", Held: deep[keyRSS] < targetMemoryMiB,
+			Aim:   fmt.Sprintf("resident size with %s waiting under 1 GiB", plot.SI(targetBacklog)),
+			Value: deep[keyRSS], Unit: "MiB", Held: deep[keyRSS] < targetMemoryMiB,
 		})
 	},
 }
@@ -129,10 +135,8 @@ func (m *machine) settle(ctx context.Context) (time.Duration, error) {
 	started := time.Now()
 	for time.Since(started) < longest {
 		before, at := m.cpu(), time.Now()
-		select {
-		case <-ctx.Done():
-			return 0, context.Cause(ctx)
-		case <-time.After(min(m.Span, time.Second)):
+		if err := sleep(ctx, min(m.Span, time.Second)); err != nil {
+			return 0, err
 		}
 		if m.cpu()-before < idle*time.Since(at).Seconds() {
 			break

@@ -30,7 +30,8 @@ var lengthCurve = &curve{
 		}
 		ratio := last / first
 		return []Verdict{{
-			Aim: fmt.Sprintf("the last minute at least %g of the first", minLastMinuteRatio), Value: ratio, Unit: "of its rate", Held: ratio >= minLastMinuteRatio,
+			Aim:   fmt.Sprintf("the last minute at least %g of the first", minLastMinuteRatio),
+			Value: ratio, Unit: "of its rate", Held: ratio >= minLastMinuteRatio,
 		}}
 	},
 }

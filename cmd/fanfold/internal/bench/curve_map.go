@@ -33,7 +33,8 @@ var mapCurve = &curve{
 }
 
 func (m *machine) mapPoint(ctx context.Context, n int) (Values, error) {
-	f, err := m.fleet(ctx, fleetConfig{workers: 1, tasks: []sdk.Registrable{echo, planTask, mapTask, reduceTask}, worker: func(int) sdk.WorkerConfig {
+	tasks := []sdk.Registrable{echo, planTask, mapTask, reduceTask}
+	f, err := m.fleet(ctx, fleetConfig{workers: 1, tasks: tasks, worker: func(int) sdk.WorkerConfig {
 		return sdk.WorkerConfig{Queues: map[string]int{"default": totalSlots, "side": sideClients}}
 	}})
 	if err != nil {

@@ -28,7 +28,11 @@ var pacedCurve = &curve{
 	axis: plot.Axis{Label: "offered load (tasks/s)", Log: true},
 	panels: []panel{
 		{label: "completed (tasks/s)", keys: []string{keyRate}, names: []string{"tasks/s"}},
-		{label: "intended send to handler end (ms)", keys: []string{keyP50, keyP99, keyMax}, names: []string{"median", "99th percentile", "slowest"}},
+		{
+			label: "intended send to handler end (ms)",
+			keys:  []string{keyP50, keyP99, keyMax},
+			names: []string{"median", "99th percentile", "slowest"},
+		},
 		memoryPanel, logPanel,
 	},
 	nodes: 3, maxSize: 20_000, timeout: 5 * time.Minute, sizes: sizesFrom(625, 2),

@@ -165,9 +165,9 @@ func (m *machine) measureReconnect(ctx context.Context, f *fleet, r *startLog, w
 	elected := time.Now()
 	r.begin(elected)
 	m.leader = leader
-	patience, cancel := context.WithTimeoutCause(ctx, servedTimeout, fmt.Errorf("not all workers were served within %v", servedTimeout))
+	waiting, cancel := context.WithTimeoutCause(ctx, servedTimeout, fmt.Errorf("not all workers were served within %v", servedTimeout))
 	defer cancel()
-	waited := m.waitUntil(patience, f, func() (bool, error) { return r.served() == workers, nil })
+	waited := m.waitUntil(waiting, f, func() (bool, error) { return r.served() == workers, nil })
 	spans := r.spans()
 	values := Values{keyElected: elected.Sub(killed).Seconds(), keyServed: float64(len(spans))}
 	if len(spans) > 0 {

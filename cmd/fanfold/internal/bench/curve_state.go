@@ -3,10 +3,9 @@ package bench
 import (
 	"context"
 	"fmt"
-	"io/fs"
-	"path/filepath"
 	"time"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -63,7 +62,7 @@ func (m *machine) statePoint(ctx context.Context) (Values, error) {
 	if err := f.end(); err != nil {
 		return nil, err
 	}
-	values[keyDisk] = float64(sizeOf(m.leader.Data)) / (1 << 20)
+	values[keyDisk] = float64(usage.DirSize(m.leader.Data)) / (1 << 20)
 	restart, err := m.restart(ctx)
 	if err != nil {
 		return nil, err
@@ -92,26 +91,11 @@ func (m *machine) restart(ctx context.Context) (time.Duration, error) {
 		if err := m.cluster.Crashed(); err != nil {
 			return 0, err
 		}
-		select {
-		case <-ctx.Done():
-			return 0, fmt.Errorf("the killed node did not come back: %w", context.Cause(ctx))
-		case <-time.After(pollEvery):
+		if err := sleep(ctx, pollEvery); err != nil {
+			return 0, fmt.Errorf("the killed node did not come back: %w", err)
 		}
 	}
 	took := time.Since(started)
 	m.leader, err = m.cluster.AwaitLeader(ctx)
 	return took, err
-}
-
-func sizeOf(dir string) (bytes int64) {
-	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return nil
-		}
-		if info, err := d.Info(); err == nil {
-			bytes += info.Size()
-		}
-		return nil
-	})
-	return bytes
 }

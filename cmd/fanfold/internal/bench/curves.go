@@ -122,10 +122,14 @@ type panel struct {
 var (
 	ratePanel    = panel{label: "throughput (tasks/s)", keys: []string{keyRate}, names: []string{"tasks/s"}}
 	latencyPanel = panel{label: "submit to result (ms)", keys: []string{keyP50, keyP99}, names: []string{"median", "99th percentile"}}
-	memoryPanel  = panel{label: "resident size of the largest node (MiB)", keys: []string{keyRSS, keyAnon}, names: []string{"all", "without mapped files"}}
-	logPanel     = panel{label: "log per task (bytes)", keys: []string{keyLog}, names: []string{"bytes"}}
-	usualPanels  = []panel{ratePanel, latencyPanel, memoryPanel, logPanel}
-	drainPanels  = []panel{
+	memoryPanel  = panel{
+		label: "resident size of the largest node (MiB)",
+		keys:  []string{keyRSS, keyAnon},
+		names: []string{"all", "without mapped files"},
+	}
+	logPanel    = panel{label: "log per task (bytes)", keys: []string{keyLog}, names: []string{"bytes"}}
+	usualPanels = []panel{ratePanel, latencyPanel, memoryPanel, logPanel}
+	drainPanels = []panel{
 		{label: "throughput (tasks/s)", keys: []string{keyDrain, keyRate}, names: []string{"drain", "one task per client"}},
 		latencyPanel, memoryPanel, logPanel,
 	}

@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"time"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 )
 
 // drain measures how fast a worker finishes tasks that are already queued.
@@ -20,7 +22,7 @@ func drain(ctx context.Context, m *machine) ([]Value, error) {
 		return nil, err
 	}
 	values := []Value{{"drain", rate(tasks, span), "tasks/s"}}
-	if readable() {
+	if usage.Available() {
 		values = append(values, Value{"server CPU per task", (m.cpu() - before) / float64(tasks) * 1e6, "us"})
 	}
 	return values, nil

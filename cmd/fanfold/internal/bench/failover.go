@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -47,11 +48,15 @@ func failover(ctx context.Context, m *machine) (values []Value, err error) {
 			if err != nil {
 				return nil, fmt.Errorf("the leader is %s: %w", loss.name, err)
 			}
-			elected, p99, slowest = append(elected, 1000*v[keyElected]), append(p99, v[keyP99]), append(slowest, v[keyMax])
+			elected = append(elected, 1000*v[keyElected])
+			p99 = append(p99, v[keyP99])
+			slowest = append(slowest, v[keyMax])
 		}
 		values = append(values,
-			Value{loss.name + ": next leader, median", middle(elected), "ms"}, Value{loss.name + ": next leader, worst", slices.Max(elected), "ms"},
-			Value{loss.name + ": p99 of tasks, median", middle(p99), "ms"}, Value{loss.name + ": slowest task of all", slices.Max(slowest), "ms"})
+			Value{loss.name + ": next leader, median", median(elected), "ms"},
+			Value{loss.name + ": next leader, worst", slices.Max(elected), "ms"},
+			Value{loss.name + ": p99 of tasks, median", median(p99), "ms"},
+			Value{loss.name + ": slowest task of all", slices.Max(slowest), "ms"})
 	}
 	return values, nil
 }
@@ -77,7 +82,7 @@ func (t *tenant) measureLoss(ctx context.Context, m *machine, lose func(*child.P
 		}
 		began := time.Now()
 		// Keep the old process's CPU time in the total, because its replacement starts from zero.
-		m.cpuBefore -= cpuOf(old.Process.PID())
+		m.cpuBefore -= usage.CPU(old.Process.PID())
 		group.Go(func() error { return lose(old.Process, inner) })
 		m.leader, err = m.awaitElection(inner, old, before.GetTerm())
 		took = time.Since(began)

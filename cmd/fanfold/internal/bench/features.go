@@ -136,8 +136,3 @@ func forAll[T any](all []T, f func(T) error) error {
 	}
 	return nil
 }
-
-func median(values []float64) float64 {
-	values = slices.Sorted(slices.Values(values))
-	return values[len(values)/2]
-}

@@ -146,7 +146,7 @@ func (m *machine) drainOf(ctx context.Context, n int, config fleetConfig, paused
 		err = errors.Join(err, m.client.PauseQueue(ctx, queue))
 	}
 	err = errors.Join(err, f.end())
-	if after, asked := m.counters(ctx); asked == nil {
+	if after, err := m.counters(ctx); err == nil {
 		ended = int(after.GetJobsSucceeded() - before.GetJobsSucceeded())
 	}
 	return perSecond, ended, err
@@ -155,12 +155,12 @@ func (m *machine) drainOf(ctx context.Context, n int, config fleetConfig, paused
 // fill submits n echo tasks in batches. It uses several goroutines, so that the cluster never waits
 // for the next batch.
 func (m *machine) fill(ctx context.Context, n, payload int, opts ...sdk.SubmitOption) error {
-	const hands = 3
+	const submitters = 3
 	parts := make(chan int)
-	ended := make(chan error, hands)
+	ended := make(chan error, submitters)
 	inner, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for range hands {
+	for range submitters {
 		go func() {
 			var err error
 			for part := range parts {
@@ -184,7 +184,7 @@ func (m *machine) fill(ctx context.Context, n, payload int, opts ...sdk.SubmitOp
 	}
 	close(parts)
 	var all []error
-	for range hands {
+	for range submitters {
 		all = append(all, <-ended)
 	}
 	if err := ctx.Err(); err != nil {

@@ -72,8 +72,8 @@ func Flood(ctx context.Context, name string, addresses []string, certificates st
 	if err != nil {
 		return err
 	}
-	loud := newTenant(life, client, floodSlots)
-	defer func() { err = errors.Join(err, loud.end()) }()
+	noisy := newTenant(life, client, floodSlots)
+	defer func() { err = errors.Join(err, noisy.end()) }()
 	group, inner := errgroup.WithContext(life)
 	for range floods[at].clients {
 		group.Go(func() (err error) {

@@ -7,9 +7,8 @@ import (
 	"io"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/v1"
@@ -114,11 +113,8 @@ func (m *machine) stop() error {
 
 // counters returns the leader's counters.
 func (m *machine) counters(ctx context.Context) (*apiv1.Counters, error) {
-	answer, err := m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-	if err != nil {
-		return nil, err
-	}
-	return answer.Msg.GetCounters(), nil
+	status, err := m.status(ctx)
+	return status.GetCounters(), err
 }
 
 // awaitSucceeded waits until the cluster's total of succeeded jobs reaches jobs.
@@ -157,7 +153,7 @@ func (m *machine) awaitSucceeded(ctx context.Context, jobs uint64) error {
 func (m *machine) cpu() float64 {
 	sum := 0.0
 	for _, node := range m.cluster.Nodes {
-		sum += cpuOf(node.Process.PID())
+		sum += usage.CPU(node.Process.PID())
 	}
 	return sum
 }
@@ -167,7 +163,7 @@ func (m *machine) serverCPU() float64 { return m.cpu() - m.cpuBefore }
 func (m *machine) maxRSS() int64 {
 	most := int64(-1)
 	for _, node := range m.cluster.Nodes {
-		most = max(most, rssOf(node.Process.PID(), "VmHWM"))
+		most = max(most, usage.Memory(node.Process.PID(), usage.PeakRSS))
 	}
 	return most
 }

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -39,7 +40,7 @@ func (t *meter) watch(ctx context.Context) {
 	ticker := time.NewTicker(meterEvery)
 	defer ticker.Stop()
 	for {
-		t.rss, t.anon = max(t.rss, t.m.rss("VmRSS")), max(t.anon, t.m.rss("RssAnon"))
+		t.rss, t.anon = max(t.rss, t.m.rss(usage.RSS)), max(t.anon, t.m.rss(usage.AnonRSS))
 		select {
 		case <-ctx.Done():
 			return
@@ -66,7 +67,7 @@ func (t *meter) read(ctx context.Context, values Values) error {
 	if logged := after.GetLogBytes() - t.before.GetLogBytes(); after.GetLogBytes() > t.before.GetLogBytes() {
 		values[keyLog] = float64(logged) / tasks
 	}
-	if cpu := t.m.cpu() - t.cpu; readable() && cpu > 0 {
+	if cpu := t.m.cpu() - t.cpu; usage.Available() && cpu > 0 {
 		values[keyCPU] = cpu / tasks * 1e6
 	}
 	return nil

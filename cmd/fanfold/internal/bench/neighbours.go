@@ -49,7 +49,7 @@ func (r *rounds) add(spans []time.Duration) {
 }
 
 func (r *rounds) values(name string) []Value {
-	return []Value{{name + " p50", middle(r.p50), "ms"}, {name + " p99", middle(r.p99), "ms"}, {name + " p99, worst round", slices.Max(r.p99), "ms"}}
+	return []Value{{name + " p50", median(r.p50), "ms"}, {name + " p99", median(r.p99), "ms"}, {name + " p99, worst round", slices.Max(r.p99), "ms"}}
 }
 
 // neighbours measures the latency in a quiet namespace, first alone and then from the start of each
@@ -59,20 +59,20 @@ func neighbours(ctx context.Context, m *machine) (_ []Value, err error) {
 	if err != nil {
 		return nil, err
 	}
-	calm := newTenant(ctx, client, m.Clients)
-	defer func() { err = errors.Join(err, calm.end()) }()
+	quiet := newTenant(ctx, client, m.Clients)
+	defer func() { err = errors.Join(err, quiet.end()) }()
 	var alone rounds
 	beside, done := make([]rounds, len(floods)), make([]int, len(floods))
 	for round := range neighbourRounds {
 		m.Note("round %d of %d", round+1, neighbourRounds)
-		spans, err := calm.paced(ctx, m, quietRate, m.Span*3/2)
+		spans, err := quiet.paced(ctx, m, quietRate, m.Span*3/2)
 		if err != nil {
 			return nil, err
 		}
 		// Skip the first third, in which the disks may still be busy from the previous flood.
 		alone.add(spans[len(spans)/3:])
 		for i, f := range floods {
-			spans, tasks, err := calm.duringFlood(ctx, m, f)
+			spans, tasks, err := quiet.duringFlood(ctx, m, f)
 			if err != nil {
 				return nil, err
 			}
@@ -95,12 +95,12 @@ func (t *tenant) duringFlood(ctx context.Context, m *machine, f flood) (spans []
 	if err != nil {
 		return nil, 0, err
 	}
-	loud, err := f.start(m)
+	noisy, err := f.start(m)
 	if err != nil {
 		return nil, 0, err
 	}
 	defer func() {
-		if err = errors.Join(err, loud.Crashed(), loud.Stop(ctx)); err == nil && loud.ExitCode() != 0 {
+		if err = errors.Join(err, noisy.Crashed(), noisy.Stop(ctx)); err == nil && noisy.ExitCode() != 0 {
 			err = fmt.Errorf("the flood of %s did not finish its work", f.name)
 		}
 	}()

@@ -18,7 +18,7 @@ func quantile(spans []time.Duration, q float64) float64 {
 }
 
 // median returns the middle value, or the upper of the two middle ones.
-func middle(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 

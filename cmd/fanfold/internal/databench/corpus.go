@@ -15,7 +15,8 @@ import (
 // textFiles returns the sorted paths of the .go and .txt files under root, omitting hidden ones.
 func textFiles(root string) (paths []string, err error) {
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() && (strings.HasSuffix(path, ".go") || strings.HasSuffix(path, ".txt")) && !strings.Contains(path, "/.") {
+		isText := strings.HasSuffix(path, ".go") || strings.HasSuffix(path, ".txt")
+		if err == nil && d.Type().IsRegular() && isText && !strings.Contains(path, "/.") {
 			paths = append(paths, path)
 		}
 		return err

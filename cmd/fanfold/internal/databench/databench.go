@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -217,9 +218,9 @@ func (m *machine) files() ([]string, int64, error) {
 }
 
 // file returns the generated input with the given name. It calls generate on first use.
-func (m *machine) file(name string, make func() (string, error)) ([]string, int64, error) {
+func (m *machine) file(name string, generate func() (string, error)) ([]string, int64, error) {
 	if m.generated[name] == "" {
-		path, err := make()
+		path, err := generate()
 		if err != nil {
 			return nil, 0, err
 		}
@@ -332,30 +333,30 @@ func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error
 	for _, n := range m.cluster.Nodes {
 		pids = append(pids, n.Process.PID())
 	}
-	started, used := time.Now(), cpu(pids...)
+	started, used := time.Now(), usage.CPUWithChildren(pids...)
 	if err := w.baseline(ctx, paths, want); err != nil {
 		return r, err
 	}
-	r.Plain, r.PlainCPU = time.Since(started).Seconds(), cpu(pids...)-used
+	r.Plain, r.PlainCPU = time.Since(started).Seconds(), usage.CPUWithChildren(pids...)-used
 	runtime.GC() // so that collecting the baseline's garbage does not compete with the workers
-	before := folderSize(m.cluster.Nodes[0].Data)
-	started, used = time.Now(), cpu(pids...)
+	before := usage.DirSize(m.cluster.Nodes[0].Data)
+	started, used = time.Now(), usage.CPUWithChildren(pids...)
 	got, err := w.run(ctx, m, paths)
 	if err != nil {
 		return r, err
 	}
-	r.Fanfold, r.FanfoldCPU = time.Since(started).Seconds(), cpu(pids...)-used
+	r.Fanfold, r.FanfoldCPU = time.Since(started).Seconds(), usage.CPUWithChildren(pids...)-used
 	if err := m.restartKilled(ctx); err != nil {
 		return r, err
 	}
 	r.Ratio = r.Fanfold / r.Plain
 	r.Rows = got.stored.Rows
-	r.Written = folderSize(m.cluster.Nodes[0].Data) - before
+	r.Written = usage.DirSize(m.cluster.Nodes[0].Data) - before
 	for _, n := range m.cluster.Nodes {
-		r.NodeRSS = max(r.NodeRSS, peak(n.Process.PID()))
+		r.NodeRSS = max(r.NodeRSS, usage.Memory(n.Process.PID(), usage.PeakRSS))
 	}
 	for _, p := range m.workers {
-		r.WorkerRSS = max(r.WorkerRSS, peak(p.PID()))
+		r.WorkerRSS = max(r.WorkerRSS, usage.Memory(p.PID(), usage.PeakRSS))
 	}
 	m.Note("%s: plain %.2f s, fanfold %.2f s; comparing %d rows", w.name, r.Plain, r.Fanfold, r.Rows)
 	started = time.Now()
@@ -396,7 +397,8 @@ func (c *comparer) Write(got []byte) (int, error) {
 	if err != nil || !bytes.Equal(got, c.buf[:n]) {
 		for i := range min(n, len(got)) {
 			if got[i] != c.buf[i] {
-				return 0, fmt.Errorf("the result differs from the baseline at byte %d: got %.200q, want %.200q", c.at+int64(i), got[max(0, i-50):], c.buf[max(0, i-50):n])
+				return 0, fmt.Errorf("the result differs from the baseline at byte %d: got %.200q, want %.200q",
+					c.at+int64(i), got[max(0, i-50):], c.buf[max(0, i-50):n])
 			}
 		}
 		return 0, fmt.Errorf("the result is longer than the baseline, which ends at byte %d", c.at+int64(n))

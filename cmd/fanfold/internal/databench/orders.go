@@ -81,7 +81,8 @@ func writeOrders(path string, n int64) error {
 	statuses := []string{"shipped", "delivered", "returned", "paid"}
 	for i := range n {
 		at := time.Unix(1_700_000_000+random.Int64N(30_000_000), 0).UTC().Format(time.DateTime)
-		fmt.Fprintf(to, row, i, random.IntN(customers), random.IntN(5000), 1+random.IntN(9), 100+random.IntN(99_900), at, statuses[random.IntN(len(statuses))])
+		fmt.Fprintf(to, row, i, random.IntN(customers), random.IntN(5000), 1+random.IntN(9),
+			100+random.IntN(99_900), at, statuses[random.IntN(len(statuses))])
 	}
 	return errors.Join(to.Flush(), file.Close())
 }

@@ -63,10 +63,10 @@ func plainCounts(paths []string, out string, count func(counts map[string]int, t
 	for i := range counts {
 		counts[i] = map[string]int{}
 	}
-	err := parallel(len(counts), len(pieces), func(hand, i int) error {
+	err := parallel(len(counts), len(pieces), func(g, i int) error {
 		text, err := readLines(pieces[i].path, pieces[i].from, pieces[i].to)
 		if err == nil {
-			count(counts[hand], text)
+			count(counts[g], text)
 		}
 		return err
 	})
@@ -133,14 +133,14 @@ func plainIndex(_ context.Context, paths []string, out string) error {
 	for i := range found {
 		found[i] = map[string][]int32{}
 	}
-	err := parallel(len(found), len(paths), func(hand, i int) error {
+	err := parallel(len(found), len(paths), func(g, i int) error {
 		text, err := os.ReadFile(paths[i])
 		if err != nil {
 			return err
 		}
 		for w := range identifiers(text) {
-			if files := found[hand][string(w)]; len(files) == 0 || files[len(files)-1] != int32(i) {
-				found[hand][string(w)] = append(files, int32(i))
+			if files := found[g][string(w)]; len(files) == 0 || files[len(files)-1] != int32(i) {
+				found[g][string(w)] = append(files, int32(i))
 			}
 		}
 		return nil
@@ -179,14 +179,14 @@ func plainSort(ctx context.Context, paths []string, out string) error {
 
 // parallel calls work for each i in [0, n) from the given number of goroutines. g is the index of
 // the calling goroutine.
-func parallel(hands, n int, work func(hand, i int) error) error {
+func parallel(goroutines, n int, work func(g, i int) error) error {
 	var next atomic.Int64
-	errs := make([]error, hands)
+	errs := make([]error, goroutines)
 	var all sync.WaitGroup
-	for hand := range hands {
+	for g := range goroutines {
 		all.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && errs[hand] == nil; i = int(next.Add(1)) - 1 {
-				errs[hand] = work(hand, i)
+			for i := int(next.Add(1)) - 1; i < n && errs[g] == nil; i = int(next.Add(1)) - 1 {
+				errs[g] = work(g, i)
 			}
 		})
 	}

@@ -48,7 +48,8 @@ var (
 		seen := make(map[string]struct{}, min(len(text)/32, 4096))
 		for name := range identifiers(string(text)) {
 			before := len(seen)
-			if seen[name] = struct{}{}; len(seen) > before {
+			seen[name] = struct{}{}
+			if len(seen) > before {
 				emit(name, file.Path)
 			}
 		}

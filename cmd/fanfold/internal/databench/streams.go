@@ -121,8 +121,10 @@ func (m *machine) logs() ([]string, int64, error) {
 		random := rand.New(rand.NewPCG(2, 0))
 		paths, statuses := rand.NewZipf(random, 1.1, 10, 99_999), []int{200, 200, 200, 200, 200, 304, 404, 500}
 		return m.writeLines("access.log", func(to []byte, n int) []byte {
-			return fmt.Appendf(to, "10.%d.%d.%d - - [05/Mar/2024:%02d:%02d:%02d +0000] \"GET /products/%d HTTP/1.1\" %d %d \"-\" \"Mozilla/5.0 (X11; Linux x86_64)\"\n",
-				random.IntN(256), random.IntN(256), random.IntN(256), n/360_000%24, n/6000%60, n/100%60, paths.Uint64(), statuses[random.IntN(len(statuses))], random.IntN(100_000))
+			return fmt.Appendf(to, "10.%d.%d.%d - - [05/Mar/2024:%02d:%02d:%02d +0000] "+
+				"\"GET /products/%d HTTP/1.1\" %d %d \"-\" \"Mozilla/5.0 (X11; Linux x86_64)\"\n",
+				random.IntN(256), random.IntN(256), random.IntN(256), n/360_000%24, n/6000%60, n/100%60,
+				paths.Uint64(), statuses[random.IntN(len(statuses))], random.IntN(100_000))
 		})
 	})
 }
@@ -148,7 +150,8 @@ func (m *machine) writeLines(name string, line func(to []byte, n int) []byte) (s
 	return path, write(path, func(to *bufio.Writer) error {
 		for n, size := 0, int64(0); size < m.Bytes; n++ {
 			written, err := to.Write(line(to.AvailableBuffer(), n))
-			if size += int64(written); err != nil {
+			size += int64(written)
+			if err != nil {
 				return err
 			}
 		}

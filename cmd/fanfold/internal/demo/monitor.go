@@ -77,7 +77,9 @@ func (m *monitor) observe(id string, status *apiv1.ClusterStatusResponse, now ti
 	if status.GetLeaderId() == id && status.GetTerm() > m.term {
 		m.term, m.leader = status.GetTerm(), id
 		if o := m.outage; o != nil && o.leaderAt.IsZero() && m.term > o.term {
-			o.leader, o.leaderAt, o.lastBefore = id, now, m.progress
+			o.leader = id
+			o.leaderAt = now
+			o.lastBefore = m.progress
 		}
 	}
 	if n := status.GetCounters().GetCompletions(); n > m.accepted {

@@ -98,7 +98,7 @@ func (r *run) follow(ctx context.Context, f *fault, ids ...string) error {
 	defer ticker.Stop()
 	var drawn time.Time
 	var last uint64
-	moved, struck := time.Now(), false
+	moved, injected := time.Now(), false
 	for {
 		jobs, err := r.jobStatuses(ctx, ids)
 		if err != nil {
@@ -114,17 +114,17 @@ func (r *run) follow(ctx context.Context, f *fault, ids ...string) error {
 			r.draw(jobs)
 			drawn = now
 		}
-		if !struck && (over || total > 0 && float64(done) >= f.at*float64(total)) {
-			if struck, err = r.inject(ctx, f, f.moment(done, total)); err != nil {
+		if !injected && (over || total > 0 && float64(done) >= f.at*float64(total)) {
+			if injected, err = r.inject(ctx, f, f.moment(done, total)); err != nil {
 				return err
 			}
 		}
-		if struck && !f.repaired && (over && f.victim != Freeze || now.Sub(f.injectedAt) >= f.downFor) {
+		if injected && !f.repaired && (over && f.victim != Freeze || now.Sub(f.injectedAt) >= f.downFor) {
 			if err := r.repair(f); err != nil {
 				return err
 			}
 		}
-		if over && struck && f.repaired {
+		if over && injected && f.repaired {
 			return nil
 		}
 		if err := r.crashed(); err != nil {

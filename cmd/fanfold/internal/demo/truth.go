@@ -31,7 +31,8 @@ func sequential(corpus *textfiles.Corpus) (*reference, error) {
 			return nil, err
 		}
 		if !utf8.Valid(text) {
-			if t.nonUTF8++; t.nonUTF8 == 1 {
+			t.nonUTF8++
+			if t.nonUTF8 == 1 {
 				_, err := userinput.Text(text)
 				t.firstNonUTF8 = fmt.Errorf("%s: %w", corpus.Files[n], err)
 			}

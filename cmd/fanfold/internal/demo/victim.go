@@ -77,7 +77,7 @@ func (f *fault) moment(done, total uint64) string {
 
 // inject kills or freezes the victim. It returns false if the victim is a node and the cluster has
 // no leader at the moment.
-func (r *run) inject(ctx context.Context, f *fault, moment string) (struck bool, err error) {
+func (r *run) inject(ctx context.Context, f *fault, moment string) (injected bool, err error) {
 	switch f.victim {
 	case None:
 		return true, nil
@@ -91,7 +91,9 @@ func (r *run) inject(ctx context.Context, f *fault, moment string) (struck bool,
 		if err := w.process.Freeze(); err != nil {
 			return false, err
 		}
-		f.restart, f.repairNote, f.downFor = w.process.Thaw, "Resumed "+w.name+" (SIGCONT)", r.LeaseTTL+downFor
+		f.restart = w.process.Thaw
+		f.repairNote = "Resumed " + w.name + " (SIGCONT)"
+		f.downFor = r.LeaseTTL + downFor
 		r.note("Froze worker %s (SIGSTOP) %s", w.name, moment)
 	default:
 		leader := r.cluster.Leader(ctx)

@@ -70,7 +70,8 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 	defer cancel(nil)
 	cmd := exec.CommandContext(ctx, p.Path, p.Args...)
 	info := sdk.Info(ctx)
-	cmd.Env = append(os.Environ(), "FANFOLD_ADDR="+p.Address, "FANFOLD_TLS="+p.Certificates, "FANFOLD_JOB="+info.Job, "FANFOLD_TASK="+info.Task, "FANFOLD_KEY="+sdk.Key(ctx),
+	cmd.Env = append(os.Environ(), "FANFOLD_ADDR="+p.Address, "FANFOLD_TLS="+p.Certificates,
+		"FANFOLD_JOB="+info.Job, "FANFOLD_TASK="+info.Task, "FANFOLD_KEY="+sdk.Key(ctx),
 		fmt.Sprintf("FANFOLD_ATTEMPT=%d", info.Attempt))
 	for _, name := range []string{"traceparent", "tracestate"} { // propagate the submitter's trace context
 		if value, ok := sdk.Headers(ctx)[name]; ok {
@@ -84,14 +85,14 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 		sdk.Heartbeat(ctx)
 	}}
 	cmd.Stdout, cmd.Stderr = out, log
-	var told atomic.Bool // the command was told to stop
+	var canceled atomic.Bool // the command was told to stop
 	cmd.WaitDelay = killAfter
-	err := runGroup(cmd, func() { told.Store(true) }, func() {})
+	err := runGroup(cmd, func() { canceled.Store(true) }, func() {})
 	log.flush()
 	switch {
-	case told.Load() && errors.Is(context.Cause(ctx), errTooLong):
+	case canceled.Load() && errors.Is(context.Cause(ctx), errTooLong):
 		return nil, sdk.Permanent(errTooLong)
-	case told.Load():
+	case canceled.Load():
 		return nil, context.Cause(ctx)
 	case cmd.ProcessState == nil:
 		return nil, fmt.Errorf("cannot start the command: %w", err)

@@ -12,10 +12,10 @@ import (
 // killed with it, and Ctrl-C in the worker's terminal reaches only the worker. When the command's
 // context is done, the group gets SIGTERM. Whatever remains after the command has exited, or after
 // cmd.WaitDelay, gets SIGKILL.
-func runGroup(cmd *exec.Cmd, told, exited func()) error {
+func runGroup(cmd *exec.Cmd, onCancel, onExit func()) error {
 	cmd.SysProcAttr = groupAttr()
 	cmd.Cancel = func() error {
-		told()
+		onCancel()
 		return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
 	}
 	guard := watchdog()    // started first, so that the command is registered without delay
@@ -26,7 +26,7 @@ func runGroup(cmd *exec.Cmd, told, exited func()) error {
 	}
 	defer watch(guard, cmd.Process.Pid)()
 	err := cmd.Wait()
-	exited()
+	onExit()
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	return err
 }

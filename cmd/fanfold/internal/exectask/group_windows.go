@@ -10,7 +10,7 @@ import (
 // runGroup implements RunGroup with a job object, which kills the command's descendants when it is
 // closed or the worker exits. Windows cannot ask a program without a window to stop, so
 // cancellation kills the command immediately.
-func runGroup(cmd *exec.Cmd, told, exited func()) error {
+func runGroup(cmd *exec.Cmd, onCancel, onExit func()) error {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return err
@@ -24,7 +24,7 @@ func runGroup(cmd *exec.Cmd, told, exited func()) error {
 		return err
 	}
 	cmd.Cancel = func() error {
-		told()
+		onCancel()
 		_ = windows.TerminateJobObject(job, 1)
 		return cmd.Process.Kill()
 	}
@@ -35,6 +35,6 @@ func runGroup(cmd *exec.Cmd, told, exited func()) error {
 		_ = windows.AssignProcessToJobObject(job, process) // harmless to fail if the process has exited
 		_ = windows.CloseHandle(process)
 	}
-	defer exited()
+	defer onExit()
 	return cmd.Wait()
 }

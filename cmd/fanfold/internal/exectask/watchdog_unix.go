@@ -31,7 +31,9 @@ var watchdog = sync.OnceValue(func() *os.File {
 	}
 	defer r.Close()
 	cmd := exec.Command("/bin/sh", "-c", watchdogScript, "fanfold-watchdog")
-	cmd.Stdin, cmd.Dir, cmd.Env = r, "/", []string{}
+	cmd.Stdin = r
+	cmd.Dir = "/"
+	cmd.Env = []string{}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a signal to our group must not reach it
 	if err := cmd.Start(); err != nil {
 		_ = w.Close()

@@ -29,10 +29,10 @@ type exitStatus struct {
 	Took     time.Duration `json:"took"`
 	Code     int           `json:"code"`
 	Signal   int           `json:"signal,omitempty"`
-	State    string        `json:"state"`           // human-readable, such as "exit status 1"
-	Stderr   string        `json:"said,omitempty"`  // excerpt of standard error
-	Printed  int64         `json:"printed"`         // bytes written to standard output
-	Final    bool          `json:"final,omitempty"` // the command could not be started
+	State    string        `json:"state"`            // human-readable, such as "exit status 1"
+	Stderr   string        `json:"stderr,omitempty"` // excerpt of standard error
+	Printed  int64         `json:"printed"`          // bytes written to standard output
+	Final    bool          `json:"final,omitempty"`  // the command could not be started
 	canceled bool          // it was stopped because the task was canceled
 }
 
@@ -43,7 +43,9 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	end.Started = time.Now()
 	args, err := t.fill(b)
 	if err != nil {
-		end.Code, end.Final, end.State = notStarted, true, err.Error()
+		end.Code = notStarted
+		end.Final = true
+		end.State = err.Error()
 		return t.args, end
 	}
 	limited := ctx
@@ -55,23 +57,30 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	cmd := exec.CommandContext(limited, args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "FANFOLD_KEY="+sdk.Key(ctx))
 	cmd.WaitDelay = killAfter
-	var said excerpt
-	cmd.Stdout, cmd.Stderr = out, &said
+	var stderr excerpt
+	cmd.Stdout, cmd.Stderr = out, &stderr
 	var stopped atomic.Bool
 	err = exectask.RunGroup(cmd, func() { stopped.Store(true) }, func() {})
 	end.Took = time.Since(end.Started)
 	if cmd.ProcessState == nil {
-		end.Code, end.Final, end.State, end.canceled = notStarted, true, "cannot start the command: "+err.Error(), ctx.Err() != nil
+		end.Code = notStarted
+		end.Final = true
+		end.State = "cannot start the command: " + err.Error()
+		end.canceled = ctx.Err() != nil
 		return args, end
 	}
 	if info, err := out.Stat(); err == nil { // use the size, not the offset: the command may have reopened /dev/stdout
 		end.Printed = info.Size()
 	}
-	end.Code, end.Signal, end.State, end.Stderr = cmd.ProcessState.ExitCode(), signalOf(cmd.ProcessState), cmd.ProcessState.String(), said.String()
+	end.Code = cmd.ProcessState.ExitCode()
+	end.Signal = signalOf(cmd.ProcessState)
+	end.State = cmd.ProcessState.String()
+	end.Stderr = stderr.String()
 	if errors.Is(err, exec.ErrWaitDelay) {
 		end.Stderr += "warning: the command left a process running, which was killed; its output may be incomplete\n"
 	}
-	if end.canceled = stopped.Load() && ctx.Err() != nil; stopped.Load() && !end.canceled {
+	end.canceled = stopped.Load() && ctx.Err() != nil
+	if stopped.Load() && !end.canceled {
 		end.Code, end.State = -1, fmt.Sprintf("timed out after %v", timeout) // even if it caught the signal and exited with 0
 	}
 	return args, end
@@ -96,13 +105,13 @@ func (e *exitStatus) permanent() bool { return e.Final || e.Code == exectask.Nev
 
 func (e *exitStatus) failure() error { return errors.New(lastLine(e.Stderr) + e.State) }
 
-// lastLine returns the last line of text followed by ": ", or "" if the text is blank.
-func lastLine(said string) string {
-	said = strings.TrimSpace(said)
-	if said == "" {
+// lastLine returns the last line of stderr followed by ": ", or "" if it is blank.
+func lastLine(stderr string) string {
+	stderr = strings.TrimSpace(stderr)
+	if stderr == "" {
 		return ""
 	}
-	return strings.TrimSpace(said[strings.LastIndexByte(said, '\n')+1:]) + ": "
+	return strings.TrimSpace(stderr[strings.LastIndexByte(stderr, '\n')+1:]) + ": "
 }
 
 // An excerpt keeps this many bytes from the start and from the end of a long output.

@@ -31,9 +31,9 @@ type localExecutor struct {
 func newLocalExecutor(client *sdk.Client, r *runner, n note) *localExecutor {
 	host, _ := os.Hostname()
 	user := fmt.Sprintf("%s-%d", strings.Map(sanitizeRune, host), os.Getuid())
-	h := &localExecutor{client: client, runner: r, queue: "map/" + user, worker: make(chan error, 1)}
-	h.task = sdk.NewTask(fmt.Sprintf("map/%s/%d", user, int(n.key[31])%taskNames), r.item, retry(r.Attempts))
-	return h
+	e := &localExecutor{client: client, runner: r, queue: "map/" + user, worker: make(chan error, 1)}
+	e.task = sdk.NewTask(fmt.Sprintf("map/%s/%d", user, int(n.key[31])%taskNames), r.item, retry(r.Attempts))
+	return e
 }
 
 func retry(attempts int) sdk.AnyOption {
@@ -48,52 +48,56 @@ func sanitizeRune(r rune) rune {
 	return '_'
 }
 
-func (h *localExecutor) workflow(options ...sdk.EachOption) *sdk.Workflow[[]string, []done] {
-	options = append(options, sdk.Queue(h.queue))
-	return sdk.NewWorkflow("map", func(all sdk.Ref[[]string]) sdk.Ref[[]done] { return sdk.Each(all, h.task, options...) })
+func (e *localExecutor) workflow(options ...sdk.EachOption) *sdk.Workflow[[]string, []done] {
+	options = append(options, sdk.Queue(e.queue))
+	return sdk.NewWorkflow("map", func(all sdk.Ref[[]string]) sdk.Ref[[]done] { return sdk.Each(all, e.task, options...) })
 }
 
-func (h *localExecutor) submit(ctx context.Context, id string, list []*input, options []sdk.EachOption) error {
+func (e *localExecutor) submit(ctx context.Context, id string, list []*input, options []sdk.EachOption) error {
 	keys := make([]string, len(list))
 	for i, in := range list {
 		keys[i] = in.key
 	}
-	_, err := h.workflow(options...).Submit(ctx, h.client, keys, sdk.JobID(id))
+	_, err := e.workflow(options...).Submit(ctx, e.client, keys, sdk.JobID(id))
 	return err
 }
 
-func (h *localExecutor) reopen(_ context.Context, _ string, doc []byte) (keys []string, current bool, err error) {
+func (e *localExecutor) reopen(_ context.Context, _ string, doc []byte) (keys []string, current bool, err error) {
 	err = json.Unmarshal(doc, &keys)
 	return keys, true, err
 }
 
-func (h *localExecutor) stageInputs(context.Context, string, []*input) error { return nil }
+func (e *localExecutor) stageInputs(context.Context, string, []*input) error { return nil }
 
-func (h *localExecutor) start(ctx context.Context, _ string) {
-	ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx)) // only stop shuts the worker down
-	worker := sdk.NewWorker(h.client, sdk.WorkerConfig{Queues: map[string]int{h.queue: h.runner.Parallel}, DrainTimeout: 2 * killAfter, Prefetch: sdk.NoPrefetch,
-		Logger: slog.New(connectionWarnings{slog.Default().Handler()})})
-	worker.Register(h.workflow(sdk.StepName("run"), sdk.RunAll()))
+func (e *localExecutor) start(ctx context.Context, _ string) {
+	ctx, e.cancel = context.WithCancel(context.WithoutCancel(ctx)) // only stop shuts the worker down
+	worker := sdk.NewWorker(e.client, sdk.WorkerConfig{
+		Queues:       map[string]int{e.queue: e.runner.Parallel},
+		DrainTimeout: 2 * killAfter,
+		Prefetch:     sdk.NoPrefetch,
+		Logger:       slog.New(connectionWarnings{slog.Default().Handler()}),
+	})
+	worker.Register(e.workflow(sdk.StepName("run"), sdk.RunAll()))
 	go func() {
 		err := worker.Run(ctx)
 		if err != nil {
-			h.runner.abort(err)
+			e.runner.abort(err)
 		}
-		h.worker <- err
+		e.worker <- err
 	}()
 }
 
-func (h *localExecutor) stop() error {
-	if h.cancel == nil {
+func (e *localExecutor) stop() error {
+	if e.cancel == nil {
 		return nil
 	}
-	h.cancel()
-	h.cancel = nil
-	return <-h.worker
+	e.cancel()
+	e.cancel = nil
+	return <-e.worker
 }
 
-func (h *localExecutor) collect(ctx context.Context, id string) error { return h.clean(ctx, id) }
+func (e *localExecutor) collect(ctx context.Context, id string) error { return e.clean(ctx, id) }
 
-func (h *localExecutor) clean(_ context.Context, id string) error {
-	return os.RemoveAll(h.runner.workDir(id))
+func (e *localExecutor) clean(_ context.Context, id string) error {
+	return os.RemoveAll(e.runner.workDir(id))
 }

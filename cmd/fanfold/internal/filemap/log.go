@@ -36,7 +36,9 @@ func (l *jobLog) add(number int, end exitStatus, command []string) {
 	line := strings.NewReplacer("\n", " ", "\t", " ").Replace(shellJoin(command))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	fmt.Fprintf(l.file, "%d\t%s\t%.3f\t%10.3f\t0\t%d\t%d\t%d\t%s\n", number, l.host, float64(end.Started.UnixMilli())/1000, end.Took.Seconds(), end.Printed, max(end.Code, 0), end.Signal, line)
+	fmt.Fprintf(l.file, "%d\t%s\t%.3f\t%10.3f\t0\t%d\t%d\t%d\t%s\n",
+		number, l.host, float64(end.Started.UnixMilli())/1000, end.Took.Seconds(),
+		end.Printed, max(end.Code, 0), end.Signal, line)
 }
 
 func (l *jobLog) close() error {

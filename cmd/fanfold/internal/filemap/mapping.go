@@ -198,7 +198,8 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 		if in.err == nil && !complete {
 			continue
 		}
-		if failed++; failed > maxListed {
+		failed++
+		if failed > maxListed {
 			continue
 		}
 		if in.err != nil {

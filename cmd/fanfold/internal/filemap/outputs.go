@@ -130,7 +130,9 @@ func (c *Config) outputSizes(ctx context.Context) (func(target string) (size int
 // fetchOutput copies an output from the cache or a remote worker to the input's target, and records
 // its size in result. If the input has no target, it returns the output in a spool file for
 // runner.succeed. whole is false if copy found the content damaged.
-func (r *runner) fetchOutput(ctx context.Context, in *input, result *record, copy func(io.Writer) (size int64, whole bool, err error)) (stdout *os.File, whole bool, err error) {
+func (r *runner) fetchOutput(ctx context.Context, in *input, result *record,
+	copy func(io.Writer) (size int64, whole bool, err error),
+) (stdout *os.File, whole bool, err error) {
 	if in.target != "" {
 		whole, err = replace(ctx, in.target, r.Remote, func(to io.Writer) (whole bool, err error) {
 			result.Size, whole, err = copy(to)

@@ -42,7 +42,8 @@ func (c *Config) excludeOutputs(ctx context.Context, all *inputs, earlier map[st
 	marked := false
 	if nested {
 		file, err := openFile(ctx, c.inOutput(marker))
-		if marked = err == nil; marked {
+		marked = err == nil
+		if marked {
 			_ = file.Close()
 		}
 	}

@@ -79,7 +79,8 @@ func (e *remoteExecutor) submit(ctx context.Context, id string, list []*input, o
 	}
 	task := sdk.Declare[parcel, done](CommandTask)
 	workflow := sdk.NewWorkflow("map", func(all sdk.Ref[[]parcel]) sdk.Ref[[]done] { return sdk.Each(all, task, options...) })
-	_, err := workflow.Submit(ctx, e.client, parcels, sdk.JobID(id), sdk.Header(commandHeader, string(e.command)), sdk.Header(storeHeader, e.address))
+	_, err := workflow.Submit(ctx, e.client, parcels, sdk.JobID(id),
+		sdk.Header(commandHeader, string(e.command)), sdk.Header(storeHeader, e.address))
 	return err
 }
 
@@ -114,7 +115,8 @@ func (e *remoteExecutor) stageInputs(ctx context.Context, id string, list []*inp
 			mu.Lock()
 			defer mu.Unlock()
 			e.cacheKeys[in] = key
-			if sent++; sent%100 == 0 || sent == uint64(len(list)) {
+			sent++
+			if sent%100 == 0 || sent == uint64(len(list)) {
 				e.runner.display.Show(progress.Bar{Label: "send", State: "STARTED", Done: sent, Total: uint64(len(list))})
 			}
 			return nil

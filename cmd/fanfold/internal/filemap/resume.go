@@ -54,7 +54,8 @@ func (r *runner) keepNumbers() {
 		return
 	}
 	for _, in := range r.in.list {
-		if in.number = r.journal.numbers[in.key]; in.number == 0 {
+		in.number = r.journal.numbers[in.key]
+		if in.number == 0 {
 			r.in.numbered = append(r.in.numbered, in.key)
 			in.number = len(r.journal.numbers) + len(r.in.numbered)
 		}
@@ -136,7 +137,8 @@ func (m *mapping) stillPending(keys []string) (open, gone int) {
 		case m.in.byKey[key] != nil:
 			open++
 		default:
-			if gone++; gone <= maxListed {
+			gone++
+			if gone <= maxListed {
 				fmt.Fprintf(m.Err, "skipping %s: it is no longer among the inputs\n", decodeName(key))
 			}
 		}
@@ -163,11 +165,13 @@ func (m *mapping) adopt(ctx context.Context) error {
 		if in == nil || m.succeeded(in) {
 			continue
 		}
-		result, exists := &record{}, false
+		result := &record{}
 		if in.target == "" {
 			result.Printed = -1
 			missing++
-		} else if result.Size, exists = sizeOf(in.target); !exists {
+		} else if size, exists := sizeOf(in.target); exists {
+			result.Size = size
+		} else {
 			continue
 		}
 		if err := m.succeed(in, result, nil); err != nil {

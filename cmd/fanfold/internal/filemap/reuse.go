@@ -35,13 +35,13 @@ func openCache(ctx context.Context, reuse data.Reuse, command template, in *inpu
 	if err != nil {
 		return nil, err
 	}
-	m := &resultCache{command: command, in: in}
-	if m.store, err = data.Open(address); err != nil {
+	c := &resultCache{command: command, in: in}
+	if c.store, err = data.Open(address); err != nil {
 		return nil, err
 	}
 	reuse.Version = command.version()
-	m.shelf, err = data.OpenShelf(ctx, m.store, "map", reuse)
-	return m, err
+	c.shelf, err = data.OpenShelf(ctx, c.store, "map", reuse)
+	return c, err
 }
 
 // version returns a hash of the programs and files that the command names, so that editing a script
@@ -67,16 +67,16 @@ func hashFile(sum hash.Hash, path string) error {
 
 // key returns the cache key of an input: a hash of the whole command and the content of the input's
 // files. It returns "" for a directory, which is not cached.
-func (m *resultCache) key(in *input) (string, error) {
-	if m == nil {
+func (c *resultCache) key(in *input) (string, error) {
+	if c == nil {
 		return "", nil
 	}
 	sum := sha256.New()
 	// The error can be ignored: the command fails for such an input, so nothing is cached under its
 	// key.
-	args, _ := m.command.fill(binding{values: in.values, out: "{out}" + filepath.Ext(in.target), number: in.number})
+	args, _ := c.command.fill(binding{values: in.values, out: "{out}" + filepath.Ext(in.target), number: in.number})
 	fmt.Fprintf(sum, "%q %t ", args, in.target != "")
-	if m.in.bucket {
+	if c.in.bucket {
 		fmt.Fprint(sum, in.listed)
 	}
 	for _, path := range in.values {
@@ -111,8 +111,8 @@ func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
 }
 
 // copy writes a cached output to to. whole reports whether the output exists and matches its hash.
-func (m *resultCache) copy(ctx context.Context, note cacheEntry, to io.Writer) (size int64, whole bool, err error) {
-	from, err := m.store.Read(ctx, note.File, 0, -1)
+func (c *resultCache) copy(ctx context.Context, note cacheEntry, to io.Writer) (size int64, whole bool, err error) {
+	from, err := c.store.Read(ctx, note.File, 0, -1)
 	if err != nil {
 		return 0, false, nil // a cache miss: the command runs again
 	}
@@ -122,11 +122,11 @@ func (m *resultCache) copy(ctx context.Context, note cacheEntry, to io.Writer) (
 
 // put caches the output that is in file. before is the input's cache key from before the command
 // ran.
-func (m *resultCache) put(ctx context.Context, in *input, before, file string) error {
-	if m == nil || before == "" {
+func (c *resultCache) put(ctx context.Context, in *input, before, file string) error {
+	if c == nil || before == "" {
 		return nil
 	}
-	if after, err := m.key(in); err != nil || after != before {
+	if after, err := c.key(in); err != nil || after != before {
 		return nil // the input changed while the command ran
 	}
 	if info, err := os.Stat(file); !inBucket(file) && (err != nil || !info.Mode().IsRegular()) {
@@ -137,8 +137,8 @@ func (m *resultCache) put(ctx context.Context, in *input, before, file string) e
 		return err
 	}
 	defer from.Close()
-	note := cacheEntry{File: m.shelf.File(before)}
-	to, err := m.store.Create(ctx, note.File)
+	note := cacheEntry{File: c.shelf.File(before)}
+	to, err := c.store.Create(ctx, note.File)
 	if err != nil {
 		return err
 	}
@@ -149,5 +149,5 @@ func (m *resultCache) put(ctx context.Context, in *input, before, file string) e
 	if err := to.Commit(false); err != nil {
 		return err
 	}
-	return m.shelf.Put(ctx, before, note)
+	return c.shelf.Put(ctx, before, note)
 }

@@ -198,10 +198,12 @@ func (r *runner) fail(in *input, end exitStatus, stdout string, err error) {
 	if in.done != nil || in.gaveUp || end.Code == exectask.Again {
 		return
 	}
-	if in.err = err; !r.started {
+	in.err = err
+	if !r.started {
 		return // an attempt of an earlier run
 	}
-	if in.failures++; in.failures < r.Attempts && !end.permanent() {
+	in.failures++
+	if in.failures < r.Attempts && !end.permanent() {
 		return
 	}
 	if stdout != "" {

@@ -50,26 +50,29 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	}
 	defer out.Close()
 	args, end := execute(ctx, t, b, o.Timeout, out)
-	verdict := end.taskError(ctx)
+	taskErr := end.taskError(ctx)
 	if end.canceled {
-		return done{}, verdict
+		return done{}, taskErr
 	}
 	r := report{Name: p.Name, N: p.N, Args: args, End: end}
 	content := out
-	if verdict == nil && b.out != "" && t.writesOut() {
+	if taskErr == nil && b.out != "" && t.writesOut() {
 		r.Printed = excerptOf(out, end.Printed)
-		if content, verdict = os.Open(b.out); errors.Is(verdict, fs.ErrNotExist) {
-			verdict = errNoOutput
+		content, taskErr = os.Open(b.out)
+		if errors.Is(taskErr, fs.ErrNotExist) {
+			taskErr = errNoOutput
 		}
 		defer content.Close()
 	}
-	if verdict != nil {
-		r.Error, r.Printed, content = verdict.Error(), excerptOf(out, end.Printed), nil
+	if taskErr != nil {
+		r.Error = taskErr.Error()
+		r.Printed = excerptOf(out, end.Printed)
+		content = nil
 	}
 	if err := uploadReport(ctx, store, r, content); err != nil {
 		return done{}, fmt.Errorf("upload the result to data store %s: %w", headers[storeHeader], err)
 	}
-	return done{end.Took.Seconds()}, verdict
+	return done{end.Took.Seconds()}, taskErr
 }
 
 // unpack downloads the input file, unless the inputs are lines, and chooses the output file.
@@ -94,12 +97,12 @@ func (p parcel) unpack(ctx context.Context, store data.Store, dir string, lines 
 
 // stagingPath creates the directory dir/subdir, and returns the path in it that has the base name
 // of path.
-func stagingPath(dir, folder, path string) (string, error) {
+func stagingPath(dir, subdir, path string) (string, error) {
 	name := filepath.Base(path)
 	if name == "." || name == ".." || name == string(filepath.Separator) {
 		return "", sdk.Permanent(fmt.Errorf("%q is not a file name", path))
 	}
-	dir = filepath.Join(dir, folder)
+	dir = filepath.Join(dir, subdir)
 	return filepath.Join(dir, name), os.MkdirAll(dir, 0o700)
 }
 

@@ -52,14 +52,16 @@ func siteAfter(script string) site {
 	frames := []*frame{{}}
 	heredoc := false
 	for i := 0; i < len(script); i++ {
-		f, c, rest := frames[len(frames)-1], script[i], script[i+1:]
+		f := frames[len(frames)-1]
+		c, rest := script[i], script[i+1:]
 		switch {
 		case f.quote == '\'' && c != '\'':
 			f.word = append(f.word, c)
 		case c == '\\' && rest == "":
 			s.opaque = true
 		case c == '\\':
-			if i++; f.quote == '"' && !strings.Contains("\\\"$`", rest[:1]) {
+			i++
+			if f.quote == '"' && !strings.Contains("\\\"$`", rest[:1]) {
 				f.word = append(f.word, c)
 			}
 			f.word = append(f.word, rest[0])
@@ -74,7 +76,9 @@ func siteAfter(script string) site {
 			frames = append(frames, &frame{closer: c})
 		case c == '$' && strings.HasPrefix(rest, "("), c == '(' && f.quote == 0:
 			if c == '$' {
-				i, rest, f.word = i+1, rest[1:], append(f.word, 'x')
+				i++
+				rest = rest[1:]
+				f.word = append(f.word, 'x')
 			}
 			s.indirect = true
 			frames = append(frames, &frame{closer: ')', arithmetic: f.arithmetic && c == '(' || strings.HasPrefix(rest, "(")})
@@ -100,7 +104,9 @@ func siteAfter(script string) site {
 		}
 	}
 	f := frames[len(frames)-1]
-	s.quote, s.wordStart, s.opaque = f.quote, len(f.word) == 0, s.opaque || f.arithmetic
+	s.quote = f.quote
+	s.wordStart = len(f.word) == 0
+	s.opaque = s.opaque || f.arithmetic
 	s.afterName = f.quote != '\'' && variableAtEnd.MatchString(script)
 	if isScript(f.words) && !(s.wordStart && f.quote == 0) || f.quote != 0 && slices.ContainsFunc(f.words, reparses) {
 		inner := siteAfter(string(f.word))
@@ -135,7 +141,8 @@ func isScript(words []string) bool {
 // way to write the value.
 func (s *site) write(value string, bind func(string) string) (text string, ok bool) {
 	if s.inner != nil {
-		if value, ok = s.inner.write(value, nil); !ok {
+		value, ok = s.inner.write(value, nil)
+		if !ok {
 			return "", false
 		}
 	}

@@ -69,7 +69,8 @@ func parseArgument(text string, script bool, columns int) (a argument) {
 	for _, at := range placeholderSyntax.FindAllStringIndex(text, -1) {
 		m := placeholderSyntax.FindStringSubmatch(text[at[0]:at[1]])
 		p := placeholder{before: text[end:at[0]], name: strings.TrimPrefix(m[1], "in") + m[3]}
-		if p.column, _ = strconv.Atoi(m[2]); p.column > columns || p.column < -columns {
+		p.column, _ = strconv.Atoi(m[2])
+		if p.column > columns || p.column < -columns {
 			continue
 		}
 		if script {
@@ -221,7 +222,8 @@ func dirname(path string) string {
 		return filepath.Dir(path)
 	}
 	dir, _ := filepath.Split(trimmed)
-	if trimmed = strings.TrimRightFunc(dir, isSeparator); trimmed == filepath.VolumeName(dir) {
+	trimmed = strings.TrimRightFunc(dir, isSeparator)
+	if trimmed == filepath.VolumeName(dir) {
 		return filepath.Dir(dir) // the root or the working directory
 	}
 	return trimmed

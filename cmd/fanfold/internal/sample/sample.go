@@ -65,7 +65,10 @@ func Run(ctx context.Context, addresses []string) error {
 
 func (s shop) worker(name, version string, queues map[string]int, units ...sdk.Registrable) func(context.Context) error {
 	return func(ctx context.Context) error {
-		w := sdk.NewWorker(s.client, sdk.WorkerConfig{Name: name, Version: version, Queues: queues, DrainTimeout: time.Second, Logger: slog.New(slog.DiscardHandler)})
+		w := sdk.NewWorker(s.client, sdk.WorkerConfig{
+			Name: name, Version: version, Queues: queues,
+			DrainTimeout: time.Second, Logger: slog.New(slog.DiscardHandler),
+		})
 		w.Register(units...)
 		return w.Run(ctx)
 	}
@@ -83,7 +86,8 @@ func (s shop) deploys(ctx context.Context) error {
 		deployed, cancel := context.WithTimeout(ctx, lasts)
 		err := s.worker("images-1", fmt.Sprint("v", n), map[string]int{"images": 4}, resize, thumbnail.Bind(handler))(deployed)
 		early := deployed.Err() == nil
-		if cancel(); early {
+		cancel()
+		if early {
 			return err
 		}
 	}
@@ -113,7 +117,10 @@ func (s shop) traffic(ctx context.Context) error {
 func (s shop) incidents(ctx context.Context) error {
 	// Retry, because the node may still be starting.
 	for {
-		err := s.client.SetLimit(ctx, sdk.Limit{Scope: sdk.LimitQueue, Name: "mail", PerPartition: true, Kind: sdk.LimitWindow, N: 45, Period: time.Minute})
+		err := s.client.SetLimit(ctx, sdk.Limit{
+			Scope: sdk.LimitQueue, Name: "mail", PerPartition: true,
+			Kind: sdk.LimitWindow, N: 45, Period: time.Minute,
+		})
 		if err == nil {
 			break
 		}

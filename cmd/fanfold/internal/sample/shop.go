@@ -71,7 +71,8 @@ var (
 	sendMail = sdk.NewTask("mail.send", passThrough[message](120*time.Millisecond), sdk.Queue("mail"), sdk.PartitionBy("/tenant"))
 
 	resize    = sdk.NewTask("images.resize", passThrough[photo](400*time.Millisecond), sdk.Queue("images"))
-	thumbnail = sdk.Declare[photo, photo]("images.thumbnail", sdk.Queue("images"), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5, First: 15 * time.Second}))
+	thumbnail = sdk.Declare[photo, photo]("images.thumbnail", sdk.Queue("images"),
+		sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5, First: 15 * time.Second}))
 
 	render = sdk.Declare[string, string]("reports.render", sdk.Queue("reports"), sdk.Timeout(3*time.Second), sdk.NoRetry())
 

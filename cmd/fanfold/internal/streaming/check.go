@@ -117,7 +117,8 @@ func (c *Config) checkRemote() (err error) {
 		if !filepath.IsLocal(name) {
 			name = filepath.Base(name)
 		}
-		if name = filepath.ToSlash(name); slices.Contains(c.Spec.Files, name) {
+		name = filepath.ToSlash(name)
+		if slices.Contains(c.Spec.Files, name) {
 			return exit.Usagef("two files would be shipped as %s", name)
 		}
 		c.Spec.Files = append(c.Spec.Files, name)
@@ -156,7 +157,8 @@ func (c *Config) fingerprint(ctx context.Context) (string, error) {
 		for _, f := range files {
 			if dir, base := path.Split(filepath.ToSlash(f.Name)); c.Output != "" && partName.MatchString(base) {
 				if info, _ := os.Stat(dir + "."); dir == strings.TrimSuffix(c.Output, "/")+"/" || os.SameFile(info, target) {
-					return "", exit.With(exit.Usage, "write to another directory, or narrow --input", fmt.Errorf("the output would replace the input %s", f.Name))
+					return "", exit.With(exit.Usage, "write to another directory, or narrow --input",
+						fmt.Errorf("the output would replace the input %s", f.Name))
 				}
 			}
 			if f.Size > 0 { // ignore empty files, such as one that the shell has just created for standard output

@@ -68,13 +68,14 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 		}
 	}
 	cmd.Env, cmd.WaitDelay = slices.Concat(r.env, environment(ctx)), killAfter
-	said := stderrReader{showLine: r.showLine}
+	logged := stderrReader{showLine: r.showLine}
 	var copyErr error
 	startErr, err := withPipes(ctx, cmd, in, func(stdout io.Reader) {
-		if _, copyErr = io.CopyBuffer(out, stdout, make([]byte, pipeSize/4)); copyErr != nil {
+		_, copyErr = io.CopyBuffer(out, stdout, make([]byte, pipeSize/4))
+		if copyErr != nil {
 			cancel()
 		}
-	}, func(stderr io.Reader) { said.read(ctx, stderr) })
+	}, func(stderr io.Reader) { logged.read(ctx, stderr) })
 	if err = cmp.Or(context.Cause(task), err, copyErr); err != nil {
 		return err
 	}
@@ -85,7 +86,7 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 		}
 		return err
 	}
-	return exitError(command, cmd.ProcessState, said.last)
+	return exitError(command, cmd.ProcessState, logged.last)
 }
 
 // environment returns the task's environment variables, including those that Hadoop Streaming
@@ -100,13 +101,13 @@ func environment(ctx context.Context) []string {
 
 // exitError returns the task's error for a command that has exited, or nil for success. stderr is
 // the last line that the command logged.
-func exitError(command string, end *os.ProcessState, said string) error {
+func exitError(command string, end *os.ProcessState, stderr string) error {
 	code, err := end.ExitCode(), errors.New(end.String())
-	if said != "" {
-		err = fmt.Errorf("%s (%w)", said, err)
+	if stderr != "" {
+		err = fmt.Errorf("%s (%w)", stderr, err)
 	}
 	switch {
-	case code == 0, code == 1 && said == "" && endsInGrep(command):
+	case code == 0, code == 1 && stderr == "" && endsInGrep(command):
 		return nil
 	case code == exectask.Again:
 		return sdk.Snooze(snoozeDelay)
@@ -123,7 +124,7 @@ const pipeSize = 1 << 20
 // withPipes runs cmd with in as its standard input. The functions stdout and stderr run
 // concurrently and must read their streams to the end. runErr is the error from running the
 // command, and err the error from creating the pipes.
-func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (ran, err error) {
+func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (runErr, err error) {
 	var ends [6]*os.File // the read and write ends for each of the three streams
 	defer func() {
 		for _, end := range ends {
@@ -151,7 +152,7 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 		stdout(outputs[0])
 	})
 	copying.Go(func() { stderr(outputs[1]) })
-	ran = exectask.RunGroup(cmd, func() {}, func() {
+	runErr = exectask.RunGroup(cmd, func() {}, func() {
 		// As in a shell pipeline, the output ends when its last writer closes it. That may be a
 		// child of the command, such as a in `tee >(a)`.
 		_ = ends[3].Close()
@@ -168,7 +169,7 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 		o.expire()
 	}
 	copying.Wait()
-	return ran, nil
+	return runErr, nil
 }
 
 // outputPipe is a pipe from a command. After the command has exited, a daemon that it has started may
@@ -218,7 +219,8 @@ func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
 			if strings.HasPrefix(line, statusLine) {
 				continue
 			}
-			if d.last = strings.TrimSpace(line); d.showLine != nil {
+			d.last = strings.TrimSpace(line)
+			if d.showLine != nil {
 				d.showLine(line)
 			}
 		}

@@ -38,7 +38,8 @@ type Spec struct {
 type table = data.Table[struct{}, string]
 
 func newWorkflow(queue string, attempts int, pipeline func(context.Context) (data.Pipeline, error)) *sdk.Workflow[data.Source[string], table] {
-	return data.Streaming(workflowName, pipeline, sdk.Queue(queue), sdk.Retry(sdk.RetryPolicy{MaxAttempts: attempts, First: time.Second, CrashLimit: 10}))
+	return data.Streaming(workflowName, pipeline, sdk.Queue(queue),
+		sdk.Retry(sdk.RetryPolicy{MaxAttempts: attempts, First: time.Second, CrashLimit: 10}))
 }
 
 func isBuiltin(command string) bool { return command == "count" || command == "sum" }
