@@ -28,16 +28,16 @@ import (
 
 var quiet = fsm.Options{Logger: slog.New(slog.DiscardHandler), Still: true}
 
-// world is a state with its log, and a vault for it.
+// world is a fake cluster, a state machine with its log, and a repository for its backups.
 type world struct {
 	t     *testing.T
 	vault *Vault
-	full  atomic.Bool // the vault takes nothing
+	full  atomic.Bool // makes writes to the repository fail
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	machine *fsm.Machine
 	log     []backup.Change
-	cut     uint64 // the log has only what follows
+	cut     uint64 // the log is truncated up to this index
 	down    bool
 	kept    uint64
 }

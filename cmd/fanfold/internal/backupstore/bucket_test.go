@@ -24,9 +24,9 @@ type unreliable struct {
 	listings atomic.Int32
 	down     atomic.Bool // listings time out
 	stalled  atomic.Bool // writes time out
-	lossy    bool        // it acknowledges writes and drops them
+	lossy    bool        // writes are acknowledged but dropped
 
-	prefix string // downloads of these files fail with err after so many bytes
+	prefix string // downloads of files with this prefix fail with err once they reach offset after
 	after  int64
 	err    error
 }

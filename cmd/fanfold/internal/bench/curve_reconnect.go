@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -138,16 +137,6 @@ func slowEcho(r *startLog, worker int) sdk.Registrable {
 	})
 }
 
-// sleep waits for d. If ctx is done first, it returns the cause.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
-}
-
 // measureReconnect kills the leader, waits until every worker has started a task from the new
 // leader, and then restarts the killed node.
 func (m *machine) measureReconnect(ctx context.Context, f *fleet, r *startLog, workers int, series string) ([]Point, error) {
@@ -204,41 +193,4 @@ func stepPoints(spans []time.Duration, series string) []Point {
 	}
 	points[len(points)-1].Step = false
 	return points
-}
-
-// awaitElection waits until a node other than old is the leader in a later term, and returns it.
-func (m *machine) awaitElection(ctx context.Context, old *localcluster.Node, term uint64) (*localcluster.Node, error) {
-	for {
-		for _, node := range m.cluster.Nodes {
-			if node == old {
-				continue
-			}
-			ask, cancel := context.WithTimeout(ctx, time.Second)
-			s, err := m.cluster.StatusAt(ask, node.API)
-			cancel()
-			if err == nil && s.GetTerm() > term && s.GetLeaderId() == node.ID {
-				return node, nil
-			}
-		}
-		if err := sleep(ctx, pollEvery); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// awaitCatchUp waits until a node has applied everything that was committed at the time of the
-// call.
-func (m *machine) awaitCatchUp(ctx context.Context, node *localcluster.Node) error {
-	want, err := m.status(ctx)
-	if err != nil {
-		return err
-	}
-	for {
-		if s, err := m.cluster.StatusAt(ctx, node.API); err == nil && s.GetAppliedIndex() >= want.GetCommitIndex() {
-			return nil
-		}
-		if err := sleep(ctx, 20*time.Millisecond); err != nil {
-			return err
-		}
-	}
 }

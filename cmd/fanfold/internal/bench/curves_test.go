@@ -43,7 +43,7 @@ func TestTally_WhatEndsLateCountsForLatencyAndNotForRate(t *testing.T) {
 	begin := time.Unix(1000, 0)
 	at := func(s float64) time.Time { return begin.Add(time.Duration(s * float64(time.Second))) }
 	tally := newTimeline(begin, time.Second, 2)
-	tally.add(at(-1), at(-0.5)) // to warm up
+	tally.add(at(-1), at(-0.5)) // warm-up
 	for i := range 99 {
 		tally.add(at(0.5), at(0.501+float64(i)/1e6))
 	}
@@ -74,8 +74,8 @@ func TestQuantile(t *testing.T) {
 	}
 }
 
-// TestSchedule_LatencyBeginsWhenATaskIsDue: a stall of one second is in the latency of all tasks that were
-// due in it, however late they were sent.
+// A one-second stall adds to the latency of every task that was due during it, however late the
+// task was sent.
 func TestSchedule_LatencyBeginsWhenATaskIsDue(t *testing.T) {
 	s := newSchedule(1000, 4000)
 	for i := range 4000 {
@@ -85,7 +85,7 @@ func TestSchedule_LatencyBeginsWhenATaskIsDue(t *testing.T) {
 			ended = 3001 * time.Millisecond
 		}
 		s.finish(i, ended)
-		s.finish(i, ended+time.Hour) // again: the first end counts
+		s.finish(i, ended+time.Hour) // ignored: only the first call counts
 	}
 	s.left.Wait()
 	got := s.values(1000)
@@ -150,8 +150,8 @@ func TestBacklog_VerdictNeedsBothEnds(t *testing.T) {
 	}
 }
 
-// TestCurveRun_WhatIsMissingIsNamed: a point that fails, one that is cut, and those after it have no values
-// and say why.
+// A point that fails, a point that times out, and the points after it have no values, and record
+// why.
 func TestCurveRun_WhatIsMissingIsNamed(t *testing.T) {
 	c := &curve{name: "c", title: "Some curve", panels: usualPanels}
 	result := &Curve{Name: "c", Points: []Point{

@@ -55,7 +55,8 @@ var variants = []variant{
 	}},
 }
 
-// features measures what it costs to have limits, priorities, partitions and unique keys, as ratios to the plain drain.
+// features measures what it costs to have limits, priorities, partitions and unique keys, as ratios
+// to the plain drain.
 func features(ctx context.Context, m *machine) ([]Value, error) {
 	tasks := m.Tasks
 	if tasks == 0 {

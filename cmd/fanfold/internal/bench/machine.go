@@ -5,7 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"slices"
 	"time"
+
+	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
@@ -166,4 +170,108 @@ func (m *machine) maxRSS() int64 {
 		most = max(most, usage.Memory(node.Process.PID(), usage.PeakRSS))
 	}
 	return most
+}
+
+// chooseEntryAddress selects the only address that clients may dial, if Via is set.
+func (m *machine) chooseEntryAddress() (err error) {
+	all := m.cluster.Addresses()
+	switch m.Via {
+	case "":
+	case "follower":
+		i := slices.IndexFunc(all, func(address string) bool { return address != m.leader.API })
+		if i < 0 {
+			return errors.New("--via follower needs --nodes 3")
+		}
+		m.entryAddress = all[i]
+	case "http":
+		if m.TLS {
+			return errors.New("--via http cannot be combined with --secure")
+		}
+		if m.balancer, err = netem.NewBalancer(all, nil); err == nil {
+			m.entryAddress = m.balancer.Address
+		}
+	default:
+		return fmt.Errorf("--via is %q: use follower or http", m.Via)
+	}
+	return err
+}
+
+func (m *machine) newClient(namespace string) (*sdk.Client, error) {
+	config := sdk.ClientConfig{Addresses: m.cluster.Addresses(), Namespace: namespace, Certificates: m.certs}
+	if m.entryAddress != "" {
+		config.Addresses = []string{m.entryAddress}
+		config.Dialer = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if address != m.entryAddress {
+				return nil, &net.OpError{Op: "dial", Net: network, Err: errors.New("only one address is reachable")}
+			}
+			return new(net.Dialer).DialContext(ctx, network, address)
+		}
+	}
+	return sdk.NewClient(config)
+}
+
+// rss returns the largest value of a /proc memory field among the nodes, in MiB. It is negative if
+// the field cannot be read.
+func (m *machine) rss(field usage.MemoryField) float64 {
+	most := int64(-1)
+	for _, node := range m.cluster.Nodes {
+		most = max(most, usage.Memory(node.Process.PID(), field))
+	}
+	return float64(most) / (1 << 20)
+}
+
+// status returns the cluster status as m.leader reports it.
+func (m *machine) status(ctx context.Context) (*apiv1.ClusterStatusResponse, error) {
+	answer, err := m.cluster.Remote().At(m.leader.API).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	if err != nil {
+		return nil, err
+	}
+	return answer.Msg, nil
+}
+
+// sleep waits for d. If ctx is done first, it returns the cause.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
+	}
+}
+
+// awaitElection waits until a node other than old is the leader in a later term, and returns it.
+func (m *machine) awaitElection(ctx context.Context, old *localcluster.Node, term uint64) (*localcluster.Node, error) {
+	for {
+		for _, node := range m.cluster.Nodes {
+			if node == old {
+				continue
+			}
+			ask, cancel := context.WithTimeout(ctx, time.Second)
+			s, err := m.cluster.StatusAt(ask, node.API)
+			cancel()
+			if err == nil && s.GetTerm() > term && s.GetLeaderId() == node.ID {
+				return node, nil
+			}
+		}
+		if err := sleep(ctx, pollEvery); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitCatchUp waits until a node has applied everything that was committed at the time of the
+// call.
+func (m *machine) awaitCatchUp(ctx context.Context, node *localcluster.Node) error {
+	want, err := m.status(ctx)
+	if err != nil {
+		return err
+	}
+	for {
+		if s, err := m.cluster.StatusAt(ctx, node.API); err == nil && s.GetAppliedIndex() >= want.GetCommitIndex() {
+			return nil
+		}
+		if err := sleep(ctx, 20*time.Millisecond); err != nil {
+			return err
+		}
+	}
 }

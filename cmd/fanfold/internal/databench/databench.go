@@ -10,18 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
-	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -75,21 +71,21 @@ type jobOutput struct {
 }
 
 var workloads = []workload{
-	{"words", (*machine).texts, plainWords, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
+	{"words", (*machine).texts, baselineWords, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
 		t, err := await(ctx, m, words.Workflow, data.Lines(filepath.Dir(paths[0])))
 		return wordLines(t), err
 	}},
-	{"sort", (*machine).records, plainSort, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
+	{"sort", (*machine).records, baselineSort, func(ctx context.Context, m *machine, paths []string) (jobOutput, error) {
 		t, err := await(ctx, m, sorted.Workflow, data.Lines(paths[0]))
 		return recordLines(t), err
 	}},
-	{"files", (*machine).files, plainWords, func(ctx context.Context, m *machine, _ []string) (jobOutput, error) {
+	{"files", (*machine).files, baselineWords, func(ctx context.Context, m *machine, _ []string) (jobOutput, error) {
 		t, err := await(ctx, m, words.Workflow, data.Lines(filepath.Join(m.Dir, "files")))
 		return wordLines(t), err
 	}},
-	{"groups", (*machine).records, plainGroups, groupsOf},
-	{"skew", (*machine).skewed, plainGroups, groupsOf},
-	{"index", (*machine).tree, plainIndex, func(ctx context.Context, m *machine, _ []string) (jobOutput, error) {
+	{"groups", (*machine).records, baselineGroups, groupsOf},
+	{"skew", (*machine).skewed, baselineGroups, groupsOf},
+	{"index", (*machine).tree, baselineIndex, func(ctx context.Context, m *machine, _ []string) (jobOutput, error) {
 		t, err := await(ctx, m, index.Workflow, data.Files(m.Text+"/**/*.go").And(data.Files(m.Text+"/**/*.txt")))
 		return indexLines(t), err
 	}},
@@ -160,89 +156,6 @@ func outputOf[V any](t data.Table[string, V], line func(*bufio.Writer, data.Row[
 	}, t.Remove}
 }
 
-// machine is the system under test, a local cluster with workers, and the inputs generated so far.
-type machine struct {
-	Config
-	cluster    *localcluster.Cluster
-	workers    []*child.Process
-	client     *sdk.Client
-	generated  map[string]string
-	smallPaths []string
-	ready      bool // the warm-up job has finished
-}
-
-func (m *machine) text() ([]string, int64, error) {
-	return m.file("text", func() (string, error) {
-		texts, err := textFiles(m.Text)
-		if err != nil {
-			return "", err
-		}
-		return writeText(m.Dir, texts, m.Bytes)
-	})
-}
-
-// texts returns m.Again hard links to the text, and their total size.
-func (m *machine) texts() (paths []string, size int64, err error) {
-	text, size, err := m.text()
-	if err != nil {
-		return nil, 0, err
-	}
-	dir := filepath.Join(m.Dir, "again")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, 0, err
-	}
-	for i := range max(m.Again, 1) {
-		path := filepath.Join(dir, fmt.Sprintf("%03d.txt", i))
-		if err := os.Link(text[0], path); err != nil && !errors.Is(err, fs.ErrExist) {
-			return nil, 0, err
-		}
-		paths = append(paths, path)
-	}
-	return paths, size * int64(len(paths)), nil
-}
-
-func (m *machine) records() ([]string, int64, error) {
-	return m.file("records", func() (string, error) { return writeRecords(m.Dir, "records", m.Bytes, false) })
-}
-
-func (m *machine) skewed() ([]string, int64, error) {
-	return m.file("skewed", func() (string, error) { return writeRecords(m.Dir, "skewed", m.Bytes, true) })
-}
-
-func (m *machine) files() ([]string, int64, error) {
-	text, size, err := m.text()
-	if err == nil && m.smallPaths == nil {
-		m.smallPaths, err = writeFiles(m.Dir, text[0], smallFiles)
-	}
-	return m.smallPaths, size, err
-}
-
-// file returns the generated input with the given name. It calls generate on first use.
-func (m *machine) file(name string, generate func() (string, error)) ([]string, int64, error) {
-	if m.generated[name] == "" {
-		path, err := generate()
-		if err != nil {
-			return nil, 0, err
-		}
-		m.generated[name] = path
-	}
-	return []string{m.generated[name]}, m.Bytes, nil
-}
-
-func (m *machine) tree() (paths []string, size int64, err error) {
-	if paths, err = textFiles(m.Text); err != nil {
-		return nil, 0, err
-	}
-	for _, path := range paths {
-		info, err := os.Stat(path)
-		if err != nil {
-			return nil, 0, err
-		}
-		size += info.Size()
-	}
-	return paths, size, nil
-}
-
 // Run runs the configured workloads. After an error, it also returns the results so far.
 func Run(ctx context.Context, config Config) (results []Result, err error) {
 	m := &machine{Config: config, generated: map[string]string{}}
@@ -267,56 +180,6 @@ func Run(ctx context.Context, config Config) (results []Result, err error) {
 		}
 	}
 	return results, nil
-}
-
-func (m *machine) start(ctx context.Context) (err error) {
-	dir := filepath.Join(m.Dir, "nodes")
-	if m.Port > 0 {
-		m.cluster = localcluster.At(dir, m.Nodes, m.Port)
-	} else if m.cluster, err = localcluster.NewCluster(dir, m.Nodes, ""); err != nil {
-		return err
-	}
-	m.cluster.Args = []string{"--log", "warn"}
-	ready, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	if err := m.cluster.StartAll(ready); err != nil {
-		return err
-	}
-	if m.client, err = sdk.NewClient(sdk.ClientConfig{Addresses: m.cluster.Addresses()}); err != nil {
-		return err
-	}
-	if err := os.Setenv(data.AddressVariable, filepath.Join(m.Dir, "store")); err != nil { // the workers inherit it
-		return err
-	}
-	m.workers = make([]*child.Process, m.Workers)
-	for i := range m.workers {
-		if err := m.startWorker(i); err != nil {
-			return err
-		}
-	}
-	_, err = await(ctx, m, words.Workflow, data.List("a first job", "finds out whether", "the workers are there"))
-	m.ready = err == nil
-	return err
-}
-
-func (m *machine) startWorker(i int) (err error) {
-	name := "worker" + strconv.Itoa(i+1)
-	args := append(slices.Clone(m.WorkerArgs), "--address", strings.Join(m.cluster.Addresses(), ","))
-	m.workers[i], err = child.Start(name, filepath.Join(m.Dir, name+".log"), args...)
-	return err
-}
-
-func (m *machine) stop() error {
-	if m.client != nil {
-		_ = m.client.Close()
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
-	defer cancel()
-	err := child.StopAll(ctx, m.workers)
-	if m.cluster != nil {
-		err = errors.Join(err, m.cluster.StopAll(ctx))
-	}
-	return err
 }
 
 func (m *machine) measure(ctx context.Context, w *workload) (r Result, err error) {

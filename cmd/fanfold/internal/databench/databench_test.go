@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestPrograms_AnswerAsTheBaselinesDo runs all workloads on a few files, and sees that a wrong answer is found out.
+// TestPrograms_AnswerAsTheBaselinesDo runs all workloads on a few files, and sees that a wrong
+// answer is found out.
 func TestPrograms_AnswerAsTheBaselinesDo(t *testing.T) {
 	t.Setenv(data.AddressVariable, t.TempDir())
 	dir := t.TempDir()
@@ -60,9 +61,9 @@ func TestPrograms_AnswerAsTheBaselinesDo(t *testing.T) {
 			t.Errorf("%s: a shorter answer passes", name)
 		}
 	}
-	check("words", plainWords, []string{text}, wordLines(sdktest.Run(t, words, data.Lines(text))))
-	check("files", plainWords, small, wordLines(sdktest.Run(t, words, data.Lines(filepath.Dir(small[0])))))
-	check("skew", plainGroups, []string{records}, wordLines(sdktest.Run(t, groups, data.Lines(records))))
-	check("sort", plainSort, []string{records}, recordLines(sdktest.Run(t, sorted, data.Lines(records))))
-	check("index", plainIndex, texts, indexLines(sdktest.Run(t, index, data.Files(dir))))
+	check("words", baselineWords, []string{text}, wordLines(sdktest.Run(t, words, data.Lines(text))))
+	check("files", baselineWords, small, wordLines(sdktest.Run(t, words, data.Lines(filepath.Dir(small[0])))))
+	check("skew", baselineGroups, []string{records}, wordLines(sdktest.Run(t, groups, data.Lines(records))))
+	check("sort", baselineSort, []string{records}, recordLines(sdktest.Run(t, sorted, data.Lines(records))))
+	check("index", baselineIndex, texts, indexLines(sdktest.Run(t, index, data.Files(dir))))
 }

@@ -131,9 +131,9 @@ func TestMonitor_MeasuresTheOutage(t *testing.T) {
 	m.observe("n1", says("n1", 2, 10), at(0))
 	m.leaderKilled("n1")
 	m.outage.killedAt = at(100)
-	m.observe("n2", says("n1", 2, 12), at(110)) // what n1 had still replicated
+	m.observe("n2", says("n1", 2, 12), at(110)) // results that n1 replicated before it died
 	m.observe("n2", says("", 3, 12), at(500))   // a candidate
-	m.observe("n3", says("n2", 3, 12), at(900)) // hearsay
+	m.observe("n3", says("n2", 3, 12), at(900)) // ignored: only a leader's own report counts
 	m.observe("n2", says("n2", 3, 12), at(1000))
 	m.observe("n2", says("n2", 3, 13), at(1020))
 	m.observe("n2", says("n2", 3, 14), at(1030))

@@ -7,7 +7,7 @@ import (
 )
 
 func TestLines_AreCutWhereTheyEndOrAreTooLong(t *testing.T) {
-	long := strings.Repeat("é", maxLine) // two lines and no torn character
+	long := strings.Repeat("é", maxLine) // splits into two lines at a character boundary
 	text := "one\r\n\n  \ntwo " + long + "\n\xff\nend"
 	want := []string{"one", "two " + long[:maxLine-4], long[maxLine-4 : 2*maxLine-4], long[2*maxLine-4:], "\uFFFD", "end"}
 	for _, size := range []int{1, 7, len(text)} {
@@ -32,7 +32,7 @@ func TestResult_IsJSONOrAText(t *testing.T) {
 	for _, c := range []struct {
 		out  string
 		text bool
-		want string // "" = an error
+		want string // "" means an error
 	}{
 		{" {\"a\": 1}\n", false, `{"a": 1}`},
 		{"\n", false, "null"},

@@ -172,8 +172,8 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 	return runErr, nil
 }
 
-// outputPipe is a pipe from a command. After the command has exited, a daemon that it has started may
-// still hold the pipe open, so reads then have a deadline.
+// outputPipe is a pipe from a command. After the command has exited, a daemon that it has started
+// may still hold the pipe open, so reads then have a deadline.
 type outputPipe struct {
 	pipe   *os.File
 	exited atomic.Bool

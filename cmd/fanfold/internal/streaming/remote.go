@@ -71,7 +71,8 @@ func Commands(queue string) (tasks sdk.Registrable, wait func()) {
 	}), running.Wait
 }
 
-// workDir is a task's temporary directory with the shipped files. The task's first command creates it.
+// workDir is a task's temporary directory with the shipped files. The task's first command creates
+// it.
 type workDir struct {
 	spec *Spec
 	path string

@@ -7,7 +7,9 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"os/signal"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
@@ -240,4 +242,32 @@ func failure(job *sdk.JobStatus) error {
 	}
 	return exit.With(exit.JobFailed, "fix the cause and run the same command line to resume, or add --fresh to start over",
 		fmt.Errorf("%s failed: %s", job.GetError().GetStep(), job.GetError().GetMessage()))
+}
+
+// deliver writes the result and the counters. If that fails, the next run writes all of it again.
+func (s *session) deliver(ctx context.Context, result table) (err error) {
+	if s.Output != "" {
+		_, err = result.Write(ctx, s.Output, data.AsLines)
+	} else {
+		// A reader such as head may close the pipe early. Catch SIGPIPE, because the job is
+		// complete and must still be cleaned up.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+		if err = result.Print(ctx, output.PlainOnTerminal(s.Out), data.AsLines, -1); errors.Is(err, syscall.EPIPE) {
+			return nil
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		return exit.With(exit.Failure, "run the same command line to write the result again, or add --fresh to start over", err)
+	} else if err != nil {
+		return context.Cause(ctx)
+	}
+	c := result.Counters
+	fmt.Fprintf(s.Err, "files read: %d (%s); lines read: %d, emitted: %d, written: %d (%s)\n", c.FilesRead, output.Bytes(c.BytesRead),
+		c.RecordsRead, c.RecordsEmitted, c.RecordsWritten, output.Bytes(c.BytesWritten))
+	for _, counter := range c.List() {
+		if counter.User {
+			fmt.Fprintf(s.Err, "counter %s: %d\n", counter.Name, counter.Value)
+		}
+	}
+	return nil
 }

@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -116,27 +115,4 @@ func noOptions(int, int) []sdk.SubmitOption { return nil }
 func onQueue(name string) func(int, int) []sdk.SubmitOption {
 	opts := []sdk.SubmitOption{sdk.Queue(name)}
 	return func(int, int) []sdk.SubmitOption { return opts }
-}
-
-// echo does nothing but return a small result.
-var echo = sdk.NewTask("bench.echo", func(_ context.Context, item Item) (Done, error) { return Done{ID: item.ID}, nil })
-
-// randomText returns incompressible text, so that a payload takes its nominal size on disk. It is
-// generated lazily, because every fanfold command would otherwise pay for it at startup.
-var randomText = sync.OnceValue(func() string {
-	const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
-	b := make([]byte, 1<<20)
-	for i := range b {
-		b[i] = letters[rand.IntN(len(letters))]
-	}
-	return string(b)
-})
-
-// randomItem returns an item of random text whose JSON has the given size, up to about 512 KiB.
-func randomItem(bytes int) Item {
-	const empty = len(`{"id":0,"pad":""}`)
-	text := randomText()
-	n := min(max(bytes-empty, 0), len(text)/2)
-	at := rand.IntN(len(text) - n)
-	return Item{Pad: text[at : at+n]}
 }

@@ -22,18 +22,18 @@ import (
 // The baselines are what a programmer would write for one machine, without fault tolerance. Each
 // uses all CPUs and writes its result as sorted lines.
 
-// plainWords counts the words of files.
-func plainWords(_ context.Context, paths []string, out string) error {
-	return plainCounts(paths, out, func(counts map[string]int, text string) {
+// baselineWords counts the words of files.
+func baselineWords(_ context.Context, paths []string, out string) error {
+	return baselineCounts(paths, out, func(counts map[string]int, text string) {
 		for w := range strings.FieldsSeq(text) {
 			counts[w]++
 		}
 	})
 }
 
-// plainGroups sums the lengths of the lines that share their first groupKey bytes.
-func plainGroups(_ context.Context, paths []string, out string) error {
-	return plainCounts(paths, out, func(counts map[string]int, text string) {
+// baselineGroups sums the lengths of the lines that share their first groupKey bytes.
+func baselineGroups(_ context.Context, paths []string, out string) error {
+	return baselineCounts(paths, out, func(counts map[string]int, text string) {
 		for line := range strings.Lines(text) {
 			line = strings.TrimSuffix(line, "\n")
 			counts[line[:min(len(line), groupKey)]] += len(line)
@@ -41,9 +41,9 @@ func plainGroups(_ context.Context, paths []string, out string) error {
 	})
 }
 
-// plainCounts calls count on pieces of the files in parallel, with one map per goroutine, and
+// baselineCounts calls count on pieces of the files in parallel, with one map per goroutine, and
 // writes the merged counts to out.
-func plainCounts(paths []string, out string, count func(counts map[string]int, text string)) error {
+func baselineCounts(paths []string, out string, count func(counts map[string]int, text string)) error {
 	type piece struct {
 		path     string
 		from, to int64
@@ -127,8 +127,8 @@ func readLines(path string, from, to int64) (string, error) {
 	return unsafe.String(unsafe.SliceData(buf), len(buf)), nil
 }
 
-// plainIndex builds an inverted index from identifiers to the files that contain them.
-func plainIndex(_ context.Context, paths []string, out string) error {
+// baselineIndex builds an inverted index from identifiers to the files that contain them.
+func baselineIndex(_ context.Context, paths []string, out string) error {
 	found := make([]map[string][]int32, runtime.GOMAXPROCS(0))
 	for i := range found {
 		found[i] = map[string][]int32{}
@@ -167,8 +167,8 @@ func plainIndex(_ context.Context, paths []string, out string) error {
 	})
 }
 
-// plainSort runs the system's sort command.
-func plainSort(ctx context.Context, paths []string, out string) error {
+// baselineSort runs the system's sort command.
+func baselineSort(ctx context.Context, paths []string, out string) error {
 	cmd := exec.CommandContext(ctx, "sort", append([]string{"--parallel=" + strconv.Itoa(runtime.NumCPU()), "-o", out}, paths...)...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
 	if said, err := cmd.CombinedOutput(); err != nil {

@@ -2,6 +2,7 @@ package databench
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -143,4 +144,76 @@ func write(path string, fill func(*bufio.Writer) error) error {
 		return err
 	}
 	return to.Flush()
+}
+
+func (m *machine) text() ([]string, int64, error) {
+	return m.file("text", func() (string, error) {
+		texts, err := textFiles(m.Text)
+		if err != nil {
+			return "", err
+		}
+		return writeText(m.Dir, texts, m.Bytes)
+	})
+}
+
+// texts returns m.Again hard links to the text, and their total size.
+func (m *machine) texts() (paths []string, size int64, err error) {
+	text, size, err := m.text()
+	if err != nil {
+		return nil, 0, err
+	}
+	dir := filepath.Join(m.Dir, "again")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, 0, err
+	}
+	for i := range max(m.Again, 1) {
+		path := filepath.Join(dir, fmt.Sprintf("%03d.txt", i))
+		if err := os.Link(text[0], path); err != nil && !errors.Is(err, fs.ErrExist) {
+			return nil, 0, err
+		}
+		paths = append(paths, path)
+	}
+	return paths, size * int64(len(paths)), nil
+}
+
+func (m *machine) records() ([]string, int64, error) {
+	return m.file("records", func() (string, error) { return writeRecords(m.Dir, "records", m.Bytes, false) })
+}
+
+func (m *machine) skewed() ([]string, int64, error) {
+	return m.file("skewed", func() (string, error) { return writeRecords(m.Dir, "skewed", m.Bytes, true) })
+}
+
+func (m *machine) files() ([]string, int64, error) {
+	text, size, err := m.text()
+	if err == nil && m.smallPaths == nil {
+		m.smallPaths, err = writeFiles(m.Dir, text[0], smallFiles)
+	}
+	return m.smallPaths, size, err
+}
+
+// file returns the generated input with the given name. It calls generate on first use.
+func (m *machine) file(name string, generate func() (string, error)) ([]string, int64, error) {
+	if m.generated[name] == "" {
+		path, err := generate()
+		if err != nil {
+			return nil, 0, err
+		}
+		m.generated[name] = path
+	}
+	return []string{m.generated[name]}, m.Bytes, nil
+}
+
+func (m *machine) tree() (paths []string, size int64, err error) {
+	if paths, err = textFiles(m.Text); err != nil {
+		return nil, 0, err
+	}
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return nil, 0, err
+		}
+		size += info.Size()
+	}
+	return paths, size, nil
 }

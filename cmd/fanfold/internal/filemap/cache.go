@@ -99,11 +99,11 @@ func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
 	if key == "" || err != nil {
 		return false, err
 	}
-	var note cacheEntry
-	if found, err := r.cache.shelf.Get(ctx, key, &note); !found || err != nil {
+	var entry cacheEntry
+	if found, err := r.cache.shelf.Get(ctx, key, &entry); !found || err != nil {
 		return false, err
 	}
-	stdout, whole, err := r.fetchOutput(ctx, in, result, func(to io.Writer) (int64, bool, error) { return r.cache.copy(ctx, note, to) })
+	stdout, whole, err := r.fetchOutput(ctx, in, result, func(to io.Writer) (int64, bool, error) { return r.cache.copy(ctx, entry, to) })
 	if !whole || err != nil {
 		return false, err
 	}
@@ -111,13 +111,13 @@ func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
 }
 
 // copy writes a cached output to to. whole reports whether the output exists and matches its hash.
-func (c *resultCache) copy(ctx context.Context, note cacheEntry, to io.Writer) (size int64, whole bool, err error) {
-	from, err := c.store.Read(ctx, note.File, 0, -1)
+func (c *resultCache) copy(ctx context.Context, entry cacheEntry, to io.Writer) (size int64, whole bool, err error) {
+	from, err := c.store.Read(ctx, entry.File, 0, -1)
 	if err != nil {
 		return 0, false, nil // a cache miss: the command runs again
 	}
 	size, sum, err := copySum(to, from)
-	return size, sum == note.Sum, errors.Join(err, from.Close())
+	return size, sum == entry.Sum, errors.Join(err, from.Close())
 }
 
 // put caches the output that is in file. before is the input's cache key from before the command
@@ -137,17 +137,17 @@ func (c *resultCache) put(ctx context.Context, in *input, before, file string) e
 		return err
 	}
 	defer from.Close()
-	note := cacheEntry{File: c.shelf.File(before)}
-	to, err := c.store.Create(ctx, note.File)
+	entry := cacheEntry{File: c.shelf.File(before)}
+	to, err := c.store.Create(ctx, entry.File)
 	if err != nil {
 		return err
 	}
 	defer to.Abort()
-	if _, note.Sum, err = copySum(to, from); err != nil {
+	if _, entry.Sum, err = copySum(to, from); err != nil {
 		return err
 	}
 	if err := to.Commit(false); err != nil {
 		return err
 	}
-	return c.shelf.Put(ctx, before, note)
+	return c.shelf.Put(ctx, before, entry)
 }

@@ -1,0 +1,297 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/usage"
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// batchSize is the number of tasks in a batch.
+const batchSize = 1000
+
+// submit measures how fast the cluster accepts tasks while no worker runs.
+func submit(ctx context.Context, m *machine) ([]Value, error) {
+	started := time.Now()
+	var submitted atomic.Int64
+	group, inner := errgroup.WithContext(ctx)
+	for range m.Clients {
+		group.Go(func() error {
+			for time.Since(started) < m.Span {
+				id := int(submitted.Add(1))
+				if _, err := noop.Submit(inner, m.client, padded(Item{ID: id}, m.Payload)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	singles := rate(int(submitted.Load()), time.Since(started))
+
+	started = time.Now()
+	n := 0
+	for time.Since(started) < m.Span/2 {
+		if err := preload(ctx, m, n, batchSize); err != nil {
+			return nil, err
+		}
+		n += batchSize
+	}
+	return []Value{
+		{"single submits", singles, "tasks/s"},
+		{"bulks of 1,000", rate(n, time.Since(started)), "tasks/s"},
+	}, nil
+}
+
+// preload submits n noop tasks in batches, with IDs that start at first.
+func preload(ctx context.Context, m *machine, first, n int) error {
+	return preloadOf(ctx, m, noop, first, n)
+}
+
+// preloadOf is like preload, with a given task and submit options.
+func preloadOf(ctx context.Context, m *machine, task *sdk.Task[Item, Done], first, n int, opts ...sdk.SubmitOption) error {
+	for at := 0; at < n; at += batchSize {
+		items := make([]Item, min(batchSize, n-at))
+		for i := range items {
+			items[i] = padded(Item{ID: first + at + i}, m.Payload)
+		}
+		if _, err := sdk.SubmitBatch(ctx, m.client, task, items, opts...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// drain measures how fast a worker finishes tasks that are already queued.
+func drain(ctx context.Context, m *machine) ([]Value, error) {
+	tasks := m.Tasks
+	if tasks == 0 {
+		tasks = 20_000
+	}
+	if err := preload(ctx, m, 0, tasks); err != nil {
+		return nil, err
+	}
+	before := m.cpu()
+	span, err := m.drainAll(ctx, tasks)
+	if err != nil {
+		return nil, err
+	}
+	values := []Value{{"drain", rate(tasks, span), "tasks/s"}}
+	if usage.Available() {
+		values = append(values, Value{"server CPU per task", (m.cpu() - before) / float64(tasks) * 1e6, "us"})
+	}
+	return values, nil
+}
+
+// drainAll starts the worker, and returns the time until the cluster's total of succeeded jobs
+// reaches jobs.
+func (m *machine) drainAll(ctx context.Context, jobs int) (time.Duration, error) {
+	started := time.Now()
+	m.startWorker(ctx)
+	if err := m.awaitSucceeded(ctx, uint64(jobs)); err != nil {
+		return 0, err
+	}
+	return time.Since(started), nil
+}
+
+const smallBacklog = 10_000
+
+// backlog measures whether a large backlog costs memory or speed. It drains 10,000 tasks from an
+// otherwise empty queue, and then 10,000 from the front of a large backlog.
+func backlog(ctx context.Context, m *machine) ([]Value, error) {
+	tasks := m.Tasks
+	if tasks == 0 {
+		tasks = 1_000_000
+	}
+	if err := preload(ctx, m, 0, smallBacklog); err != nil {
+		return nil, err
+	}
+	alone, err := m.drainAll(ctx, smallBacklog)
+	if err != nil {
+		return nil, err
+	}
+	if err := m.stopWorker(); err != nil {
+		return nil, err
+	}
+	m.Note("submitting %d tasks", tasks)
+	started := time.Now()
+	if err := preload(ctx, m, smallBacklog, tasks); err != nil {
+		return nil, err
+	}
+	submitting := time.Since(started)
+	waiting, anonymous := m.rss(usage.RSS), m.rss(usage.AnonRSS)
+	m.Note("draining")
+	first, err := m.drainAll(ctx, 2*smallBacklog)
+	if err != nil {
+		return nil, err
+	}
+	started = time.Now()
+	if err := m.awaitSucceeded(ctx, uint64(smallBacklog+tasks)); err != nil {
+		return nil, err
+	}
+	rest := time.Since(started)
+	return []Value{
+		{"drain of 10,000, nothing else waiting", rate(smallBacklog, alone), "tasks/s"},
+		{"submit of the backlog", rate(tasks, submitting), "tasks/s"},
+		{"drain of 10,000, the backlog behind them", rate(smallBacklog, first), "tasks/s"},
+		{"drain of the rest", rate(max(tasks-smallBacklog, 1), rest), "tasks/s"},
+		{"resident size with the backlog waiting", waiting, "MiB"},
+		{"of that, without pages of files (the log is mapped)", anonymous, "MiB"},
+	}, nil
+}
+
+const (
+	closedRounds = 500
+	openRate     = 200 // tasks per second
+	openSpan     = 12 * time.Second
+	openFirstID  = 1_000_000
+)
+
+// latency measures two latencies: from submit to result with one task at a time (closed loop), and
+// from submit to the end of the handler at a steady rate (open loop).
+func latency(ctx context.Context, m *machine) ([]Value, error) {
+	m.startWorker(ctx)
+	var closed []time.Duration
+	for i := range closedRounds {
+		started := time.Now()
+		job, err := noop.Submit(ctx, m.client, padded(Item{ID: i}, m.Payload))
+		if err != nil {
+			return nil, err
+		}
+		if _, err := job.Await(ctx); err != nil {
+			return nil, err
+		}
+		closed = append(closed, time.Since(started))
+	}
+	open, err := m.openLoop(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return []Value{
+		{"closed p50", quantile(closed, 0.5), "ms"}, {"closed p99", quantile(closed, 0.99), "ms"},
+		{"open 200/s p50", quantile(open, 0.5), "ms"}, {"open 200/s p99", quantile(open, 0.99), "ms"},
+	}, nil
+}
+
+func (m *machine) openLoop(ctx context.Context) ([]time.Duration, error) {
+	group, inner := errgroup.WithContext(ctx)
+	ticker := time.NewTicker(time.Second / openRate)
+	defer ticker.Stop()
+	tasks := int(openSpan.Seconds() * openRate)
+	submitted := make([]time.Time, tasks)
+	for i := range tasks {
+		submitted[i] = time.Now()
+		group.Go(func() error {
+			_, err := noop.Submit(inner, m.client, padded(Item{ID: openFirstID + i}, m.Payload))
+			return err
+		})
+		select {
+		case <-inner.Done():
+			return nil, group.Wait()
+		case <-ticker.C:
+		}
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	if err := m.awaitSucceeded(ctx, uint64(closedRounds+tasks)); err != nil {
+		return nil, err
+	}
+	spans := make([]time.Duration, tasks)
+	for i := range spans {
+		end, ok := m.times.endOf(openFirstID + i)
+		if !ok {
+			return nil, fmt.Errorf("task %d finished without running its handler", i)
+		}
+		spans[i] = end.Sub(submitted[i])
+	}
+	return spans, nil
+}
+
+const (
+	manyChains  = 200
+	aloneRounds = 20
+)
+
+// chain measures workflows of ten sequential steps: first many concurrently, then one at a time.
+func chain(ctx context.Context, m *machine) ([]Value, error) {
+	m.startWorker(ctx)
+	inputs := make([]Item, manyChains)
+	for i := range inputs {
+		inputs[i] = padded(Item{ID: i, Chain: i}, m.Payload)
+	}
+	started := time.Now()
+	if _, err := sdk.SubmitBatch(ctx, m.client, tenSteps, inputs); err != nil {
+		return nil, err
+	}
+	if err := m.awaitSucceeded(ctx, manyChains); err != nil {
+		return nil, err
+	}
+	many := time.Since(started)
+	between := m.times.takeSteps()
+
+	var whole []time.Duration
+	for i := range aloneRounds {
+		started := time.Now()
+		job, err := tenSteps.Submit(ctx, m.client, padded(Item{Chain: manyChains + i}, m.Payload))
+		if err != nil {
+			return nil, err
+		}
+		if _, err := job.Await(ctx); err != nil {
+			return nil, err
+		}
+		whole = append(whole, time.Since(started))
+	}
+	alone := m.times.takeSteps()
+	return []Value{
+		{"200 chains of 10", many.Seconds(), "s"},
+		{"200 chains of 10, step to step p50", quantile(between, 0.5), "ms"},
+		{"one chain alone, step to step p50", quantile(alone, 0.5), "ms"},
+		{"one chain alone, step to step p99", quantile(alone, 0.99), "ms"},
+		{"one chain alone, submit to result per step", quantile(whole, 0.5) / chainSteps, "ms"},
+	}, nil
+}
+
+// mapReduce measures a map and the fold over it.
+func mapReduce(ctx context.Context, m *machine) ([]Value, error) {
+	m.startWorker(ctx)
+	var small []time.Duration
+	for range 5 {
+		span, err := m.timeMap(ctx, 1000)
+		if err != nil {
+			return nil, err
+		}
+		small = append(small, span)
+	}
+	large, err := m.timeMap(ctx, 10_000)
+	if err != nil {
+		return nil, err
+	}
+	return []Value{
+		{"map of 1,000 and fold", quantile(small, 0.5) / 1000, "s"},
+		{"map of 10,000 and fold", large.Seconds(), "s"},
+	}, nil
+}
+
+func (m *machine) timeMap(ctx context.Context, n int) (time.Duration, error) {
+	started := time.Now()
+	job, err := mapAndFold.Submit(ctx, m.client, plan{N: n, Bytes: m.Payload})
+	if err != nil {
+		return 0, err
+	}
+	got, err := job.Await(ctx)
+	if err != nil {
+		return 0, err
+	}
+	if got != n {
+		return 0, fmt.Errorf("the fold of %d items counted %d", n, got)
+	}
+	return time.Since(started), nil
+}
