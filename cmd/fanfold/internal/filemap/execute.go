@@ -29,10 +29,10 @@ type exitStatus struct {
 	Took     time.Duration `json:"took"`
 	Code     int           `json:"code"`
 	Signal   int           `json:"signal,omitempty"`
-	State    string        `json:"state"`            // human-readable, such as "exit status 1"
-	Stderr   string        `json:"stderr,omitempty"` // excerpt of standard error
-	Printed  int64         `json:"printed"`          // bytes written to standard output
-	Final    bool          `json:"final,omitempty"`  // the command could not be started
+	State    string        `json:"state"`           // human-readable, such as "exit status 1"
+	Stderr   string        `json:"said,omitempty"`  // excerpt of standard error
+	Printed  int64         `json:"printed"`         // bytes written to standard output
+	Final    bool          `json:"final,omitempty"` // the command could not be started
 	canceled bool          // it was stopped because the task was canceled
 }
 
