@@ -91,7 +91,7 @@ func (w *world) apply(commands []*fsmpb.Command) {
 	w.log = append(w.log, c)
 }
 
-// work adds an entry each second, gives a follower its time, and returns the state's hash.
+// work appends one entry per second, waits for a follower to catch up, and returns the state hash.
 func (w *world) work(seconds int) string {
 	for range seconds {
 		time.Sleep(time.Second)

@@ -67,7 +67,8 @@ func (s *unreliable) Read(ctx context.Context, name string, from, n int64) (io.R
 	}{io.MultiReader(f, iotest.ErrReader(s.err)), f}, err
 }
 
-// inBucket makes the vault a bucket, with a data store that counts its listings too.
+// inBucket turns the repository into a fake bucket, and adds a data store that also counts its
+// listings.
 func (w *world) inBucket() (bucket, files *unreliable) {
 	store, err := data.Open(w.t.TempDir())
 	w.must(err)

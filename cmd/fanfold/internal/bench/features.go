@@ -55,8 +55,8 @@ var variants = []variant{
 	}},
 }
 
-// features measures what it costs to have limits, priorities, partitions and unique keys, as ratios
-// to the plain drain.
+// features measures the cost of limits, priorities, partitions and unique keys. It reports each
+// drain rate as a ratio to the plain drain.
 func features(ctx context.Context, m *machine) ([]Value, error) {
 	tasks := m.Tasks
 	if tasks == 0 {

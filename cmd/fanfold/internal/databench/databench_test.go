@@ -11,8 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestPrograms_AnswerAsTheBaselinesDo runs all workloads on a few files, and sees that a wrong
-// answer is found out.
+// This test runs all workloads on a few files, and checks that a wrong result is detected.
 func TestPrograms_AnswerAsTheBaselinesDo(t *testing.T) {
 	t.Setenv(data.AddressVariable, t.TempDir())
 	dir := t.TempDir()

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// library is a corpus of two small files and what is true of it.
+// library returns a corpus of two small files and its expected results.
 func library(t *testing.T) (*textfiles.Corpus, *reference) {
 	t.Helper()
 	dir := t.TempDir()
@@ -78,7 +78,7 @@ func TestShellCount_FindsWhatTheSequentialRunFinds(t *testing.T) {
 	}
 }
 
-// Every kind of wrong answer must be found.
+// Every kind of wrong result must be detected.
 func TestCompareCounts_FindsEachDifference(t *testing.T) {
 	_, found := library(t)
 	if err := found.compareCounts(libraryCounts); err != nil {
