@@ -12,40 +12,48 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// division says to which bucket a key belongs: by its hash, or by its place between bounds.
-type division struct {
+// partitioner assigns keys to buckets, either by hash or by range.
+type partitioner struct {
 	buckets int
-	bounds  [][]byte // ascending, one less than the buckets; nil: by hash
+	// bounds holds the buckets-1 range boundaries in ascending order. It is nil for hash
+	// partitioning.
+	bounds [][]byte
 }
 
-// hashed reports whether the prefix of a place begins with its bucket.
-func (d *division) hashed() bool { return d.bounds == nil && d.buckets > 1 }
+// hashed reports whether keys are spread over several buckets by hash. If so, the first byte of a
+// sortEntry's prefix is its bucket.
+func (d *partitioner) hashed() bool { return d.bounds == nil && d.buckets > 1 }
 
-// place is where a record is in the buffer, and what sorting looks at first: the bucket, if it is by hash, and the
-// beginning of the key.
-type place struct {
-	prefix  uint64
-	key     uint32 // where the key begins: the chunk, and the byte in it
+// sortEntry locates a record in the buffer. prefix is what the sort compares first: the bucket,
+// under hash partitioning, followed by the first bytes of the key.
+type sortEntry struct {
+	prefix uint64
+	// key is the offset of the key: the chunk number in the high bits, the byte in the low ones.
+	key     uint32
 	keySize uint32
 }
 
-// chunkBits says how large a chunk is: 1 MiB. A record that is larger has one of its own, which takes as many numbers as its
-// size needs.
+// The buffer allocates memory in chunks of 1 MiB. A larger record gets a chunk of its own, which
+// uses up as many chunk numbers as its size requires.
 const (
 	chunkBits = 20
 	chunkSize = 1 << chunkBits
 )
 
-// buffer sorts records. What does not fit goes into files, sorted, and is merged at the end. It grows by chunks, so that
-// nothing is copied.
+// buffer is an external sort. It collects records in memory, spills them to sorted temporary files
+// when its owner runs out of memory, and merges those files at the end. It grows by chunks, so
+// growing copies no records.
 type buffer struct {
-	division
-	chunks  [][]byte
-	held    int64 // bytes of the chunks
-	places  []place
-	other   []place // for sorting
+	partitioner
+	chunks [][]byte
+	// held is the total size of the chunks in bytes.
+	held    int64
+	entries []sortEntry
+	// scratch is working space for the radix sort.
+	scratch []sortEntry
 	spills  []*spill
-	fetched byte // so that the compiler keeps what fetch reads
+	// prefetched keeps the compiler from removing the loads in prefetch.
+	prefetched byte
 }
 
 var (
@@ -53,19 +61,19 @@ var (
 	chunks  = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 )
 
-func newBuffer(d division) *buffer {
+func newBuffer(d partitioner) *buffer {
 	b := buffers.Get().(*buffer)
-	b.division = d
+	b.partitioner = d
 	return b
 }
 
-// free gives the memory to the next task.
+// free deletes the spill files and returns the buffer to the pool.
 func (b *buffer) free() {
 	for _, s := range b.spills {
 		s.remove()
 	}
 	b.empty()
-	b.spills, b.division = nil, division{}
+	b.spills, b.partitioner = nil, partitioner{}
 	buffers.Put(b)
 }
 
@@ -76,12 +84,12 @@ func (b *buffer) empty() {
 		}
 	}
 	clear(b.chunks)
-	b.chunks, b.places, b.held = b.chunks[:0], b.places[:0], 0
+	b.chunks, b.entries, b.held = b.chunks[:0], b.entries[:0], 0
 }
 
-func (b *buffer) size() int64 { return b.held + int64(32*len(b.places)) }
+func (b *buffer) size() int64 { return b.held + int64(32*len(b.entries)) }
 
-// tail is the room behind the last record, as an empty slice.
+// tail returns the free space after the last record, as an empty slice to append to.
 func (b *buffer) tail() []byte {
 	if len(b.chunks) == 0 {
 		b.newChunk()
@@ -95,18 +103,19 @@ func (b *buffer) newChunk() {
 	b.held += chunkSize
 }
 
-// keep adds a record whose bucket depends on its whole key.
-func (b *buffer) keep(record []byte, key, keySize int) {
+// addRecord adds an encoded record whose bucket depends on its whole key. key is the offset of the
+// key within record.
+func (b *buffer) addRecord(record []byte, key, keySize int) {
 	at, bucket := b.store(record)+uint32(key), 0
 	stored := b.at(at, uint32(keySize))
 	if b.hashed() {
 		bucket = b.bucketOf(stored)
 	}
-	b.place(at, stored, bucket)
+	b.addEntry(at, stored, bucket)
 }
 
-// store takes a record that was written to the tail, or from there into memory of its own, and
-// returns where it begins.
+// store commits a record that was appended to tail, and returns its offset in the buffer. If the
+// record outgrew the tail, append has reallocated it, and it goes into a new chunk.
 func (b *buffer) store(record []byte) uint32 {
 	last := len(b.chunks) - 1
 	start := len(b.chunks[last])
@@ -128,68 +137,70 @@ func (b *buffer) store(record []byte) uint32 {
 	return uint32(last<<chunkBits + start)
 }
 
-// at is what begins at a place and has so many bytes.
+// at returns the size bytes at offset key.
 func (b *buffer) at(key, size uint32) []byte {
 	chunk := b.chunks[key>>chunkBits]
 	start := key & (chunkSize - 1)
 	return chunk[start : start+size]
 }
 
-// add appends one record.
+// add encodes a key and a value, and adds them to the buffer as one record.
 func add[K, V any](b *buffer, keys codec[K], values codec[V], k *K, v *V) (err error) {
 	to, err := keys.append(append(b.tail(), 0), k)
 	if err != nil {
 		return fmt.Errorf("write key: %w", err)
 	}
 	keySize := len(to) - 1
-	to = sized(to, 0, keySize)
+	to = putLength(to, 0, keySize)
 	end := len(to)
 	if to, err = values.append(append(to, 0), v); err != nil {
 		return fmt.Errorf("write value: %w", err)
 	}
-	to = sized(to, end, len(to)-end-1)
-	if len(to) > recordMax {
-		return fmt.Errorf("a record has %d bytes, more than %d: emit the address of a file in its place", len(to), recordMax)
+	to = putLength(to, end, len(to)-end-1)
+	if len(to) > maxRecord {
+		return fmt.Errorf("a record has %d bytes, more than %d: emit the address of a file in its place", len(to), maxRecord)
 	}
-	b.keep(to, end-keySize, keySize)
+	b.addRecord(to, end-keySize, keySize)
 	return nil
 }
 
-// sized puts the size before a text that follows the one byte left for it at start.
-func sized(to []byte, start, size int) []byte {
+// putLength writes size as a uvarint at to[start], where the caller has reserved one byte. If the
+// uvarint is longer, it shifts the size bytes that follow.
+func putLength(to []byte, start, size int) []byte {
 	if size < 0x80 {
 		to[start] = byte(size)
 		return to
 	}
 	var head [binary.MaxVarintLen64]byte
 	n := binary.PutUvarint(head[:], uint64(size))
-	to = append(to, head[1:n]...) // for their number
+	// Extend the slice by the extra bytes; their content is overwritten.
+	to = append(to, head[1:n]...)
 	copy(to[start+n:], to[start+1:start+1+size])
 	copy(to[start:], head[:n])
 	return to
 }
 
-func (d *division) bucketOf(key []byte) int {
+func (d *partitioner) bucketOf(key []byte) int {
 	bucket, _ := bits.Mul64(xxhash.Sum64(key), uint64(d.buckets))
 	return int(bucket)
 }
 
-// place notes a stored key for sorting.
-func (b *buffer) place(at uint32, key []byte, bucket int) {
-	p := place{prefix: prefixOf(key), key: at, keySize: uint32(len(key))}
+// addEntry registers a stored key for sorting.
+func (b *buffer) addEntry(at uint32, key []byte, bucket int) {
+	p := sortEntry{prefix: prefixOf(key), key: at, keySize: uint32(len(key))}
 	if b.hashed() {
 		p.prefix = uint64(bucket)<<56 | p.prefix>>8
 	}
-	b.places = append(b.places, p)
+	b.entries = append(b.entries, p)
 }
 
-// writeTo writes all records, sorted, in their buckets, and empties the buffer.
+// writeTo sorts the records, writes them bucket by bucket, and empties the buffer.
 func (b *buffer) writeTo(w *fileWriter) error {
 	b.sort()
 	bucket := 0
-	for i, p := range b.places {
-		if i%fetchedAhead == 0 {
-			b.fetch(b.places[i:min(i+fetchedAhead, len(b.places))])
+	for i, p := range b.entries {
+		if i%prefetchBatch == 0 {
+			b.prefetch(b.entries[i:min(i+prefetchBatch, len(b.entries))])
 		}
 		key := b.at(p.key, p.keySize)
 		for bucket < b.buckets-1 && b.after(bucket, p.prefix, key) {
@@ -215,22 +226,23 @@ func (b *buffer) writeTo(w *fileWriter) error {
 	return nil
 }
 
-// fetchedAhead is how many records are fetched together.
-const fetchedAhead = 64
+// prefetchBatch is how many records are prefetched together.
+const prefetchBatch = 64
 
-// fetch brings the beginnings of records into the processor's cache. They lie all over the buffer: who copies one after the other waits for the
-// memory each time, and this loop waits for many at once.
-func (b *buffer) fetch(places []place) {
+// prefetch loads the first bytes of records into the CPU cache. Sorted records are scattered over
+// the buffer, so copying them one by one would stall on each cache miss. This loop overlaps the
+// misses.
+func (b *buffer) prefetch(places []sortEntry) {
 	const cacheLine = 64
 	var sum byte
 	for _, p := range places {
 		chunk, at := b.chunks[p.key>>chunkBits], int(p.key&(chunkSize-1))
 		sum += chunk[at] + chunk[min(at+cacheLine, len(chunk)-1)]
 	}
-	b.fetched = sum
+	b.prefetched = sum
 }
 
-// after reports whether a key belongs behind the bucket.
+// after reports whether a key belongs to a later bucket than the given one.
 func (b *buffer) after(bucket int, prefix uint64, key []byte) bool {
 	if b.bounds == nil {
 		return int(prefix>>56) > bucket
@@ -238,19 +250,21 @@ func (b *buffer) after(bucket int, prefix uint64, key []byte) bool {
 	return bytes.Compare(key, b.bounds[bucket]) >= 0
 }
 
-// spill is a file of this machine for what has no room in memory.
+// spill is a local temporary file of sorted records that did not fit in memory.
 type spill struct {
-	on   *os.File
+	temp *os.File
 	file Part
 }
 
-// newSpill writes a file by write.
+// newSpill creates a spill file and calls write to fill it.
 func newSpill(write func(*fileWriter) error) (*spill, error) {
 	on, err := os.CreateTemp("", "fanfold-spill-")
 	if err != nil {
 		return nil, err
 	}
-	_ = os.Remove(on.Name()) // goes with the process, whatever ends it; where that is not possible, remove does it
+	// Unlink the open file, so that it disappears even if the process is killed. On systems that do
+	// not allow this, remove deletes it.
+	_ = os.Remove(on.Name())
 	w := newFileWriter(on, "spill")
 	if err := write(w); err != nil {
 		return nil, errors.Join(fmt.Errorf("write to the folder for temporary files: %w", err), on.Close())
@@ -259,25 +273,25 @@ func newSpill(write func(*fileWriter) error) (*spill, error) {
 }
 
 func (s *spill) remove() {
-	_ = s.on.Close()
-	_ = os.Remove(s.on.Name())
+	_ = s.temp.Close()
+	_ = os.Remove(s.temp.Name())
 }
 
-// Close is for the cursor; the file stays until remove.
+// Close does nothing, so that closing a cursor leaves the file open until remove.
 func (s *spill) Close() error { return nil }
 
-func (s *spill) Read(p []byte) (int, error) { return s.on.Read(p) }
+func (s *spill) Read(p []byte) (int, error) { return s.temp.Read(p) }
 
 func (s *spill) cursor(number int) (*cursor, error) {
-	if _, err := s.on.Seek(0, 0); err != nil {
+	if _, err := s.temp.Seek(0, 0); err != nil {
 		return nil, err
 	}
 	return newCursor(s, s.file, number, 0), nil
 }
 
-// spill empties the buffer into a file.
+// spill writes the buffered records to a spill file and empties the buffer.
 func (b *buffer) spill() error {
-	if len(b.places) == 0 {
+	if len(b.entries) == 0 {
 		return nil
 	}
 	s, err := newSpill(b.writeTo)
@@ -287,7 +301,8 @@ func (b *buffer) spill() error {
 	return err
 }
 
-// finish writes all that was added. Where there are several spills, join writes what is merged of them.
+// finish writes all added records in sorted order. If the buffer has spilled, finish merges the
+// spill files and calls join to write each merged bucket.
 func (b *buffer) finish(w *fileWriter, join func(*merger, *fileWriter) error) error {
 	if len(b.spills) == 0 {
 		return b.writeTo(w)
@@ -318,7 +333,7 @@ func (b *buffer) finish(w *fileWriter, join func(*merger, *fileWriter) error) er
 	return nil
 }
 
-// copyRecords writes a bucket's records as they are.
+// copyRecords writes the rest of the merger's current bucket unchanged.
 func copyRecords(m *merger, w *fileWriter) error {
 	for c := m.first(); c != nil; c = m.first() {
 		if err := w.addRecord(c.record); err != nil {

@@ -17,7 +17,7 @@ import (
 func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 	keys, values := keyCodec[string](), valueCodec[string]()
 	rapid.Check(t, func(r *rapid.T) {
-		d := division{buckets: rapid.IntRange(1, 9).Draw(r, "buckets")}
+		d := partitioner{buckets: rapid.IntRange(1, 9).Draw(r, "buckets")}
 		if rapid.Bool().Draw(r, "ranges") {
 			d.bounds = [][]byte{}
 			for i := 1; i < d.buckets; i++ {
@@ -119,9 +119,9 @@ func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 	keys, values := keyCodec[string](), valueCodec[int]()
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, buckets := range []int{1, 3} {
-		b := newBuffer(division{buckets: buckets})
+		b := newBuffer(partitioner{buckets: buckets})
 		for i := range 20_000 {
-			key := strings.Repeat("k", []int{0, 5, 13, depthMax - 2, 2 * depthMax}[random.IntN(5)])
+			key := strings.Repeat("k", []int{0, 5, 13, maxRadixDepth - 2, 2 * maxRadixDepth}[random.IntN(5)])
 			for range random.IntN(6) {
 				key += []string{"\x00", "\x01", "k", "\xff"}[random.IntN(4)]
 			}
@@ -129,11 +129,11 @@ func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		want := slices.Clone(b.places)
-		slices.SortStableFunc(want, func(x, y place) int {
+		want := slices.Clone(b.entries)
+		slices.SortStableFunc(want, func(x, y sortEntry) int {
 			return cmp.Or(cmp.Compare(x.prefix>>56, y.prefix>>56), bytes.Compare(b.at(x.key, x.keySize), b.at(y.key, y.keySize)))
 		})
-		if b.sort(); !slices.Equal(b.places, want) {
+		if b.sort(); !slices.Equal(b.entries, want) {
 			t.Errorf("in %d buckets the order is not that of a stable sort", buckets)
 		}
 		b.free()
@@ -142,7 +142,7 @@ func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 
 // TestSharing_ReadsWhatWasWritten, and leaves it alone when the next is read.
 func TestSharing_ReadsWhatWasWritten(t *testing.T) {
-	c := sharing(valueCodec[string]())
+	c := withArena(valueCodec[string]())
 	got := make([]string, 500)
 	want := func(i int) string { return strings.Repeat(strconv.Itoa(i), i%60) }
 	var block []byte

@@ -12,8 +12,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
-// codec writes values of one type into files and reads them. Numbers and strings, which most programs emit, have short
-// forms of their own; all other types are encoded by package wire.
 type codec[T any] struct {
 	append func(to []byte, v *T) ([]byte, error)
 	read   func(from []byte, v *T) error
@@ -21,7 +19,6 @@ type codec[T any] struct {
 	err    error  // set if the type cannot be stored
 }
 
-// keyCodec writes keys so that the order of the bytes is that of cmp.Compare: then sorting and merging compare bytes.
 func keyCodec[K any]() codec[K] {
 	t := reflect.TypeFor[K]()
 	size := t.Size()
@@ -41,19 +38,18 @@ func keyCodec[K any]() codec[K] {
 	return compositeKeys[K]()
 }
 
-// valueCodec writes values. Their order does not matter, so that small numbers are short.
 func valueCodec[V any]() codec[V] {
 	t := reflect.TypeFor[V]()
-	if speaks(t) {
+	if isJSONMarshaler(t) {
 		return compositeValues[V]()
 	}
 	size := t.Size()
 	switch kind := t.Kind(); {
 	case kind == reflect.String, kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
 		return textCodec[V]()
-	case kind == reflect.Slice && t.Elem().Kind() == reflect.String && !speaks(t.Elem()):
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.String && !isJSONMarshaler(t.Elem()):
 		return textsCodec[V]()
-	case kind == reflect.Slice && t.Elem().Kind() == reflect.Int && !speaks(t.Elem()):
+	case kind == reflect.Slice && t.Elem().Kind() == reflect.Int && !isJSONMarshaler(t.Elem()):
 		return numbersCodec[V]()
 	case kind >= reflect.Int && kind <= reflect.Int64:
 		return codec[V]{
@@ -63,7 +59,7 @@ func valueCodec[V any]() codec[V] {
 			read: func(from []byte, v *V) error {
 				i, n := binary.Varint(from)
 				format.StoreInteger(unsafe.Pointer(v), size, uint64(i))
-				return wholly(n, from)
+				return checkVarint(n, from)
 			},
 		}
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
@@ -74,7 +70,7 @@ func valueCodec[V any]() codec[V] {
 			read: func(from []byte, v *V) error {
 				u, n := binary.Uvarint(from)
 				format.StoreInteger(unsafe.Pointer(v), size, u)
-				return wholly(n, from)
+				return checkVarint(n, from)
 			},
 		}
 	case kind == reflect.Float32, kind == reflect.Float64:
@@ -89,13 +85,14 @@ func valueCodec[V any]() codec[V] {
 	return compositeValues[V]()
 }
 
-// speaks reports whether a type has a JSON of its own.
-func speaks(t reflect.Type) bool {
+// isJSONMarshaler reports whether t or *t implements json.Marshaler.
+func isJSONMarshaler(t reflect.Type) bool {
 	marshaler := reflect.TypeFor[json.Marshaler]()
 	return t.Implements(marshaler) || reflect.PointerTo(t).Implements(marshaler)
 }
 
-// textCodec is for strings and byte slices of any name. What is read is a copy: the buffer goes on to the next block.
+// textCodec encodes any string or byte slice type as its bytes. Decoding copies them, because the
+// cursor reuses its buffer for the next block.
 func textCodec[T any]() codec[T] {
 	if reflect.TypeFor[T]().Kind() == reflect.String {
 		return codec[T]{
@@ -109,24 +106,25 @@ func textCodec[T any]() codec[T] {
 	}
 }
 
-// sharedBytes is how much memory short strings share. One that a reducer keeps holds all of it.
-const sharedBytes = 1 << 10
+// arenaBytes is the size of an allocation that short strings share. A reducer that retains one of
+// the strings keeps the whole allocation alive.
+const arenaBytes = 1 << 10
 
-// sharing is a codec of values for one goroutine, which makes one allocation for many strings. To look up those that come again costs more than
-// to copy them.
-func sharing[V any](c codec[V]) codec[V] {
-	if t := reflect.TypeFor[V](); t.Kind() != reflect.String || speaks(t) {
+// withArena returns a codec that decodes short strings into shared allocations, which is cheaper
+// than interning them. It returns c for other types. The result is not safe for concurrent use.
+func withArena[V any](c codec[V]) codec[V] {
+	if t := reflect.TypeFor[V](); t.Kind() != reflect.String || isJSONMarshaler(t) {
 		return c
 	}
 	var room []byte
 	c.read = func(from []byte, v *V) error {
 		text := (*string)(unsafe.Pointer(v))
-		if len(from) == 0 || len(from) > sharedBytes/8 {
+		if len(from) == 0 || len(from) > arenaBytes/8 {
 			*text = string(from)
 			return nil
 		}
 		if len(from) > len(room) {
-			room = make([]byte, sharedBytes)
+			room = make([]byte, arenaBytes)
 		}
 		n := copy(room, from)
 		*text, room = unsafe.String(&room[0], n), room[n:]
@@ -135,7 +133,8 @@ func sharing[V any](c codec[V]) codec[V] {
 	return c
 }
 
-// textsCodec is for lists of strings: how many, then each with its size. No bytes at all are no list.
+// textsCodec encodes a []string as its length, followed by the length and bytes of each string. A
+// nil slice is encoded as no bytes.
 func textsCodec[T any]() codec[T] {
 	return codec[T]{
 		append: func(to []byte, v *T) ([]byte, error) {
@@ -155,7 +154,8 @@ func textsCodec[T any]() codec[T] {
 				return nil
 			}
 			count, n := binary.Uvarint(from)
-			text := string(from[max(n, 0):]) // one copy for all
+			// All the strings share this one copy.
+			text := string(from[max(n, 0):])
 			if n <= 0 || count > uint64(len(text)) {
 				return fmt.Errorf("%w: a broken list", errDamaged)
 			}
@@ -172,8 +172,8 @@ func textsCodec[T any]() codec[T] {
 	}
 }
 
-// numbersCodec is for lists of int: how many, then the distance of each from the one before, which is short in a list that
-// ascends. No bytes at all are no list.
+// numbersCodec encodes a []int as its length, followed by the difference between each element and
+// the previous one, which is small in a sorted list. A nil slice is encoded as no bytes.
 func numbersCodec[T any]() codec[T] {
 	return codec[T]{
 		append: func(to []byte, v *T) ([]byte, error) {
@@ -209,12 +209,12 @@ func numbersCodec[T any]() codec[T] {
 				last += int(distance)
 				(*list)[i] = last
 			}
-			return wholly(n, from)
+			return checkVarint(n, from)
 		},
 	}
 }
 
-// fixed writes eight bytes, the highest first.
+// fixed returns a codec that encodes a value as eight big-endian bytes.
 func fixed[T any](get func(*T) uint64, set func(uint64, *T)) codec[T] {
 	return codec[T]{
 		append: func(to []byte, v *T) ([]byte, error) { return binary.BigEndian.AppendUint64(to, get(v)), nil },
@@ -228,14 +228,16 @@ func fixed[T any](get func(*T) uint64, set func(uint64, *T)) codec[T] {
 	}
 }
 
-func wholly(n int, from []byte) error {
+// checkVarint returns an error unless a varint of n bytes took up all of from.
+func checkVarint(n int, from []byte) error {
 	if n != len(from) || n == 0 {
 		return fmt.Errorf("%w: a number of %d bytes", errDamaged, len(from))
 	}
 	return nil
 }
 
-// The functions below look at a number of any named type by its size: its kind was checked by who calls them.
+// float and setFloat access a value of any floating-point type by its size. The caller has checked
+// its kind.
 
 func float[T any](v *T, size uintptr) float64 {
 	if size == 4 {

@@ -27,31 +27,38 @@ type program[In any, K comparable, V, Out any] struct {
 	stream     streamer // replaces each, reduce and combine if set
 }
 
-// collector takes what a mapper emits, and writes it sorted.
+// collector receives the records that a mapper emits, combines them if the job has a combiner, and
+// writes them sorted.
 type collector[K comparable, V any] struct {
-	keys     codec[K]
-	values   codec[V]
-	buffer   *buffer
-	table    *combined[V] // nil: without a combiner
-	tables   *sync.Pool
-	memory   grant
-	emitted  int64
-	err      error // the first: what is emitted after it is dropped
-	key      K     // that is written: a pointer to a parameter would cost an allocation
-	value    V
-	textKeys bool   // a key is a string, which is its own encoding
-	encoded  []byte // any other key
+	keys   codec[K]
+	values codec[V]
+	buffer *buffer
+	// table is nil if the job has no combiner.
+	table   *combineTable[V]
+	tables  *sync.Pool
+	memory  memoryGrant
+	emitted int64
+	// err is the first error. Records emitted after it are dropped.
+	err error
+	// key and value hold the record being encoded. Taking the address of emit's parameters instead
+	// would allocate.
+	key   K
+	value V
+	// textKeys is set if K is a string type, which is its own encoding.
+	textKeys bool
+	// encoded is scratch space for the encoding of any other key.
+	encoded []byte
 }
 
-func (p *program[In, K, V, Out]) collect(d division) *collector[K, V] {
+func (p *program[In, K, V, Out]) collect(d partitioner) *collector[K, V] {
 	c := &collector[K, V]{keys: p.keys, values: p.values, buffer: newBuffer(d), tables: p.tables}
 	c.textKeys = reflect.TypeFor[K]().Kind() == reflect.String
 	if p.combine != nil {
-		if c.table, _ = p.tables.Get().(*combined[V]); c.table == nil {
-			c.table = newCombined(p.combine)
+		if c.table, _ = p.tables.Get().(*combineTable[V]); c.table == nil {
+			c.table = newCombineTable(p.combine)
 		}
 	}
-	c.memory.enough(1)
+	c.memory.reserve(1)
 	return c
 }
 
@@ -80,8 +87,8 @@ func (c *collector[K, V]) emit(k K, v V) {
 			}
 			c.table.add(c.encoded, v)
 		}
-		// Twice, for it is sorted in the buffer.
-		if 2*c.table.size > c.memory.size && !c.memory.enough(2*c.table.size) {
+		// The table counts twice, because it is copied into the buffer for sorting.
+		if 2*c.table.size > c.memory.size && !c.memory.reserve(2*c.table.size) {
 			c.err = c.emptyTable(true)
 		}
 		return
@@ -90,12 +97,13 @@ func (c *collector[K, V]) emit(k K, v V) {
 	if c.err = add(c.buffer, c.keys, c.values, &c.key, &c.value); c.err != nil {
 		return
 	}
-	if size := c.buffer.size(); size > c.memory.size && !c.memory.enough(size) {
+	if size := c.buffer.size(); size > c.memory.size && !c.memory.reserve(size) {
 		c.err = c.buffer.spill()
 	}
 }
 
-// emptyTable moves what was combined into the buffer, where it is sorted.
+// emptyTable moves the combined records into the sort buffer, and then spills the buffer if spill
+// is set.
 func (c *collector[K, V]) emptyTable(spill bool) error {
 	encoded, room, key := textCodec[[]byte](), new([headSize]byte), new([]byte)
 	for i := range c.table.entries {
@@ -112,7 +120,7 @@ func (c *collector[K, V]) emptyTable(spill bool) error {
 	return nil
 }
 
-// finish writes all that was emitted.
+// finish writes all emitted records in sorted order.
 func (c *collector[K, V]) finish(w *fileWriter) error {
 	if c.err != nil {
 		return c.err
@@ -127,7 +135,7 @@ func (c *collector[K, V]) finish(w *fileWriter) error {
 	return c.buffer.finish(w, c.combineRecords)
 }
 
-// combineRecords writes a bucket's records with one value for each key.
+// combineRecords writes the merger's current bucket, combining the values of each key into one.
 func (c *collector[K, V]) combineRecords(m *merger, w *fileWriter) error {
 	var key, encoded []byte
 	for first := m.first(); first != nil; first = m.first() {

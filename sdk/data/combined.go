@@ -7,24 +7,27 @@ import (
 	"unsafe"
 )
 
-// combined holds one value for each encoded key. Go's map would need two look-ups for a value that
-// changes by a function, and here the keys that came first, which are the frequent ones, lie side
-// by side.
-type combined[V any] struct {
+// combineTable is an open-addressing hash table that holds one combined value for each encoded key.
+// A Go map would need two lookups to update a value. Entries are stored in insertion order, so the
+// frequent keys, which tend to come first, share cache lines.
+type combineTable[V any] struct {
 	combine func(a, b V) V
 	slots   []slot
 	entries []entry[V]
-	keys    []byte // those that are longer than an entry's head
-	size    int64
+	// keys holds the keys that are longer than an entry's head.
+	keys []byte
+	size int64
 }
 
-// slot says where an entry is. Its position comes from the hash too, so growing reads no key.
+// slot holds the index of an entry and the hash of its key. The slot's position is derived from
+// that hash, so growing the table reads no keys.
 type slot struct{ hash, at uint32 } // hash 0: empty
 
 // entry holds the start of its key, which saves short keys a cache miss.
 type entry[V any] struct {
-	head     uint64
-	at, size uint32 // of the key
+	head uint64
+	// at is the offset of a long key in combineTable.keys, and size is the key's length.
+	at, size uint32
 	value    V
 }
 
@@ -35,14 +38,15 @@ var (
 	headSeed = maphash.String(seed, "")
 )
 
-func newCombined[V any](combine func(a, b V) V) *combined[V] {
-	t := &combined[V]{combine: combine, slots: make([]slot, 1<<12)}
+func newCombineTable[V any](combine func(a, b V) V) *combineTable[V] {
+	t := &combineTable[V]{combine: combine, slots: make([]slot, 1<<12)}
 	t.reset()
 	return t
 }
 
-func (t *combined[V]) reset() {
-	clear(t.entries) // what they point to may go
+func (t *combineTable[V]) reset() {
+	// Let the garbage collector free what the values point to.
+	clear(t.entries)
 	clear(t.slots)
 	t.entries, t.keys = t.entries[:0], t.keys[:0]
 	t.size = int64(8 * len(t.slots))
@@ -66,7 +70,7 @@ func mix(u uint64) uint64 {
 	return hi ^ lo
 }
 
-func (t *combined[V]) add(key []byte, v V) {
+func (t *combineTable[V]) add(key []byte, v V) {
 	head, size := headOf(key), uint32(len(key))
 	sum := mix(mix(head^headSeed) + uint64(size))
 	if size > headSize {
@@ -96,7 +100,7 @@ func (t *combined[V]) add(key []byte, v V) {
 }
 
 // key returns an entry's key, in room if it is short.
-func (t *combined[V]) key(e *entry[V], room *[headSize]byte) []byte {
+func (t *combineTable[V]) key(e *entry[V], room *[headSize]byte) []byte {
 	if e.size > headSize {
 		return t.keys[e.at : e.at+e.size]
 	}
@@ -104,7 +108,7 @@ func (t *combined[V]) key(e *entry[V], room *[headSize]byte) []byte {
 	return room[:e.size]
 }
 
-func (t *combined[V]) grow() {
+func (t *combineTable[V]) grow() {
 	t.size += int64(8 * len(t.slots))
 	old := t.slots
 	t.slots = make([]slot, 2*len(old))

@@ -44,8 +44,8 @@ func compositeValues[V any]() codec[V] {
 	}
 }
 
-// failing is the codec of a type that cannot be stored. It fails the job and not the declaration,
-// which would stop the worker's other workflows too.
+// failing returns the codec of a type that cannot be stored. The error fails the job, because a
+// panic in the declaration would stop the worker's other workflows too.
 func failing[T any](err error) codec[T] {
 	err = sdk.Permanent(err)
 	return codec[T]{
@@ -99,15 +99,15 @@ func adapterOf[K, V any](keys codec[K], values codec[V]) adapter {
 	}
 }
 
-// describe records the schemas of a file. One that needs none keeps format 1, which all releases
-// read.
+// describe records the file's key and value schemas. A file without schemas keeps format 1, which
+// all releases can read.
 func (p *Part) describe(keys, values string) {
 	if p.Keys, p.Values = keys, values; keys != "" || values != "" {
 		p.Format = partFormat
 	}
 }
 
-// convertRecord rewrites the cursor's record.
+// convertRecord re-encodes the current record in the reader's schema.
 func (c *cursor) convertRecord() (err error) {
 	if c.converted, err = c.convert(c.converted[:0], c.value); err != nil {
 		return sdk.Permanent(fmt.Errorf("%s has values of another type: %w", c.file.Name, err))

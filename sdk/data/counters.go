@@ -16,7 +16,7 @@ import (
 // emitted and written, and in User those of [Count].
 type Counters = mrstats.Counters
 
-// Counters travel with every task's result, through the log.
+// Counters are limited because every task's result carries them through the cluster's log.
 const (
 	maxCounters    = 100
 	maxCounterName = 128
@@ -52,7 +52,8 @@ var errTooManyCounters = sdk.Permanent(fmt.Errorf("the job has more than %d coun
 
 type meterKey struct{}
 
-// meter measures one pass over a split or a partition. A pass that fails is discarded with its meter.
+// meter collects the user's counters and the duration of one pass over a split or partition. The
+// meter of a failed pass is discarded.
 type meter struct {
 	started time.Time
 	mu      sync.Mutex
@@ -65,7 +66,7 @@ func newMeter(ctx context.Context) (context.Context, *meter) {
 	return context.WithValue(ctx, meterKey{}, m), m
 }
 
-// stats completes the counters of the pass with the user's.
+// stats returns the statistics of the pass: c, the user's counters and the timing.
 func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,7 +80,7 @@ func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
 		StartedMS: m.started.UnixMilli(), TookMS: time.Since(m.started).Milliseconds()}, m.err
 }
 
-// splitStats is stats for a map task, which has read the pieces.
+// splitStats is like stats for a map task, and also counts the files and bytes of its pieces.
 func (m *meter) splitStats(ctx context.Context, s split, pieces []piece, c Counters) (*mrstats.Task, error) {
 	c.FilesRead, c.BytesRead = s.EmptyFiles, sizeOf(pieces)
 	for i := range pieces {
@@ -119,7 +120,7 @@ func describePieces(pieces []piece) (text string) {
 	return text
 }
 
-// countersOf returns zero for the result of a worker of release 0.2, which has no statistics.
+// countersOf returns the counters in stats, which is nil in results from workers of release 0.2.
 func countersOf(stats *mrstats.Task) Counters {
 	if stats == nil {
 		return Counters{}

@@ -9,9 +9,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// sampledMax is how many files of an input may grow during a job: the most recently modified. The
-// plan has to read from each, and all workers wait for it.
-const sampledMax = 4096
+// maxSampledFiles is how many files of an input, the most recently modified ones, may grow during a
+// job. It is limited because the plan task reads a sample of each while all workers wait.
+const maxSampledFiles = 4096
 
 // stampsOf records the versions of an input's files.
 func stampsOf(in Input, files []Entry) []*stamp {
@@ -23,8 +23,9 @@ func stampsOf(in Input, files []Entry) []*stamp {
 		return stamps
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return files[b].Changed.Compare(files[a].Changed) })
-	for _, i := range order[:min(len(order), sampledMax)] {
-		if file, err := os.Open(files[i].Name); err == nil { // else the map task reports it
+	for _, i := range order[:min(len(order), maxSampledFiles)] {
+		// If the file cannot be opened, the map task reports the error.
+		if file, err := os.Open(files[i].Name); err == nil {
 			stamps[i].Sample = sampleOf(file, files[i].Size)
 			_ = file.Close()
 		}
@@ -32,8 +33,9 @@ func stampsOf(in Input, files []Entry) []*stamp {
 	return stamps
 }
 
-// cutFile divides a file into ranges of about size bytes. It reads a CSV file, to find where rows
-// begin. With numbered it reads any text, so that no task has to count the lines before its range.
+// cutFile divides a file into ranges of about size bytes. It reads a CSV file to find the row
+// boundaries. If numbered is set, it reads any text file and records line numbers, so that no task
+// has to count the lines before its range.
 func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (ranges []text.Range, err error) {
 	if isText(whole.Format) {
 		r, err := open(ctx, &whole)

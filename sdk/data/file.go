@@ -12,15 +12,15 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// A file of the store holds records, each a key and a value, in buckets that follow each other; the records of a bucket
-// are in key order. They are in blocks, a block belongs to one bucket, and each has a check that covers its file's name
-// and its place, so that a block of another file or place is as damaged as one with a flipped bit:
+// A record file consists of consecutive buckets, each of which holds key-value records in key
+// order. A bucket is a sequence of blocks. A block's checksum also covers the file's name and the
+// block's offset, so a misplaced block is detected like a flipped bit:
 //
-//	block:  check u32, raw size u32, stored size u32, then the stored bytes: s2, or as they are where that saves nothing
+//	block:  checksum u32, raw size u32, stored size u32, stored bytes
 //	record: key size uvarint, key, value size uvarint, value
 //
-// How many bytes and rows each bucket has is in the file's description, which the cluster keeps. So a file that was cut
-// short is found out too.
+// The stored bytes are compressed with s2, unless that saves too little. The size and row count of
+// each bucket are kept outside the file, in its Part, so truncation is detected too.
 
 // Part describes one file of sorted records in the store, which is divided into buckets.
 type Part struct {
@@ -33,32 +33,33 @@ type Part struct {
 	Values string `json:"values,omitempty"`
 }
 
-// partFormat is the newest version of all that stands above, and of how keys and values are written.
+// partFormat is the newest version of the file layout and of the key and value encodings.
 const partFormat = 2
 
 const (
 	blockSize   = 64 << 10
 	blockHeader = 12
-	// recordMax bounds a key with its value.
-	recordMax = 256 << 20
+	// maxRecord limits the encoded size of a key with its value.
+	maxRecord = 256 << 20
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func check(name string, at int64, header, stored []byte) uint32 {
+func blockChecksum(name string, at int64, header, stored []byte) uint32 {
 	var place [8]byte
 	binary.LittleEndian.PutUint64(place[:], uint64(at))
 	sum := crc32.Update(crc32.Checksum([]byte(name), castagnoli), castagnoli, place[:])
 	return crc32.Update(crc32.Update(sum, castagnoli, header), castagnoli, stored)
 }
 
-// fileWriter writes the records of a file. The caller brings them in order.
+// fileWriter writes a record file. The caller must add the records in order.
 type fileWriter struct {
-	to          io.Writer
-	file        Part
-	at          int64
-	plain       int64 // bytes before compression
-	size, rows  int64 // of the open bucket
+	to    io.Writer
+	file  Part
+	at    int64
+	plain int64 // bytes before compression
+	// size and rows are those of the current bucket.
+	size, rows  int64
 	raw, stored []byte
 }
 
@@ -71,7 +72,7 @@ func (w *fileWriter) add(key, value []byte) error {
 	return w.added()
 }
 
-// addRecord is add for a record that is written already.
+// addRecord is like add for a record that is already encoded.
 func (w *fileWriter) addRecord(record []byte) error {
 	w.raw = append(w.raw, record...)
 	return w.added()
@@ -105,7 +106,7 @@ func (w *fileWriter) flush() error {
 	block = block[:blockHeader+len(stored)]
 	binary.LittleEndian.PutUint32(block[4:], uint32(len(w.raw)))
 	binary.LittleEndian.PutUint32(block[8:], uint32(len(stored)))
-	binary.LittleEndian.PutUint32(block, check(w.file.Name, w.at, block[4:blockHeader], stored))
+	binary.LittleEndian.PutUint32(block, blockChecksum(w.file.Name, w.at, block[4:blockHeader], stored))
 	w.raw, w.plain = w.raw[:0], w.plain+int64(len(w.raw))
 	n, err := w.to.Write(block)
 	w.at += int64(n)
@@ -113,7 +114,7 @@ func (w *fileWriter) flush() error {
 	return err
 }
 
-// endBucket ends a bucket: what comes now belongs to the next.
+// endBucket finishes the current bucket and starts the next.
 func (w *fileWriter) endBucket() error {
 	err := w.flush()
 	w.file.Sizes = append(w.file.Sizes, w.size)
@@ -122,33 +123,42 @@ func (w *fileWriter) endBucket() error {
 	return err
 }
 
-// cursor reads the records of one file. nextBucket opens each bucket, next each record in it.
+// cursor reads the records of one file. nextBucket advances to the first record of the next bucket,
+// and next to the following record within it.
 type cursor struct {
-	from   io.ReadCloser
-	in     *bufio.Reader
-	file   Part
-	number int // among those that are merged: the order of equal keys
+	from io.ReadCloser
+	in   *bufio.Reader
+	file Part
+	// number is the file's index among those being merged. It breaks ties between equal keys.
+	number int
 	bucket int
 	at     int64
-	rows   int64 // left in the bucket
-	end    int64 // where the bucket ends
+	// rows is the number of unread records in the bucket, and end is the offset where the bucket
+	// ends.
+	rows int64
+	end  int64
 
 	raw, stored []byte
-	left        []byte // what was not read of raw
+	// left is the unread part of raw.
+	left []byte
 
 	// Set by an adapter.
 	invalid              error
 	convert              func(to, value []byte) ([]byte, error)
 	converted, rewritten []byte
 
-	// The record.
-	prefix     uint64 // the first eight bytes of key: most comparisons need no more
+	// The current record.
+	// prefix holds the first eight bytes of key, which decide most comparisons.
+	prefix     uint64
 	key, value []byte
-	record     []byte // both, as they are written
-	done       bool   // with the bucket
+	// record is the encoded form of key and value.
+	record []byte
+	// done is set at the end of the bucket.
+	done bool
 }
 
-// newCursor reads a file that is open at the beginning of the given bucket.
+// newCursor returns a cursor over from, which must be positioned at the start of the given bucket
+// of f.
 func newCursor(from io.ReadCloser, f Part, number, bucket int) *cursor {
 	c := &cursor{from: from, in: bufio.NewReaderSize(from, 16<<10), file: f, number: number, bucket: bucket - 1}
 	for _, size := range f.Sizes[:bucket] {
@@ -173,7 +183,7 @@ func (c *cursor) nextBucket() error {
 	return c.next()
 }
 
-// next goes to the next record, or sets done at the end of the bucket.
+// next advances to the next record, or sets done at the end of the bucket.
 func (c *cursor) next() error {
 	if c.rows == 0 {
 		if len(c.left) > 0 || c.at != c.end {
@@ -209,12 +219,14 @@ func (c *cursor) next() error {
 	return nil
 }
 
-// prefixOf orders as the key does, as far as eight bytes go.
+// prefixOf returns the first eight bytes of key, padded with zeros, as an integer that sorts like
+// them.
 func prefixOf(key []byte) uint64 {
 	if len(key) >= 8 {
 		return binary.BigEndian.Uint64(key)
 	}
-	if cap(key) >= 8 { // what follows in its buffer is read, and dropped
+	// Read past the end of the key, and mask off the extra bytes.
+	if cap(key) >= 8 {
 		return binary.BigEndian.Uint64(key[:8]) &^ (math.MaxUint64 >> (8 * len(key)))
 	}
 	var p uint64
@@ -224,6 +236,7 @@ func prefixOf(key []byte) uint64 {
 	return p
 }
 
+// load reads, verifies and decompresses the next block.
 func (c *cursor) load() error {
 	var header [blockHeader]byte
 	if c.at >= c.end {
@@ -233,7 +246,7 @@ func (c *cursor) load() error {
 		return c.broken(err)
 	}
 	raw, stored := binary.LittleEndian.Uint32(header[4:]), binary.LittleEndian.Uint32(header[8:])
-	if int64(stored) > c.end-c.at-blockHeader || raw > recordMax+2*blockSize || stored > raw {
+	if int64(stored) > c.end-c.at-blockHeader || raw > maxRecord+2*blockSize || stored > raw {
 		return c.damaged("has a broken block at byte %d", c.at)
 	}
 	if cap(c.stored) < int(stored) {
@@ -243,7 +256,7 @@ func (c *cursor) load() error {
 	if _, err := io.ReadFull(c.in, c.stored); err != nil {
 		return c.broken(err)
 	}
-	if check(c.file.Name, c.at, header[4:], c.stored) != binary.LittleEndian.Uint32(header[:]) {
+	if blockChecksum(c.file.Name, c.at, header[4:], c.stored) != binary.LittleEndian.Uint32(header[:]) {
 		return c.damaged("has other bytes than were written, at byte %d", c.at)
 	}
 	c.at += blockHeader + int64(stored)
@@ -265,7 +278,7 @@ func (c *cursor) load() error {
 
 func (c *cursor) close() error { return c.from.Close() }
 
-// damagedFile is an error about one of several files that are read together.
+// damagedFile is an error in one of several merged files. number identifies the file.
 type damagedFile struct {
 	number int
 	err    error
@@ -278,6 +291,7 @@ func (c *cursor) damaged(format string, args ...any) error {
 	return &damagedFile{c.number, fmt.Errorf("%w: %s %s", errDamaged, c.file.Name, fmt.Sprintf(format, args...))}
 }
 
+// broken wraps a read error. An early end of file counts as damage.
 func (c *cursor) broken(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return c.damaged("ends at byte %d, before what was written", c.at)

@@ -13,36 +13,37 @@ import (
 	"strings"
 )
 
-// folder is a store in a file system. A file that is being written has a name of its own beside its place, which begins
-// with a dot, and is renamed.
-type folder string
+// dirStore is a Store in a directory. It writes each file under a hidden temporary name in the
+// target directory, and renames it on commit.
+type dirStore string
 
-// unfinished is what the name of a file begins with until it is whole. The beginning of its later name follows.
-const unfinished = ".new-"
+// tempPrefix starts the name of an uncommitted file. The start of the final name follows it.
+const tempPrefix = ".new-"
 
-func (f folder) path(name string) string { return filepath.Join(string(f), filepath.FromSlash(name)) }
+func (f dirStore) path(name string) string { return filepath.Join(string(f), filepath.FromSlash(name)) }
 
-func (f folder) Create(_ context.Context, name string) (Writer, error) {
+func (f dirStore) Create(_ context.Context, name string) (Writer, error) {
 	path := f.path(name)
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	file, err := os.CreateTemp(dir, fmt.Sprintf("%s%.40s-*", unfinished, filepath.Base(path)))
+	file, err := os.CreateTemp(dir, fmt.Sprintf("%s%.40s-*", tempPrefix, filepath.Base(path)))
 	if err != nil {
 		return nil, err
 	}
-	return &folderWriter{File: file, path: path}, nil
+	return &dirWriter{File: file, path: path}, nil
 }
 
-type folderWriter struct {
+type dirWriter struct {
 	*os.File
 	path string
 	done bool
 }
 
-func (w *folderWriter) Commit(durable bool) error {
-	err := w.Chmod(0o644) // CreateTemp's files are the owner's alone, and workers may be others
+func (w *dirWriter) Commit(durable bool) error {
+	// CreateTemp makes the file private, but other workers may run as other users.
+	err := w.Chmod(0o644)
 	if durable && err == nil {
 		err = w.Sync()
 	}
@@ -54,12 +55,12 @@ func (w *folderWriter) Commit(durable bool) error {
 	}
 	w.done = true
 	if durable {
-		return syncFolder(filepath.Dir(w.path))
+		return syncDir(filepath.Dir(w.path))
 	}
 	return nil
 }
 
-func (w *folderWriter) Abort() {
+func (w *dirWriter) Abort() {
 	if !w.done {
 		w.done = true
 		_ = w.Close()
@@ -67,8 +68,8 @@ func (w *folderWriter) Abort() {
 	}
 }
 
-// syncFolder makes a rename outlive a power cut, where the system knows how.
-func syncFolder(dir string) error {
+// syncDir makes a rename in dir durable, on systems that can sync a directory.
+func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func syncFolder(dir string) error {
 	return nil
 }
 
-func (f folder) Read(_ context.Context, name string, from, n int64) (io.ReadCloser, error) {
+func (f dirStore) Read(_ context.Context, name string, from, n int64) (io.ReadCloser, error) {
 	file, err := os.Open(f.path(name))
 	if err != nil {
 		return nil, err
@@ -101,13 +102,14 @@ type section struct {
 	io.Closer
 }
 
-func (f folder) List(_ context.Context, prefix string) iter.Seq2[Entry, error] {
+func (f dirStore) List(_ context.Context, prefix string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		top := filepath.Clean(f.path(prefix))
 		if prefix != "" && !strings.HasSuffix(prefix, "/") {
 			top = filepath.Dir(top)
 		}
-		top += string(filepath.Separator) // it may be a link to a folder
+		// The trailing separator makes WalkDir follow top if it is a symbolic link.
+		top += string(filepath.Separator)
 		err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil
@@ -141,8 +143,8 @@ func (f folder) List(_ context.Context, prefix string) iter.Seq2[Entry, error] {
 	}
 }
 
-// Remove takes with a folder what was never finished there.
-func (f folder) Remove(_ context.Context, name string) error {
+// Remove implements Store. Removing a directory also removes the uncommitted files in it.
+func (f dirStore) Remove(_ context.Context, name string) error {
 	if path := strings.Trim(name, "/"); path == "" || slices.Contains(strings.Split(path, "/"), "..") {
 		return fmt.Errorf("remove %q from %s: this is no name of a file", name, string(f))
 	}

@@ -41,7 +41,7 @@ func FuzzCursor(f *testing.F) {
 			if packed, _ := binary.Uvarint(file[at+blockHeader : end]); max(packed, uint64(binary.LittleEndian.Uint32(file[at+4:]))) > 1<<20 {
 				return // a size that the check vouches for is believed
 			}
-			binary.LittleEndian.PutUint32(file[at:], check("name", int64(at), file[at+4:at+blockHeader], file[at+blockHeader:end]))
+			binary.LittleEndian.PutUint32(file[at:], blockChecksum("name", int64(at), file[at+4:at+blockHeader], file[at+blockHeader:end]))
 			at = end
 		}
 		if got, err := read(file); !errors.Is(err, errDamaged) && (err != nil || len(got) != len(want)) {

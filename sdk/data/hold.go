@@ -14,45 +14,48 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// The files that a job has made stay for as long as a job holds them:
+// A job's files are retained for as long as some job holds them:
 //
 //	jobs/JOB/STEP/part-*                    a table
-//	jobs/JOB/STEP/tmp/*                     what the tasks of a MapReduce hand to each other
-//	jobs/JOB/held/CLUSTER.NAMESPACE.HOLDER  empty: the job HOLDER needs all of that
+//	jobs/JOB/STEP/tmp/*                     the intermediate files of a MapReduce
+//	jobs/JOB/held/CLUSTER.NAMESPACE.HOLDER  an empty file: job HOLDER needs the files of JOB
 //
-// To remove the files of each job that the cluster does not know would be simpler, and would take those of all others who share the store. So a
-// hold says who can tell that its job is gone. The price: the holds of a cluster that is no more stay until somebody calls Forget.
+// Deleting the files of every job that the cluster does not know would be simpler, but would delete
+// the files of other clusters and namespaces that share the store. A hold therefore names the
+// cluster and namespace that can tell whether its job is gone. The cost is that the holds of a
+// decommissioned cluster remain until Forget is called.
 
 const (
-	jobsFolder = "jobs/"
-	heldFolder = "held/"
-	// nestingMax is more than jobs can lie deep in each other.
-	nestingMax = 16
+	jobsDir = "jobs/"
+	heldDir = "held/"
+	// maxNesting exceeds the greatest possible depth of child jobs.
+	maxNesting = 16
 )
 
-// hold is a job that needs files.
+// hold identifies a job that needs some files.
 type hold struct {
-	cluster   string
-	namespace string // a hash of it, for a name may be long and have slashes
+	cluster string
+	// namespace is a hash of the namespace's name, which may be long or contain slashes.
+	namespace string
 	job       string
 }
 
-// holdOf is that of a job in the namespace that has answered.
+// holdOf returns the hold of a job in the cluster and namespace that returned known.
 func holdOf(known *sdk.KnownJobs, job string) hold {
 	sum := sha256.Sum256([]byte(known.Namespace))
 	return hold{known.ClusterId, hex.EncodeToString(sum[:8]), job}
 }
 
-// parseHold reads the last part of a file's name.
+// parseHold parses the base name of a hold file.
 func parseHold(name string) (h hold, ok bool) {
 	h.cluster, name, _ = strings.Cut(name, ".")
 	h.namespace, h.job, _ = strings.Cut(name, ".")
 	return h, h.cluster != "" && isJob(h.job)
 }
 
-// on names the hold on the files of a job.
+// on returns the name of the file that records this hold on the files of the job owner.
 func (h hold) on(owner string) string {
-	return jobsFolder + owner + "/" + heldFolder + h.cluster + "." + h.namespace + "." + h.job
+	return jobsDir + owner + "/" + heldDir + h.cluster + "." + h.namespace + "." + h.job
 }
 
 func isJob(text string) bool {
@@ -60,18 +63,20 @@ func isJob(text string) bool {
 	return err == nil && id != ulid.ULID{}
 }
 
-// ownerOf is the job in whose folder a name is, and what follows; "": of none.
+// ownerOf splits a file name into the job whose directory contains it and the rest of the path. job
+// is empty if the file is in no job's directory.
 func ownerOf(name string) (job, rest string) {
-	name, ok := strings.CutPrefix(name, jobsFolder)
+	name, ok := strings.CutPrefix(name, jobsDir)
 	if job, rest, inside := strings.Cut(name, "/"); ok && inside && isJob(job) {
 		return job, rest
 	}
 	return "", ""
 }
 
-// holdFor has a job hold the files of owner, and with it the jobs of which it is a step: they get its result, and may outlive it.
+// holdFor records that job holds the files of owner. Its ancestors get holds too, because they
+// receive its result and may outlive it.
 func holdFor(ctx context.Context, c *sdk.Client, store Store, owner, job string) error {
-	for depth := 0; job != "" && depth < nestingMax; depth++ {
+	for depth := 0; job != "" && depth < maxNesting; depth++ {
 		known, err := c.KnownJobs(ctx, job)
 		switch {
 		case err != nil:
@@ -101,9 +106,9 @@ func exists(ctx context.Context, store Store, name string) error {
 	return file.Close()
 }
 
-// hold has the job of a task hold the files of the work. A cluster that does not answer the question, being older, is no reason to fail: the first
-// sweep that gets an answer makes up for it.
-func (w work) hold(ctx context.Context, store Store) error {
+// hold records that the current task's job holds the workspace's files. It is not an error if the
+// cluster is too old to support KnownJobs: the first sweep after an upgrade adds the hold.
+func (w workspace) hold(ctx context.Context, store Store) error {
 	owner, _ := ownerOf(w.Dir)
 	err := holdFor(ctx, sdk.ClientOf(ctx), store, owner, sdk.Info(ctx).Job)
 	if errors.Is(err, errors.ErrUnsupported) {

@@ -17,12 +17,13 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// stamp identifies the version of a file that a job has planned with.
+// stamp identifies the version of an input file that a job was planned with.
 type stamp struct {
 	Size    int64  `json:"size"`
 	Changed int64  `json:"changed,omitempty"` // Unix nanoseconds
 	ETag    string `json:"etag,omitempty"`
-	// Sample is a hash of both ends of a local text file, which tells growth from a rewrite.
+	// Sample is a hash of both ends of a local text file. It distinguishes an append from a
+	// rewrite.
 	Sample uint32 `json:"sample,omitempty"`
 }
 
@@ -30,7 +31,8 @@ func stampOf(e Entry) *stamp {
 	return &stamp{Size: e.Size, Changed: e.Changed.UnixNano(), ETag: e.ETag}
 }
 
-// same allows for a copy whose time has lost its fraction of a second.
+// same reports whether a file's size and modification time match the stamp. It accepts a time that
+// was truncated to whole seconds, as in some copies.
 func (s *stamp) same(size int64, changed time.Time) bool {
 	a, b, second := s.Changed, changed.UnixNano(), int64(time.Second)
 	return s.Size == size && (a == b || a/second == b/second && (a%second == 0 || b%second == 0))
@@ -53,14 +55,17 @@ type input struct {
 	ctx   context.Context
 	path  string
 	stamp *stamp
-	local *os.File // or else:
+	// Either local is set, or store and name are.
+	local *os.File
 	store Store
 	name  string
 
 	reached atomic.Int64 // the offset after the last read of a stream
 
-	mu     sync.Mutex
-	failed error // the first failure to read, which a parser may have wrapped beyond recognition
+	mu sync.Mutex
+	// failed is the first read error, guarded by mu. It is kept here because a parser may not
+	// preserve it.
+	failed error
 }
 
 func openInput(ctx context.Context, p *piece) (_ *input, err error) {
@@ -74,7 +79,8 @@ func openInput(ctx context.Context, p *piece) (_ *input, err error) {
 	if err != nil {
 		return nil, cannotRead(ctx, err)
 	}
-	if in.stamp == nil { // release 0.2 made the plan
+	// A plan from release 0.2 has no stamps.
+	if in.stamp == nil {
 		var now Entry
 		if now, err = in.stat(); err == nil && now.Size < p.From+p.Size {
 			err = in.changed()
@@ -138,7 +144,8 @@ func (in *input) changed() error {
 	return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another size or modification time: submit the job again", in.path, ErrChanged))
 }
 
-func (in *input) note(err error) error {
+// recordError remembers the first read error for verify, and returns err.
+func (in *input) recordError(err error) error {
 	if err != nil && err != io.EOF {
 		in.mu.Lock()
 		defer in.mu.Unlock()
@@ -157,7 +164,7 @@ func (in *input) request(from, n int64) (io.ReadCloser, error) {
 func (in *input) ReadAt(to []byte, from int64) (int, error) {
 	if in.local != nil {
 		n, err := in.local.ReadAt(to, from)
-		return n, in.note(err)
+		return n, in.recordError(err)
 	}
 	size := min(int64(len(to)), in.Size()-from)
 	if size <= 0 {
@@ -165,7 +172,7 @@ func (in *input) ReadAt(to []byte, from int64) (int, error) {
 	}
 	part, err := in.request(from, size)
 	if err != nil {
-		return 0, in.note(err)
+		return 0, in.recordError(err)
 	}
 	defer part.Close()
 	n, err := io.ReadFull(part, to[:size])
@@ -174,7 +181,7 @@ func (in *input) ReadAt(to []byte, from int64) (int, error) {
 	} else if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
-	return n, in.note(err)
+	return n, in.recordError(err)
 }
 
 // Stream implements text.File.
@@ -183,7 +190,8 @@ func (in *input) Stream(from, to int64) io.ReadCloser {
 	return &stream{in: in, at: from, to: min(in.Size(), max(from, to)+overshoot)}
 }
 
-// stream asks a store for the range that is expected first, and for the rest only if it is read.
+// stream reads an input sequentially. From a store it first requests only the expected range, and
+// requests the rest of the file if the reader goes further.
 type stream struct {
 	in     *input
 	at, to int64
@@ -192,7 +200,7 @@ type stream struct {
 
 func (s *stream) Read(to []byte) (n int, err error) {
 	if err := context.Cause(s.in.ctx); err != nil {
-		return 0, s.in.note(err)
+		return 0, s.in.recordError(err)
 	}
 	if s.in.local != nil {
 		n, err = s.in.ReadAt(to, s.at)
@@ -210,7 +218,7 @@ func (s *stream) Read(to []byte) (n int, err error) {
 	if s.body == nil {
 		if s.body, err = s.in.request(s.at, s.to-s.at); err != nil {
 			s.body = nil
-			return 0, s.in.note(err)
+			return 0, s.in.recordError(err)
 		}
 	}
 	n, err = s.body.Read(to)
@@ -220,7 +228,7 @@ func (s *stream) Read(to []byte) (n int, err error) {
 		err = nil
 	}
 	s.in.reached.Store(s.at)
-	return n, s.in.note(err)
+	return n, s.in.recordError(err)
 }
 
 func (s *stream) Close() (err error) {
@@ -237,7 +245,7 @@ func (in *input) close() error {
 	return in.local.Close()
 }
 
-// cannotRead says which machine fails to read a file that the plan has seen.
+// cannotRead wraps an error in reading a planned input file with the name of the worker.
 func cannotRead(ctx context.Context, err error) error {
 	return fmt.Errorf("worker %s cannot read the input, which must be there on all machines with workers: %w", sdk.Info(ctx).Worker, err)
 }

@@ -10,9 +10,10 @@ import (
 	"io"
 )
 
-// kept is a value that goes from task to task: in the log where it is small, else in the store, in two copies, because
-// nothing could make it again.
-type kept struct {
+// storedValue is a JSON value that one task passes to another. A small value is inline and travels
+// through the cluster's log. A larger one is in the store, in two copies, because it cannot be
+// recomputed.
+type storedValue struct {
 	Inline json.RawMessage `json:"inline,omitempty"`
 	File   string          `json:"file,omitempty"`
 	From   int64           `json:"from,omitempty"`
@@ -20,26 +21,28 @@ type kept struct {
 	Check  uint32          `json:"check,omitempty"`
 }
 
-// inlineMax is how much of JSON goes through the log for a task. A file that is read whole fits.
-const inlineMax = 1 << 10
+// maxInline is the size in bytes of the largest inline value. The description of one whole input
+// file fits.
+const maxInline = 1 << 10
 
-// keeper writes several values into one file.
-type keeper struct {
+// valueWriter creates storedValues, and collects the large ones in one file. They can be read only
+// after write.
+type valueWriter struct {
 	name string
 	file bytes.Buffer
 }
 
-func (k *keeper) keep(v any) (kept, error) {
+func (k *valueWriter) add(v any) (storedValue, error) {
 	doc, err := json.Marshal(v)
-	if err != nil || len(doc) <= inlineMax {
-		return kept{Inline: doc}, err
+	if err != nil || len(doc) <= maxInline {
+		return storedValue{Inline: doc}, err
 	}
 	from := int64(k.file.Len())
 	k.file.Write(doc)
-	return kept{File: k.name, From: from, Size: int64(len(doc)), Check: crc32.Checksum(doc, castagnoli)}, nil
+	return storedValue{File: k.name, From: from, Size: int64(len(doc)), Check: crc32.Checksum(doc, castagnoli)}, nil
 }
 
-func (k *keeper) write(ctx context.Context, store Store) error {
+func (k *valueWriter) write(ctx context.Context, store Store) error {
 	if k.file.Len() == 0 {
 		return nil
 	}
@@ -63,7 +66,7 @@ func write(ctx context.Context, store Store, name string, data []byte, durable b
 	return w.Commit(durable)
 }
 
-func (k kept) read(ctx context.Context, store Store, v any) error {
+func (k storedValue) read(ctx context.Context, store Store, v any) error {
 	if k.File == "" {
 		return json.Unmarshal(k.Inline, v)
 	}
@@ -78,7 +81,7 @@ func (k kept) read(ctx context.Context, store Store, v any) error {
 	return fmt.Errorf("the plan of this job is lost, submit it again: %w", bad)
 }
 
-func (k kept) readFile(ctx context.Context, store Store, name string) ([]byte, error) {
+func (k storedValue) readFile(ctx context.Context, store Store, name string) ([]byte, error) {
 	file, err := store.Read(ctx, name, k.From, k.Size)
 	if err != nil {
 		return nil, err

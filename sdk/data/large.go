@@ -44,8 +44,9 @@ const (
 	largeWait  = 10 * time.Minute // for one value
 	sweepEvery = time.Hour
 
-	// Values lie below large/, in a folder for each number of days that they stay, by the hash of their content.
-	larges = "large/"
+	// Values are stored as large/DAYS/HASH, by their retention in days and the hash of their
+	// content.
+	largeDir = "large/"
 )
 
 // Encode implements [sdk.Codec]. The cluster stores the store's address, as the key, and the file's
@@ -74,7 +75,7 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	defer cancel()
 	days := max(1, int((cmp.Or(l.Keep, largeKeep)+day-1)/day))
 	sum := sha256.Sum256(doc)
-	name := larges + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
+	name := largeDir + strconv.Itoa(days) + "/" + hex.EncodeToString(sum[:])
 	if err := write(ctx, store, name, doc, true); err != nil {
 		return e, fmt.Errorf("write a large value to the store: %w", err)
 	}
@@ -94,7 +95,7 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	}
 	name := string(e.Data)
 	hash := name[strings.LastIndexByte(name, '/')+1:]
-	if !strings.HasPrefix(name, larges) || strings.Contains(name, "..") {
+	if !strings.HasPrefix(name, largeDir) || strings.Contains(name, "..") {
 		return nil, fmt.Errorf("%.100q is no place of a value", name)
 	}
 	store, err := openStore(e.Key)
@@ -120,12 +121,13 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	}
 	var inner sdk.Encoded
 	if err := json.Unmarshal(doc, &inner); err != nil || inner.Codec == "" {
-		return doc, nil // it was written without one
+		// The value was written without an inner codec.
+		return doc, nil
 	}
 	return l.Codec.Decode(inner)
 }
 
-// sweep removes values whose time is over, now and then.
+// sweep deletes expired values, at most once per sweepEvery.
 func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 	now := time.Now()
 	l.mu.Lock()
@@ -137,11 +139,11 @@ func (l *LargeValues) sweep(ctx context.Context, store Store) error {
 	if !due {
 		return nil
 	}
-	for e, err := range store.List(ctx, larges) {
+	for e, err := range store.List(ctx, largeDir) {
 		if err != nil {
 			return err
 		}
-		days, _, _ := strings.Cut(strings.TrimPrefix(e.Name, larges), "/")
+		days, _, _ := strings.Cut(strings.TrimPrefix(e.Name, largeDir), "/")
 		if n, err := strconv.Atoi(days); err != nil || now.Sub(e.Changed) < time.Duration(n)*day {
 			continue
 		}

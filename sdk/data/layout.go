@@ -44,7 +44,7 @@ type rowFunc func(row reflect.Value) error
 func (f rowFunc) Write(row reflect.Value) error { return f(row) }
 func (f rowFunc) Close() error                  { return nil }
 
-// rowWriter begins a file of rows of the given type. Errors of to are for its Flush to report.
+// rowWriter starts a file of rows of the given type. Write errors may be deferred to to.Flush.
 func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer, error) {
 	if layout == AsJSONLines {
 		documents := json.NewEncoder(to)
@@ -73,15 +73,18 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 	}), nil
 }
 
-// cellWriter begins a file of the layout AsLines or AsCSV, and returns a function that writes a row.
+// cellWriter starts a file in the layout AsLines or AsCSV, and returns a function that writes one
+// row.
 func cellWriter(to *bufio.Writer, layout Layout, header []string) func(cells []string) error {
 	if layout == AsLines {
 		return func(cells []string) error { return writeLine(to, cells) }
 	}
-	rows := csv.NewWriter(to) // which takes this buffer as its own
+	// csv.NewWriter reuses a *bufio.Writer, so rows needs no Flush of its own.
+	rows := csv.NewWriter(to)
 	_ = rows.Write(header)
 	return func(cells []string) error {
-		if len(cells) == 1 && cells[0] == "" { // readers pass over an empty line
+		// Quote a single empty cell, because CSV readers skip empty lines.
+		if len(cells) == 1 && cells[0] == "" {
 			return writeLine(to, []string{`""`})
 		}
 		return rows.Write(cells)
@@ -105,7 +108,8 @@ func writeLine(to *bufio.Writer, cells []string) error {
 	return to.WriteByte('\n')
 }
 
-// columnsOf lists the columns of a Row: its key, then its value, each spread if it is a struct.
+// columnsOf lists the columns of a Row type: the key, then the value. A struct has one column per
+// field.
 func columnsOf(row reflect.Type) []format.Field {
 	columns := spread(nil, format.Field{Name: "key", Index: []int{0}, Type: row.Field(0).Type}, true)
 	keys := len(columns)
@@ -121,7 +125,8 @@ func columnsOf(row reflect.Type) []format.Field {
 	return columns
 }
 
-// renameKeys makes the names of the first columns, which are the key's, differ from all others.
+// renameKeys prefixes underscores to the key columns, names[:keys], until they differ from all
+// later names, ignoring case.
 func renameKeys(names []string, keys int) {
 	for i := range keys {
 		for slices.ContainsFunc(names[i+1:], func(name string) bool { return strings.EqualFold(name, names[i]) }) {
@@ -132,13 +137,13 @@ func renameKeys(names []string, keys int) {
 
 // spread appends a column, or the columns of its fields if it is a struct and flatten is set.
 func spread(columns []format.Field, c format.Field, flatten bool) []format.Field {
-	if !flatten || c.Type.Kind() != reflect.Struct || writesItself(c.Type) {
+	if !flatten || c.Type.Kind() != reflect.Struct || hasMarshaler(c.Type) {
 		return append(columns, c)
 	}
 	for i := range c.Type.NumField() {
 		f := c.Type.Field(i)
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		embedded := f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !writesItself(f.Type)
+		embedded := f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !hasMarshaler(f.Type)
 		if name != "-" && (f.IsExported() || embedded) {
 			field := format.Field{Name: cmp.Or(name, f.Name), Index: append(slices.Clip(c.Index), i), Type: f.Type, Tag: f.Tag}
 			columns = spread(columns, field, embedded)
@@ -147,13 +152,14 @@ func spread(columns []format.Field, c format.Field, flatten bool) []format.Field
 	return columns
 }
 
-func writesItself(t reflect.Type) bool {
-	return speaks(t) || reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]())
+func hasMarshaler(t reflect.Type) bool {
+	return isJSONMarshaler(t) || reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
+// textOf returns a function that formats a value of type t as a cell.
 func textOf(t reflect.Type) func(reflect.Value) (string, error) {
 	switch kind := t.Kind(); {
-	case writesItself(t):
+	case hasMarshaler(t):
 	case kind == reflect.String:
 		return func(v reflect.Value) (string, error) { return v.String(), nil }
 	case kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
@@ -168,7 +174,8 @@ func textOf(t reflect.Type) func(reflect.Value) (string, error) {
 		if err != nil || doc[0] != '"' && doc[0] != 'n' {
 			return string(doc), err
 		}
-		err = json.Unmarshal(doc, &text) // a string without its quotes, and null as nothing
+		// Unquote a JSON string, and turn null into an empty cell.
+		err = json.Unmarshal(doc, &text)
 		return text, err
 	}
 }

@@ -8,20 +8,22 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 )
 
-// run is what a map task has made: one file with all its records, sorted in their buckets.
+// run is the result of a map task: one file with all its records, sorted within each bucket.
 type run struct {
-	Split split `json:"split"` // to make it again
+	// Split is the task's input, from which a lost file is recomputed.
+	Split split `json:"split"`
 	Part  Part  `json:"part"`
-	// Reused: an earlier job has made it.
-	Reused bool  `json:"reused,omitempty"`
-	Tally  tally `json:"tally,omitzero"`
-	// Lines is the number in each bucket of a streaming job, whose records may stand for many.
+	// Reused is set if the file came from the cache.
+	Reused bool         `json:"reused,omitempty"`
+	Tally  recordCounts `json:"tally,omitzero"`
+	// Lines is the number of lines in each bucket of a streaming job, where one record may stand
+	// for many lines.
 	Lines []int64       `json:"lines,omitempty"`
 	Stats *mrstats.Task `json:"stats,omitempty"`
 }
 
-// records returns how many records each bucket gives its reducer. They are the same whenever a
-// deterministic mapper runs.
+// records returns how many records each bucket gives its reducer. The counts are the same on every
+// run of a deterministic mapper.
 func (r *run) records() []int64 {
 	if r.Lines != nil {
 		return r.Lines
@@ -29,6 +31,7 @@ func (r *run) records() []int64 {
 	return r.Part.Rows
 }
 
+// mapSplit is the map task.
 func (p *program[In, K, V, Out]) mapSplit(ctx context.Context, s split) (run, error) {
 	store, err := s.Work.open(ctx)
 	if err != nil {
@@ -40,7 +43,7 @@ func (p *program[In, K, V, Out]) mapSplit(ctx context.Context, s split) (run, er
 	return p.runSplit(ctx, store, s, s.Work.temporary("run-%d-%x", s.N, sdk.Fence(ctx)))
 }
 
-// pieces reads what a split consists of.
+// pieces loads the split's list of pieces.
 func (s split) pieces(ctx context.Context, store Store) (all []piece, err error) {
 	err = s.Pieces.read(ctx, store, &all)
 	for i := range all {
@@ -58,7 +61,7 @@ func (p *program[In, K, V, Out]) runSplit(ctx context.Context, store Store, s sp
 	if err != nil {
 		return run{}, err
 	}
-	to := &lateFile{ctx: ctx, store: store, name: name}
+	to := &lazyFile{ctx: ctx, store: store, name: name}
 	defer to.abort()
 	r, w := run{Split: s}, newFileWriter(to, name)
 	var counters Counters
@@ -81,10 +84,10 @@ func (p *program[In, K, V, Out]) runSplit(ctx context.Context, store Store, s sp
 	return r, to.commit()
 }
 
-func (p *program[In, K, V, Out]) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *fileWriter) (_ tally, emitted int64, _ error) {
-	d, err := s.Work.division(ctx, store)
+func (p *program[In, K, V, Out]) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *fileWriter) (_ recordCounts, emitted int64, _ error) {
+	d, err := s.Work.partitioner(ctx, store)
 	if err != nil {
-		return tally{}, 0, err
+		return recordCounts{}, 0, err
 	}
 	c := p.collect(d)
 	defer c.free()
@@ -93,25 +96,25 @@ func (p *program[In, K, V, Out]) mapPieces(ctx context.Context, store Store, s s
 	defer m.abort()
 	for i := range pieces {
 		if err := m.piece(ctx, &pieces[i]); err != nil {
-			return tally{}, 0, err
+			return recordCounts{}, 0, err
 		}
 	}
 	if err := m.commit(); err != nil {
-		return tally{}, 0, fmt.Errorf("write to the store: %w", err)
+		return recordCounts{}, 0, fmt.Errorf("write to the store: %w", err)
 	}
-	return m.tally, c.emitted, c.finish(w)
+	return m.recordCounts, c.emitted, c.finish(w)
 }
 
-// lateFile is a run's file. It is created by the first write, so that a worker that is killed while
-// it maps leaves nothing in the store.
-type lateFile struct {
+// lazyFile is the file of a run. It is created by the first write, so that a worker that is killed
+// while mapping leaves nothing in the store.
+type lazyFile struct {
 	ctx   context.Context
 	store Store
 	name  string
 	file  Writer
 }
 
-func (f *lateFile) Write(b []byte) (int, error) {
+func (f *lazyFile) Write(b []byte) (int, error) {
 	if f.file == nil {
 		file, err := f.store.Create(f.ctx, f.name)
 		if err != nil {
@@ -122,34 +125,37 @@ func (f *lateFile) Write(b []byte) (int, error) {
 	return f.file.Write(b)
 }
 
-// commit is not durable: a power cut that takes the file costs the time to make it again.
-func (f *lateFile) commit() error {
+// commit publishes the file without syncing it. A file lost in a power failure is recomputed.
+func (f *lazyFile) commit() error {
 	if _, err := f.Write(nil); err != nil {
 		return err
 	}
 	return f.file.Commit(false)
 }
 
-func (f *lateFile) abort() {
+func (f *lazyFile) abort() {
 	if f.file != nil {
 		f.file.Abort()
 	}
 }
 
-// mapping gives the records of pieces to a mapper.
+// mapping feeds the records of pieces to a mapper.
 type mapping[In, K, V any] struct {
-	each        func(ctx context.Context, in In, emit func(K, V)) error
-	emit        func(K, V)
-	failed      *error // what went wrong in emit
-	limit       int    // records of a piece; 0: all
+	each func(ctx context.Context, in In, emit func(K, V)) error
+	emit func(K, V)
+	// failed points to the first error of emit.
+	failed *error
+	// limit is the maximum number of records to read from each piece, or 0 for all.
+	limit       int
 	done, total int64
 	skipper
 }
 
-// recordsPerLook is after how many records a task looks whether it shall end, and says how far it is.
-const recordsPerLook = 1 << 10
+// checkInterval is the number of records between checks for cancellation and progress reports.
+const checkInterval = 1 << 10
 
-// lineBudget is how much a task reads to tell the line of a mapper's error, which may recur.
+// lineBudget limits the bytes that a task reads to find the line number for a mapper's error,
+// because the error may recur on every attempt.
 const lineBudget = 256 << 20
 
 func (m *mapping[In, K, V]) piece(ctx context.Context, p *piece) error {
@@ -173,7 +179,7 @@ func (m *mapping[In, K, V]) records(ctx context.Context, from *reader) error {
 		} else if !more {
 			break
 		}
-		if from.n++; from.n%recordsPerLook == 0 {
+		if from.n++; from.n%checkInterval == 0 {
 			sdk.Progress(ctx, m.done+from.progress(), m.total, "bytes")
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -192,7 +198,7 @@ func (m *mapping[In, K, V]) records(ctx context.Context, from *reader) error {
 			err = *m.failed
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", from.place(lineBudget), err)
+			return fmt.Errorf("%s: %w", from.location(lineBudget), err)
 		}
 	}
 	return nil

@@ -85,8 +85,8 @@ func (r *Reduction[In, K, V, Out]) Reuse(reuse Reuse) *Reduction[In, K, V, Out] 
 // data, up to 8 from 2 MiB of map output, and then one per 32 MiB, up to 64. The workers'
 // declaration decides, not the submitter's.
 func (r *Reduction[In, K, V, Out]) Partitions(n int) *Reduction[In, K, V, Out] {
-	if n < 1 || n > partitionsMax {
-		panic(fmt.Sprintf("data: %s: Partitions(%d) is not between 1 and %d", r.program.name, n, partitionsMax))
+	if n < 1 || n > maxPartitions {
+		panic(fmt.Sprintf("data: %s: Partitions(%d) is not between 1 and %d", r.program.name, n, maxPartitions))
 	}
 	p := *r.program
 	p.partitions = n
@@ -102,7 +102,7 @@ func (r *Reduction[In, K, V, Out]) MapWith(opts ...sdk.EachOption) *Reduction[In
 	return p.declare(r.options)
 }
 
-// withRetry puts the default before a user's options.
+// withRetry prepends the default retry policy, so that the user's options override it.
 func withRetry(opts []sdk.WorkflowOption) []sdk.WorkflowOption {
 	return append([]sdk.WorkflowOption{sdk.Retry(sdk.RetryPolicy{MaxAttempts: 10, First: time.Second, CrashLimit: 10})}, opts...)
 }
@@ -110,8 +110,8 @@ func withRetry(opts []sdk.WorkflowOption) []sdk.WorkflowOption {
 func (p *program[In, K, V, Out]) declare(opts []sdk.WorkflowOption) *Reduction[In, K, V, Out] {
 	plan := sdk.NewTask(p.name+".plan", p.plan).WithChore(Sweeping)
 	each := sdk.NewTask(p.name+".map", p.mapSplit)
-	shuffle := sdk.NewTask(p.name+".shuffle", p.share)
-	reduce := sdk.NewTask(p.name+".reduce", p.reduceShare)
+	shuffle := sdk.NewTask(p.name+".shuffle", p.shuffle)
+	reduce := sdk.NewTask(p.name+".reduce", p.reducePartition)
 	finish := sdk.NewTask(p.name+".finish", p.finish)
 	return &Reduction[In, K, V, Out]{program: p, options: opts, Workflow: sdk.NewWorkflow(p.name,
 		func(in sdk.Ref[Source[In]]) sdk.Ref[Table[K, Out]] {

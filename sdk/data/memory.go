@@ -6,25 +6,29 @@ import (
 )
 
 const (
-	// memoryTotal is what the buffers of all map tasks of a process take together, unless GOMEMLIMIT is less than
-	// three times of that.
+	// memoryTotal limits the sort buffers of all map tasks in a process. The limit is a third of
+	// GOMEMLIMIT if that is less.
 	memoryTotal = 256 << 20
-	// memoryTask is the most of one task.
+	// memoryTask limits the sort buffer of one task.
 	memoryTask = 128 << 20
-	// memoryStep is what a task may always have, and in what steps it asks for more.
+	// memoryStep is the amount that every task is guaranteed, and the unit in which it reserves
+	// more.
 	memoryStep = 4 << 20
 )
 
-// memoryTaken is a count and no channel, so that a test in a bubble may share it with all others.
+// memoryTaken is the total reserved in this process. It is a counter, not a channel, so that tests
+// in different synctest bubbles can share it.
 var memoryTaken atomic.Int64
 
-// grant is a task's part of the memory. A task that gets no more writes what it has to a file.
-type grant struct{ size int64 }
+// memoryGrant is the memory that one task has reserved. A task that cannot reserve more spills to
+// disk.
+type memoryGrant struct{ size int64 }
 
-// enough reports whether the task may go on with so many bytes.
-func (g *grant) enough(size int64) bool {
+// reserve tries to grow the grant to at least size bytes, and reports whether it succeeded.
+func (g *memoryGrant) reserve(size int64) bool {
 	for size > g.size {
-		if g.size == 0 { // the first step is free: a task that had none could not work
+		// The first step is always granted, so that every task can make progress.
+		if g.size == 0 {
 			g.size = memoryStep
 			memoryTaken.Add(memoryStep)
 			continue
@@ -41,7 +45,7 @@ func (g *grant) enough(size int64) bool {
 	return true
 }
 
-func (g *grant) release() {
+func (g *memoryGrant) release() {
 	memoryTaken.Add(-g.size)
 	g.size = 0
 }

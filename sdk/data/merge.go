@@ -5,11 +5,13 @@ import (
 	"errors"
 )
 
-// merger makes one sequence, in key order, of the same bucket of several files. Records of equal keys come in the order
-// of the files. It is a tournament: a node holds the loser of its match, so that a step plays one match a level.
+// merger is a k-way merge of one bucket of several files, in key order. Records with equal keys
+// come in file order. It is a loser tree: each node holds the loser of its match, so advancing
+// takes one comparison per level.
 type merger struct {
 	cursors []*cursor
-	losers  []int // [0] is the winner
+	// losers holds an index into cursors for each node. losers[0] is the overall winner.
+	losers []int
 }
 
 func newMerger(cursors []*cursor) *merger {
@@ -23,7 +25,8 @@ func (m *merger) adapt(adapt adapter) *merger {
 	return m
 }
 
-// nextBucket opens the next bucket of all files, or bucket by bucket where they are at different ones.
+// nextBucket advances every file to its next bucket. The files need not be at the same bucket
+// number.
 func (m *merger) nextBucket() error {
 	for _, c := range m.cursors {
 		if err := c.nextBucket(); err != nil {
@@ -34,7 +37,7 @@ func (m *merger) nextBucket() error {
 	return nil
 }
 
-// play plays all matches.
+// play builds the loser tree from scratch.
 func (m *merger) play() {
 	k := len(m.cursors)
 	winners := make([]int, 2*k)
@@ -53,7 +56,7 @@ func (m *merger) play() {
 	}
 }
 
-// first is the record that comes next; nil at the end of the bucket.
+// first returns the cursor with the smallest record, or nil at the end of the bucket.
 func (m *merger) first() *cursor {
 	if len(m.cursors) == 0 {
 		return nil
@@ -64,7 +67,7 @@ func (m *merger) first() *cursor {
 	return nil
 }
 
-// next drops the first record.
+// next advances past the smallest record.
 func (m *merger) next() error {
 	err := m.cursors[m.losers[0]].next()
 	if err == nil {
@@ -73,8 +76,9 @@ func (m *merger) next() error {
 	return err
 }
 
-// nextOf drops the first record, which has this key, and gives the one that follows if that has it too. As long as it is in the same file, it
-// would win all matches again.
+// nextOf advances past the smallest record, which must have the given key. It returns the cursor of
+// the next record if that has the same key, and otherwise nil. While the key repeats within one
+// file, that file would win every match again, so the tree is left as it is.
 func (m *merger) nextOf(prefix uint64, key []byte) (*cursor, error) {
 	c := m.cursors[m.losers[0]]
 	if err := c.next(); err != nil {
@@ -94,7 +98,7 @@ func (c *cursor) has(prefix uint64, key []byte) bool {
 	return c.prefix == prefix && !c.done && len(c.key) == len(key) && (len(key) <= 8 || bytes.Equal(c.key, key))
 }
 
-// replay plays the matches of the file that has won last.
+// replay restores the tree after the winner's cursor has advanced.
 func (m *merger) replay() {
 	winner := m.losers[0]
 	for node := (len(m.cursors) + winner) / 2; node > 0; node /= 2 {

@@ -15,10 +15,11 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// complete is the empty file that says that all others are there. It has the name that Hadoop and Spark give it.
-const complete = "_SUCCESS"
+// successMarker is an empty file that marks the output as complete. Hadoop and Spark use the same
+// name.
+const successMarker = "_SUCCESS"
 
-// skippedName is the output file that lists bad records. Patterns leave it out, like _SUCCESS.
+// skippedName is the output file that lists bad records. Glob patterns skip it, like _SUCCESS.
 const skippedName = "_skipped.jsonl"
 
 // parallelWrites is how many files Table.Write writes at once.
@@ -80,18 +81,20 @@ func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In
 	}, withRetry(r.options)...)
 }
 
-// output has the three steps from a table to files.
+// output exports a table to files in three steps: begin, write for each partition, and end.
 type output[K comparable, V any] struct{ layout Layout }
 
 // partition is the input of a task that writes a file.
 type partition struct {
-	Store   string `json:"store"`
-	Parts   []Part `json:"parts"` // one; none of a table without rows
-	Ordered bool   `json:"ordered,omitempty"`
-	Folder  string `json:"folder"`
-	Name    string `json:"name"`
-	Skipped tally  `json:"skipped,omitzero"` // set for the copy of the bad records
-	Lines   bool   `json:"lines,omitempty"`  // of a streaming job
+	Store string `json:"store"`
+	// Parts has one element, or none for an empty table.
+	Parts   []Part       `json:"parts"`
+	Ordered bool         `json:"ordered,omitempty"`
+	Folder  string       `json:"folder"`
+	Name    string       `json:"name"`
+	Skipped recordCounts `json:"skipped,omitzero"` // set for the copy of the bad records
+	// Lines is set for the table of a streaming job.
+	Lines bool `json:"lines,omitempty"`
 }
 
 func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
@@ -110,13 +113,13 @@ func (o output[K, V]) begin(ctx context.Context, in sdk.Pair[Table[K, V], string
 	}
 	parts := make([]partition, max(1, len(t.Parts)))
 	for i := range parts {
-		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout), tally{}, t.ValueType == lineType}
+		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout), recordCounts{}, t.ValueType == lineType}
 	}
 	if t.Skipped > 0 {
-		skipped := tally{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, pathIn(t.Store, ""))}
+		skipped := recordCounts{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, pathIn(t.Store, ""))}
 		parts = append(parts, partition{Store: t.Store, Folder: folder, Name: skippedName, Skipped: skipped})
 	}
-	return parts, cmp.Or(store.Remove(ctx, complete), store.Remove(ctx, skippedName))
+	return parts, cmp.Or(store.Remove(ctx, successMarker), store.Remove(ctx, skippedName))
 }
 
 func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
@@ -184,7 +187,8 @@ func copySkipped(ctx context.Context, p partition, to Writer) (File, error) {
 	return file, to.Commit(true)
 }
 
-// countedWriter ends with a context, and tells a store that fails from a row that cannot be written.
+// countedWriter counts the bytes written and fails once ctx is done. It records the error, so that
+// a failure of the store can be told from a row that cannot be encoded.
 type countedWriter struct {
 	ctx  context.Context
 	to   Writer
@@ -200,7 +204,8 @@ func (w *countedWriter) Write(b []byte) (n int, _ error) {
 	return n, w.err
 }
 
-// end sees that all files are there, and removes what an earlier table or a killed attempt has left.
+// end verifies that all files exist, deletes those left by an earlier table or a killed attempt,
+// and writes the success marker.
 func (o output[K, V]) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
 	files, folder := in.First, in.Second
 	store, err := openStore(folder)
@@ -212,8 +217,8 @@ func (o output[K, V]) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]F
 		missing[f.Path] = f.Size
 	}
 	part := `part-\d{5}\.` + string(o.layout)
-	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(unfinished) + part + `-\d+)$`)
-	for _, prefix := range []string{"part-", unfinished, skippedName} {
+	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(tempPrefix) + part + `-\d+)$`)
+	for _, prefix := range []string{"part-", tempPrefix, skippedName} {
 		for e, err := range store.List(ctx, prefix) {
 			switch size, wanted := missing[pathIn(folder, e.Name)]; {
 			case err != nil:
@@ -230,5 +235,5 @@ func (o output[K, V]) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]F
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("%d of %d files are not in %s as they were written: all workers have to share this folder, and no other job may write there", len(missing), len(files), folder)
 	}
-	return files, write(ctx, store, complete, nil, true)
+	return files, write(ctx, store, successMarker, nil, true)
 }

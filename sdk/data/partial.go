@@ -13,7 +13,7 @@ import (
 // done.
 func (r *Reduction[In, K, V, Out]) Partial(ctx context.Context, c *sdk.Client, job string) (Table[K, Out], error) {
 	var doc bytes.Buffer
-	var made []reduced
+	var made []reduceOutput
 	err := c.ReadPartial(ctx, job, "reduce", &doc)
 	if err == nil {
 		err = json.Unmarshal(doc.Bytes(), &made)

@@ -63,7 +63,8 @@ func absolutePattern(pattern string) string {
 	return whole
 }
 
-// findOnDisk reads sizes and times in parallel, because all workers wait for the plan.
+// findOnDisk lists the local files that match a pattern. It stats them in parallel, because all
+// workers wait for the plan.
 func findOnDisk(ctx context.Context, pattern string) ([]Entry, error) {
 	paths, err := glob.Disk(ctx, pattern)
 	if err != nil {
@@ -91,7 +92,9 @@ func findOnDisk(ctx context.Context, pattern string) ([]Entry, error) {
 	return slices.DeleteFunc(found, func(e Entry) bool { return e.Name == "" }), nil
 }
 
-// statFile follows links. It returns the zero Entry for a path that is not an input.
+// statFile describes a file, following symbolic links. It returns the zero Entry for a path to
+// skip. named means that the pattern is this exact path, in which case any non-regular file is an
+// error.
 func statFile(path string, named bool) (Entry, error) {
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ELOOP): // a broken link, or just deleted
@@ -106,7 +109,8 @@ func statFile(path string, named bool) (Entry, error) {
 	return Entry{}, nil
 }
 
-// splitAddress parts the address of an input into its store and its name there.
+// splitAddress splits the address of an input file into its store and its name in the store. store
+// is empty for a local path.
 func splitAddress(address string) (store, name string) {
 	scheme, rest, ok := strings.Cut(address, "://")
 	if !ok {

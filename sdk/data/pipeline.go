@@ -55,8 +55,8 @@ func (p Pipeline) Check() error {
 		}
 	}
 	switch {
-	case p.Partitions < 0 || p.Partitions > partitionsMax:
-		return fmt.Errorf("the number of partitions must be between 1 and %d", partitionsMax)
+	case p.Partitions < 0 || p.Partitions > maxPartitions:
+		return fmt.Errorf("the number of partitions must be between 1 and %d", maxPartitions)
 	case p.KeyFields < 0 || p.KeyFields > maxFields:
 		return fmt.Errorf("the number of key fields must be between 1 and %d", maxFields)
 	case slices.ContainsFunc(p.Numeric, func(n int) bool { return n < 1 || n > maxFields }):
@@ -85,7 +85,7 @@ func Streaming(name string, pipeline func(ctx context.Context) (Pipeline, error)
 // streamer provides the pipeline of a task.
 type streamer func(ctx context.Context) (Pipeline, error)
 
-// with calls use with the pipeline, whose defaults are filled in.
+// with obtains the task's pipeline, validates it, fills in defaults, calls use, and closes it.
 func (s streamer) with(ctx context.Context, use func(*Pipeline) error) error {
 	p, err := s(ctx)
 	if err != nil {
@@ -101,7 +101,7 @@ func (s streamer) with(ctx context.Context, use func(*Pipeline) error) error {
 	return use(&p)
 }
 
-// partitions checks a job before it is planned.
+// partitions validates a streaming job's inputs and pipeline, and returns its number of partitions.
 func (s streamer) partitions(ctx context.Context, inputs []Input) (n int, _ error) {
 	for _, input := range inputs {
 		if baseFormat(input.Format) != "lines" {

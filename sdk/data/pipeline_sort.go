@@ -11,28 +11,30 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/lines"
 )
 
-// A streaming map-reduce stores lines as records, so that it shares the sort and the files of all
-// others. A record's key is its line, or only the line's key for a built-in stage, after a prefix
-// that orders numeric fields. Its value holds the length of that prefix, if there are numeric
-// fields, and then the sum as text, or else the number of equal lines if that is not 1.
+// A streaming map-reduce stores lines as records, so that it can use the same sort and file format
+// as other jobs. A record's key is a prefix that orders the numeric fields, followed by the line,
+// or by only the line's key for a built-in stage. Its value is the length of that prefix, if there
+// are numeric fields, followed by either the sum as text or the number of equal lines. A count of 1
+// is omitted.
 
 const (
 	builtinCount = "count"
 	builtinSum   = "sum"
-	// duplicatesSample is after how many different lines a sorter decides whether enough of them
-	// repeat to pay for a hash table.
+	// duplicatesSample is the number of distinct lines after which a sorter decides whether enough
+	// lines repeat to justify a hash table.
 	duplicatesSample = 1 << 15
 )
 
 // lineSorter sorts lines into partitions. It counts equal lines instead of sorting them, so that a
 // word count needs no combiner.
 type lineSorter struct {
-	order     lines.Order
-	builtin   string
-	buffer    *buffer
-	memory    grant
-	counts    *combined[int64] // nil for sum, and where few lines repeat
-	sums      *combined[partialSum]
+	order   lines.Order
+	builtin string
+	buffer  *buffer
+	memory  memoryGrant
+	// counts is nil for the built-in sum, and once few lines have turned out to repeat.
+	counts    *combineTable[int64]
+	sums      *combineTable[partialSum]
 	counted   int64 // lines in counts
 	perBucket []int64
 	value     []byte
@@ -45,13 +47,13 @@ type partialSum struct {
 
 func newLineSorter(p *Pipeline, builtin string, buckets int) *lineSorter {
 	s := &lineSorter{order: lines.NewOrder(p.KeyFields, p.Numeric), builtin: builtin,
-		buffer: newBuffer(division{buckets: buckets}), perBucket: make([]int64, buckets)}
+		buffer: newBuffer(partitioner{buckets: buckets}), perBucket: make([]int64, buckets)}
 	if builtin == builtinSum {
-		s.sums = newCombined(func(a, b partialSum) partialSum { return partialSum{a.sum.Add(b.sum), a.lines + b.lines} })
+		s.sums = newCombineTable(func(a, b partialSum) partialSum { return partialSum{a.sum.Add(b.sum), a.lines + b.lines} })
 	} else {
-		s.counts = newCombined(func(a, b int64) int64 { return a + b })
+		s.counts = newCombineTable(func(a, b int64) int64 { return a + b })
 	}
-	s.memory.enough(1)
+	s.memory.reserve(1)
 	return s
 }
 
@@ -70,7 +72,8 @@ func (s *lineSorter) add(line []byte) error {
 			return sdk.Permanent(fmt.Errorf("sum needs a key, a tab and one number on each line, but got %.200q", line))
 		}
 		s.sums.add(key, partialSum{n, 1})
-		size = 2 * s.sums.size // twice, because it is sorted in the buffer
+		// A table counts twice, because it is copied into the buffer for sorting.
+		size = 2 * s.sums.size
 	case s.counts == nil:
 		s.put(line, 1, nil)
 	case s.builtin == builtinCount:
@@ -84,7 +87,7 @@ func (s *lineSorter) add(line []byte) error {
 			s.counts, size = nil, 0
 		}
 	}
-	if size += s.buffer.size(); size <= s.memory.size || s.memory.enough(size) {
+	if size += s.buffer.size(); size <= s.memory.size || s.memory.reserve(size) {
 		return nil
 	}
 	s.emptyTable()
@@ -104,7 +107,7 @@ func (s *lineSorter) put(line []byte, n int64, sum *lines.Decimal) {
 	}
 	record, s.value = append(record, line...), value
 	keySize := len(record) - 1
-	record = sized(record, 0, keySize)
+	record = putLength(record, 0, keySize)
 	key := len(record) - keySize
 	record = append(binary.AppendUvarint(record, uint64(len(value))), value...)
 	bucket := 0
@@ -113,7 +116,7 @@ func (s *lineSorter) put(line []byte, n int64, sum *lines.Decimal) {
 	}
 	s.perBucket[bucket] += n
 	at := s.buffer.store(record) + uint32(key)
-	s.buffer.place(at, s.buffer.at(at, uint32(keySize)), bucket)
+	s.buffer.addEntry(at, s.buffer.at(at, uint32(keySize)), bucket)
 }
 
 func (s *lineSorter) emptyTable() {
@@ -148,8 +151,9 @@ type sortedLines struct {
 	opened      bool
 	done, total int64 // records; progress is reported if total is set
 	block       []byte
-	line        []byte // is written again
-	repeats     int64
+	// line is to be written repeats more times. fold uses it as scratch space.
+	line    []byte
+	repeats int64
 }
 
 // linesBlock is how many bytes of lines are produced at once.
@@ -190,7 +194,8 @@ func (s *sortedLines) next() (_ []byte, err error) {
 	return s.block, err
 }
 
-// repeat appends copies of the line, doubling them with each copy.
+// repeat appends up to one block of the pending copies of line, doubling the copied range each
+// time.
 func (s *sortedLines) repeat() {
 	n := min(s.repeats, int64(linesBlock/len(s.line))+1)
 	start, size := len(s.block), int(n)*len(s.line)
@@ -201,7 +206,8 @@ func (s *sortedLines) repeat() {
 	s.repeats -= n
 }
 
-// parse needs no checks: the record's block has passed its checksum.
+// parse returns a record's line and value without the numeric prefix. It needs no bounds checks,
+// because the block has passed its checksum.
 func (s *sortedLines) parse(c *cursor) (line, value []byte) {
 	if !s.prefixed {
 		return c.key, c.value
@@ -215,7 +221,7 @@ func countOf(value []byte) int64 {
 	return max(1, int64(n))
 }
 
-// fold writes one line for the records that have the key of c.
+// fold consumes all records with the key of c, and appends one line with their count or sum.
 func (s *sortedLines) fold(c *cursor) (err error) {
 	key, _ := s.parse(c)
 	s.block = append(append(s.block, key...), '\t')

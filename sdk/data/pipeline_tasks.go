@@ -12,13 +12,14 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// run runs a filter, or copies if it is nil. A failure of in or out replaces the filter's own,
-// which it has caused or which the filter may have ignored.
+// run runs the filter, or copies in to out if it is nil. An error of in or out takes precedence
+// over the filter's result, because the filter either failed as a consequence or ignored it.
 func (f Filter) run(ctx context.Context, in *lines.Reader, out *lines.Writer) (err error) {
 	if f == nil {
 		_, err = in.WriteTo(out)
 	} else if err = f(ctx, in, out); err == nil {
-		_, err = in.WriteTo(io.Discard) // what was not read still counts, and is verified
+		// Drain the input, so that all of it is counted and verified.
+		_, err = in.WriteTo(io.Discard)
 	}
 	if err = cmp.Or(in.Err(), out.Err(), err); err != nil {
 		return err
@@ -85,7 +86,7 @@ func (p *Pipeline) reduce(ctx context.Context, from *merger, records int64, to *
 	return written, cmp.Or(err, to.endBucket())
 }
 
-// pieceBlocks reads pieces of text files, one after the other, without looking at each line.
+// pieceBlocks reads a sequence of text pieces in blocks of whole lines, without parsing each line.
 type pieceBlocks struct {
 	ctx         context.Context
 	pieces      []piece // not yet opened
@@ -103,7 +104,8 @@ func (b *pieceBlocks) next() ([]byte, error) {
 		}
 		more, err := b.open.Next()
 		if err != nil {
-			return nil, b.close(sdk.Permanent(err)) // unless the file has changed, or reading it has failed
+			// close substitutes its own error if the file has changed or a read has failed.
+			return nil, b.close(sdk.Permanent(err))
 		}
 		if more {
 			block := b.open.text.Raw()

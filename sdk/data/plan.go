@@ -12,56 +12,64 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// work is what each task of a MapReduce knows: where its files are, and how keys are spread.
-type work struct {
-	Store   string     `json:"store"`
-	Dir     string     `json:"dir"`
-	Buckets int        `json:"buckets"`
-	Bounds  kept       `json:"bounds,omitzero"` // of a Sort
-	Bad     BadRecords `json:"bad,omitzero"`
-	Skipped tally      `json:"skipped,omitzero"` // known once all splits are mapped
+// workspace is passed to every task of a MapReduce. It says where the job's files are and how keys
+// are partitioned.
+type workspace struct {
+	Store   string `json:"store"`
+	Dir     string `json:"dir"`
+	Buckets int    `json:"buckets"`
+	// Bounds holds the range boundaries of a Sort.
+	Bounds  storedValue  `json:"bounds,omitzero"`
+	Bad     BadRecords   `json:"bad,omitzero"`
+	Skipped recordCounts `json:"skipped,omitzero"` // known once all splits are mapped
 }
 
 // split is the input of a map task.
 type split struct {
-	Work   work `json:"work"`
-	N      int  `json:"n"`
-	Pieces kept `json:"pieces"`
+	Work   workspace   `json:"work"`
+	N      int         `json:"n"`
+	Pieces storedValue `json:"pieces"`
 	// Bytes is the size of the pieces, for progress bars.
 	Bytes int64 `json:"bytes,omitempty"`
-	// EmptyFiles are the job's, which the first split counts as read.
+	// EmptyFiles is the number of empty input files in the whole job. Only the first split has it,
+	// and counts them as read.
 	EmptyFiles int64 `json:"empty_files,omitempty"`
 }
 
 const (
-	splitMin   = 1 << 20
-	splitMax   = 32 << 20
-	bucketsMin = 64
-	splitsMax  = 256 // as long as the user has not chosen their size: so many files are merged at once
-	// partitionsMax is as many buckets as the first byte of a place can tell apart.
-	partitionsMax = 256
-	// pieceWeight is what one more file costs, in bytes, so that a million small files are not one split.
+	minSplitBytes = 1 << 20
+	maxSplitBytes = 32 << 20
+	minBuckets    = 64
+	// maxSplits is how many files are merged at once. It also limits the number of splits, unless
+	// the user has chosen their size.
+	maxSplits = 256
+	// maxPartitions is the number of buckets that fit in the first byte of a sortEntry's prefix.
+	maxPartitions = 256
+	// pieceWeight is the overhead of opening a file, expressed in bytes, so that a million small
+	// files do not form a single split.
 	pieceWeight = 4 << 10
 )
 
-// splitSize is how much of an input of total bytes one task reads. A combiner leaves one record per
-// key and split, so it gets splits of twice the size.
+// splitSize returns how many bytes one map task reads of an input of total bytes. asked is the
+// user's choice, or 0. A combiner leaves one record per key and split, so it gets splits of twice
+// the size.
 func splitSize(total, asked int64, combined bool) int64 {
 	if asked > 0 {
 		return asked
 	}
-	size := min(splitMax, total/32)
+	size := min(maxSplitBytes, total/32)
 	if combined {
 		size *= 2
 	}
-	return max(splitMin, size, total/splitsMax)
+	return max(minSplitBytes, size, total/maxSplits)
 }
 
-// cutter collects pieces into splits.
-type cutter struct {
+// splitter groups the pieces of the input into splits.
+type splitter struct {
 	size int64
-	// steady: where a split ends depends on what is near, so that a change of the input changes few splits.
-	steady   bool
+	// stable makes split boundaries depend only on the nearby pieces, as in content-defined
+	// chunking, so that a change to the input invalidates few cached splits.
+	stable   bool
 	combined bool // the job has a combiner
 	numbered bool // the job skips bad records, so many tasks may need line numbers
 	splits   [][]piece
@@ -69,31 +77,32 @@ type cutter struct {
 	empty    int64 // files that are in no split
 }
 
-func (c *cutter) add(p piece, weight int64) {
+func (c *splitter) add(p piece, weight int64) {
 	if c.room <= 0 {
 		c.splits = append(c.splits, nil)
-		if c.room = c.size; c.steady {
+		if c.room = c.size; c.stable {
 			c.room *= 2
 		}
 	}
 	last := len(c.splits) - 1
 	c.splits[last] = append(c.splits[last], p)
 	c.room -= weight
-	if c.steady && chance(&p) < float64(weight)/float64(c.size) { // one of as many as fill a split
+	// The probability is such that a split has c.size bytes on average.
+	if c.stable && pieceHash(&p) < float64(weight)/float64(c.size) {
 		c.end()
 	}
 }
 
-// chance is a number from 0 to 1 that belongs to a piece.
-func chance(p *piece) float64 {
+// pieceHash hashes the identity of a piece to a number in [0, 1).
+func pieceHash(p *piece) float64 {
 	return float64(crc32.Checksum(fmt.Append(nil, p.Path, p.Bucket), castagnoli)) / (1 << 32)
 }
 
-// end has the next piece begin a split.
-func (c *cutter) end() { c.room = 0 }
+// end makes the next piece start a new split.
+func (c *splitter) end() { c.room = 0 }
 
 // cut lists the inputs and cuts them into splits.
-func (c *cutter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piece, error) {
+func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piece, error) {
 	found := make([][]Entry, len(inputs))
 	var total int64
 	for i, in := range inputs {
@@ -113,15 +122,16 @@ func (c *cutter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piec
 			total += in.Table.Bytes
 		}
 	}
-	c.size = splitSize(total, asked, c.combined && !c.steady)
-	if c.steady {
-		c.size = 1 << (bits.Len64(uint64(c.size)) - 1) // the same until the input is twice as large
+	c.size = splitSize(total, asked, c.combined && !c.stable)
+	if c.stable {
+		// Round down to a power of two, so that the size changes only when the input doubles.
+		c.size = 1 << (bits.Len64(uint64(c.size)) - 1)
 	}
 	for i, in := range inputs {
 		var err error
 		switch {
 		case in.Format == "list":
-			c.addItems(in, splitsMax)
+			c.addItems(in, maxSplits)
 		case in.Table != nil:
 			c.addTable(in)
 		default:
@@ -135,7 +145,7 @@ func (c *cutter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piec
 	return c.splits, nil
 }
 
-func (c *cutter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) error {
+func (c *splitter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) error {
 	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size, Stamp: stamp, Options: in.Options}
 	switch {
 	case f.Size == 0 && in.Format != "files":
@@ -146,9 +156,11 @@ func (c *cutter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) e
 		return nil
 	}
 	n := (f.Size + c.size - 1) / c.size
-	size := (f.Size + n - 1) / n // equal ones
-	if c.steady {
-		size = c.size // what is appended to a file changes its last split
+	// Cut the file into ranges of equal size.
+	size := (f.Size + n - 1) / n
+	if c.stable {
+		// With a fixed size, appending to a file changes only its last split.
+		size = c.size
 	}
 	ranges, err := cutFile(ctx, whole, size, c.numbered)
 	c.end()
@@ -160,10 +172,11 @@ func (c *cutter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) e
 	return err
 }
 
-// addItems spreads the items of a list over up to n tasks: each may be the address of long work.
-func (c *cutter) addItems(in Input, n int) {
+// addItems spreads the items of a list over up to n splits regardless of their size, because a
+// small item may stand for a lot of work.
+func (c *splitter) addItems(in Input, n int) {
 	size := max(1, (len(in.Items.doc)+n-1)/n)
-	if c.steady {
+	if c.stable {
 		size = 1 << bits.Len(uint(size-1))
 	}
 	for rest := in.Items.doc; len(rest) > 0; {
@@ -174,7 +187,7 @@ func (c *cutter) addItems(in Input, n int) {
 	}
 }
 
-func (c *cutter) addTable(in Input) {
+func (c *splitter) addTable(in Input) {
 	for i := range in.Table.Parts {
 		part := &in.Table.Parts[i]
 		for bucket, size := range part.Sizes {
@@ -185,7 +198,8 @@ func (c *cutter) addTable(in Input) {
 	}
 }
 
-// plan is the first task: it says what all others do.
+// plan is the first task. It lists the input, divides it into splits and prepares the job's
+// directory.
 func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]split, error) {
 	if err := cmp.Or(p.keys.err, p.values.err, p.results.err); err != nil {
 		return nil, err
@@ -201,14 +215,15 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 	if in.Bad.Max < 0 || in.Bad.Share < 0 || in.Bad.Share > 1 {
 		return nil, sdk.Permanent(fmt.Errorf("invalid BadRecords %+v: Max must not be negative, and Share must be between 0 and 1", in.Bad))
 	}
-	c := cutter{steady: p.reuse != nil, combined: p.combine != nil, numbered: in.Bad != BadRecords{}}
+	c := splitter{stable: p.reuse != nil, combined: p.combine != nil, numbered: in.Bad != BadRecords{}}
 	pieces, err := c.cut(ctx, in.Inputs, in.SplitBytes)
 	if err != nil {
 		return nil, err
 	}
-	w := work{Store: address, Dir: dirOf(ctx), Buckets: bucketsMin, Bad: in.Bad}
-	if n := p.partitions; n > 0 { // as many in each
-		w.Buckets = (bucketsMin + n - 1) / n * n
+	w := workspace{Store: address, Dir: dirOf(ctx), Buckets: minBuckets, Bad: in.Bad}
+	// Give every partition the same number of buckets.
+	if n := p.partitions; n > 0 {
+		w.Buckets = (minBuckets + n - 1) / n * n
 	}
 	if p.stream != nil {
 		if w.Buckets, err = p.stream.partitions(ctx, in.Inputs); err != nil {
@@ -218,7 +233,7 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 			pieces = [][]piece{nil}
 		}
 	}
-	plan := keeper{name: w.temporary("plan-%x", sdk.Fence(ctx))}
+	plan := valueWriter{name: w.temporary("plan-%x", sdk.Fence(ctx))}
 	if p.reuse != nil {
 		if _, err := OpenShelf(ctx, store, p.name, *p.reuse); err != nil {
 			return nil, err
@@ -230,13 +245,13 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 			return nil, err
 		}
 		w.Buckets = len(bounds) + 1
-		if w.Bounds, err = plan.keep(bounds); err != nil {
+		if w.Bounds, err = plan.add(bounds); err != nil {
 			return nil, err
 		}
 	}
 	splits := make([]split, len(pieces))
 	for n := range pieces {
-		doc, err := plan.keep(pieces[n])
+		doc, err := plan.add(pieces[n])
 		if err != nil {
 			return nil, err
 		}
@@ -248,7 +263,7 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 	if err := w.hold(ctx, store); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)
 	}
-	if err := cmp.Or(plan.write(ctx, store), w.noteInputs(ctx, store, pieces)); err != nil {
+	if err := cmp.Or(plan.write(ctx, store), w.recordInputs(ctx, store, pieces)); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)
 	}
 	if err := write(ctx, store, w.temporary(marker), []byte(sdk.Info(ctx).Workflow+"\n"), true); err != nil {
@@ -258,21 +273,23 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 	return splits, nil
 }
 
-// marker is a file by which a worker sees that the store is the one of the plan.
+// marker is a file that the plan task writes. Other tasks look for it to verify that they reach the
+// same store.
 const marker = "job"
 
-// dirOf is a folder of the job's own, and of the MapReduce's in it: a workflow may have several.
+// dirOf returns the directory of the current MapReduce. It is a subdirectory of the job's, because
+// a workflow may contain several.
 func dirOf(ctx context.Context) string {
 	info := sdk.Info(ctx)
 	name := "only"
 	if i := strings.LastIndexByte(info.Step, '/'); i >= 0 {
 		name = fmt.Sprintf("%08x", crc32.Checksum([]byte(info.Step[:i]), castagnoli))
 	}
-	return jobsFolder + info.Job + "/" + name + "/"
+	return jobsDir + info.Job + "/" + name + "/"
 }
 
-// open opens the store, and finds out whether it is the right one.
-func (w work) open(ctx context.Context) (Store, error) {
+// open opens the store, and verifies that it is the one that the plan task used.
+func (w workspace) open(ctx context.Context) (Store, error) {
 	store, err := openStore(w.Store)
 	if err != nil {
 		return nil, err
@@ -281,20 +298,21 @@ func (w work) open(ctx context.Context) (Store, error) {
 		return nil, fmt.Errorf("worker %s does not find this job's data in the store %s: set %s, for all workers, to a folder or bucket that all of them reach: %w",
 			sdk.Info(ctx).Worker, cmp.Or(w.Store, "?"), AddressVariable, err)
 	}
-	if owner, _ := ownerOf(w.Dir); owner != sdk.Info(ctx).Job { // this is a fork, which goes on with the files of another job
+	// A forked job continues with the files of the original job, and must hold them.
+	if owner, _ := ownerOf(w.Dir); owner != sdk.Info(ctx).Job {
 		err = w.hold(ctx, store)
 	}
 	return store, err
 }
 
-// temporary names a file that goes with the end of the MapReduce.
-func (w work) temporary(format string, args ...any) string {
+// temporary returns the name of a file that is deleted when the MapReduce finishes.
+func (w workspace) temporary(format string, args ...any) string {
 	return w.Dir + "tmp/" + fmt.Sprintf(format, args...)
 }
 
-// division is how keys are spread over buckets.
-func (w work) division(ctx context.Context, store Store) (division, error) {
-	d := division{buckets: w.Buckets}
+// partitioner returns the job's assignment of keys to buckets.
+func (w workspace) partitioner(ctx context.Context, store Store) (partitioner, error) {
+	d := partitioner{buckets: w.Buckets}
 	if w.Bounds.File != "" || w.Bounds.Inline != nil {
 		if err := w.Bounds.read(ctx, store, &d.bounds); err != nil {
 			return d, err

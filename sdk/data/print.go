@@ -20,10 +20,11 @@ import (
 const (
 	schemaType = "schema:" // followed by the schema of a composite type
 	lineType   = "line"    // the value is a line of a streaming map-reduce
-	jsonType   = "json"    // a composite value as release 0.2 has stored it
+	// jsonType is a composite value that release 0.2 stored as JSON.
+	jsonType = "json"
 )
 
-// typeName names the encoding of a codec.
+// typeName returns the name of the codec's encoding, for Stored.KeyType or ValueType.
 func (c codec[T]) typeName() string {
 	switch t := reflect.TypeFor[T](); {
 	case c.schema != "":
@@ -63,7 +64,7 @@ func (t Stored) Print(ctx context.Context, w io.Writer, layout Layout, limit int
 		if n == limit {
 			break
 		}
-		if n++; err == nil && n%recordsPerLook == 0 {
+		if n++; err == nil && n%checkInterval == 0 {
 			err = context.Cause(ctx)
 		}
 		if err != nil {
@@ -82,8 +83,8 @@ func (t *Stored) printer(to *bufio.Writer, layout Layout) (row func(key, value [
 		return nil, schemas, fmt.Errorf("cannot print the layout %q: use AsLines, AsCSV or AsJSONLines", string(layout))
 	}
 	if t.ValueType != lineType {
-		keys, keyErr := printedAs(t.KeyType, "key")
-		values, valueErr := printedAs(t.ValueType, "value")
+		keys, keyErr := printerFor(t.KeyType, "key")
+		values, valueErr := printerFor(t.ValueType, "value")
 		if err := cmp.Or(keyErr, valueErr); err != nil {
 			return nil, schemas, err
 		}
@@ -103,7 +104,7 @@ func (t *Stored) printer(to *bufio.Writer, layout Layout) (row func(key, value [
 	}, schemas, nil
 }
 
-func rowPrinter(to *bufio.Writer, layout Layout, keys, values printed) func(key, value []byte) error {
+func rowPrinter(to *bufio.Writer, layout Layout, keys, values columnPrinter) func(key, value []byte) error {
 	if layout == AsJSONLines {
 		var doc []byte
 		return func(key, value []byte) (err error) {
@@ -133,39 +134,39 @@ func rowPrinter(to *bufio.Writer, layout Layout, keys, values printed) func(key,
 	}
 }
 
-// printed renders the keys or the values of a table.
-type printed struct {
+// columnPrinter renders either the keys or the values of a table.
+type columnPrinter struct {
 	schema  string
 	columns []string
 	cells   func(to []string, stored []byte) ([]string, error)
 	json    func(to, stored []byte) ([]byte, error)
 }
 
-var shortForms = map[string]func(column string) printed{
+var shortForms = map[string]func(column string) columnPrinter{
 	"string": shortForm[string], "int": shortForm[int64], "uint": shortForm[uint64], "float32": shortForm[float32], "float64": shortForm[float64],
 	"bytes": shortForm[[]byte], "[]string": shortForm[[]string], "[]int": shortForm[[]int],
 }
 
-// printedAs interprets a type's name. column is "key" or "value".
-func printedAs(name, column string) (printed, error) {
+// printerFor returns the printer for a Stored.KeyType or ValueType. column is "key" or "value".
+func printerFor(name, column string) (columnPrinter, error) {
 	if schema, ok := strings.CutPrefix(name, schemaType); ok {
 		t, err := wire.Parse(schema)
 		if err != nil {
-			return printed{}, err
+			return columnPrinter{}, err
 		}
 		p := wire.Printer{Type: t, Key: column == "key"}
-		return printed{schema, p.Columns(column), p.AppendCells, p.AppendJSON}, nil
+		return columnPrinter{schema, p.Columns(column), p.AppendCells, p.AppendJSON}, nil
 	}
 	switch {
 	case shortForms[name] != nil && (column == "value" || name != "bytes" && name[0] != '['):
 		return shortForms[name](column), nil
 	case name == "none" && column == "value":
-		return printed{
+		return columnPrinter{
 			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) },
 			json:  func(to, stored []byte) ([]byte, error) { return append(to, "{}"...), checkEmpty(stored) },
 		}, nil
 	case name == jsonType && column == "value":
-		return printed{
+		return columnPrinter{
 			columns: []string{column},
 			cells: func(to []string, doc []byte) ([]string, error) {
 				text, err := wire.Cell(doc)
@@ -174,7 +175,7 @@ func printedAs(name, column string) (printed, error) {
 			json: func(to, doc []byte) ([]byte, error) { return append(to, doc...), checkJSON(doc) },
 		}, nil
 	}
-	return printed{}, fmt.Errorf("unknown %s type %.40q", column, name)
+	return columnPrinter{}, fmt.Errorf("unknown %s type %.40q", column, name)
 }
 
 func checkEmpty(stored []byte) error {
@@ -191,14 +192,14 @@ func checkJSON(doc []byte) error {
 	return nil
 }
 
-func shortForm[T any](column string) printed {
+func shortForm[T any](column string) columnPrinter {
 	c, v := valueCodec[T](), new(T)
 	if column == "key" {
 		c = keyCodec[T]()
 	}
 	current := reflect.ValueOf(v).Elem()
 	text := textOf(current.Type())
-	return printed{
+	return columnPrinter{
 		columns: []string{column},
 		cells: func(to []string, stored []byte) ([]string, error) {
 			if err := c.read(stored, v); err != nil {

@@ -16,20 +16,22 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Writing a table replaces the partition files in a directory. If the job has read files with such
-// names, the plan notes their directories beside the table, so that no output replaces an input.
-
-// inputsFile holds those notes: a directory and an extension each, as in /srv/orders/.csv.
+// inputsFile protects a job's input from being overwritten by its output. Writing a table replaces
+// the part-NNNNN files in a directory, so the plan task lists in this file the directory and
+// extension of every input with such a name, as in /srv/orders/.csv.
 const inputsFile = "inputs"
 
 var partName = regexp.MustCompile(`^part-\d{5}\.[^.]+$`)
 
-func (w work) noteInputs(ctx context.Context, store Store, splits [][]piece) error {
-	var notes [][]byte // not strings, which JSON changes unless they are UTF-8
+// recordInputs writes inputsFile if any input, or the target of an input that is a link, is named
+// like an output file.
+func (w workspace) recordInputs(ctx context.Context, store Store, splits [][]piece) error {
+	// Use byte slices, because JSON alters strings that are not valid UTF-8.
+	var notes [][]byte
 	seen, links := map[string]bool{}, 0
 	for _, p := range slices.Concat(splits...) {
 		names := []string{p.Path}
-		if p.Stamp != nil && p.Stamp.Sample != 0 && p.From == 0 && links < sampledMax {
+		if p.Stamp != nil && p.Stamp.Sample != 0 && p.From == 0 && links < maxSampledFiles {
 			links++
 			if _, err := os.Readlink(p.Path); err == nil {
 				target, _ := filepath.EvalSymlinks(p.Path)

@@ -14,24 +14,27 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// piece is what a map task reads of one file or list.
+// piece is the part of one file, list or table that a map task reads.
 type piece struct {
-	Format  string            `json:"format"`
-	Options *ReadOptions      `json:"options,omitempty"`
-	Side    int               `json:"side,omitempty"`
-	Path    string            `json:"path,omitempty"`
-	Raw     []byte            `json:"raw,omitempty"` // Path, where JSON cannot carry it
-	Stamp   *stamp            `json:"stamp,omitempty"`
-	From    int64             `json:"from,omitempty"`
-	Size    int64             `json:"size,omitempty"`
-	Line    int64             `json:"line,omitempty"` // at From, if the plan has counted
-	Items   []json.RawMessage `json:"items,omitempty"`
-	Part    *Part             `json:"part,omitempty"`   // of a table
-	Bucket  int               `json:"bucket,omitempty"` // there
+	Format  string       `json:"format"`
+	Options *ReadOptions `json:"options,omitempty"`
+	Side    int          `json:"side,omitempty"`
+	Path    string       `json:"path,omitempty"`
+	// Raw holds Path if it is not valid UTF-8.
+	Raw   []byte `json:"raw,omitempty"`
+	Stamp *stamp `json:"stamp,omitempty"`
+	From  int64  `json:"from,omitempty"`
+	Size  int64  `json:"size,omitempty"`
+	// Line is the line number at From, if the plan task has counted lines.
+	Line  int64             `json:"line,omitempty"`
+	Items []json.RawMessage `json:"items,omitempty"`
+	// Part and Bucket select the rows of a table.
+	Part   *Part `json:"part,omitempty"`
+	Bucket int   `json:"bucket,omitempty"`
 }
 
-// withOptions ends the format of an input that has options. A worker of release 0.2 then rejects
-// the input, and does not read it without them.
+// withOptions is appended to the format name of an input that has ReadOptions. It makes a worker of
+// release 0.2 reject the input instead of ignoring the options.
 const withOptions = "+options"
 
 func baseFormat(name string) string { return strings.TrimSuffix(name, withOptions) }
@@ -101,7 +104,8 @@ func (r *reader) openFile(ctx context.Context) (err error) {
 	return nil
 }
 
-// finish closes the reader. A changed file or a failed read replaces err, which it has caused.
+// finish closes the reader and returns the error to report. A changed file or a failed read takes
+// precedence over err, which is only its consequence.
 func (r *reader) finish(err error) error {
 	closed := r.Close()
 	if r.input == nil {
@@ -111,7 +115,8 @@ func (r *reader) finish(err error) error {
 	return cmp.Or(verified, err, closed, r.input.close())
 }
 
-// broken describes an error of Next, or an error of Read.
+// broken adds the record's location to an error from Next or Read, and makes it permanent unless it
+// came from reading a table's file.
 func (r *reader) broken(err error) error {
 	if r.piece.Part != nil && !errors.Is(err, errDecode) {
 		return err // the store may recover
@@ -123,14 +128,15 @@ func (r *reader) broken(err error) error {
 	if bad, ok := err.(*format.BadRecord); ok && bad.Column != "" {
 		separator = ", "
 	}
-	return sdk.Permanent(fmt.Errorf("%s%s%w", r.place(math.MaxInt64), separator, err))
+	return sdk.Permanent(fmt.Errorf("%s%s%w", r.location(math.MaxInt64), separator, err))
 }
 
-// place says where the current record is. It reads at most budget bytes to count lines.
-func (r *reader) place(budget int64) string {
+// location describes where the current record is. It reads at most budget bytes to count lines.
+func (r *reader) location(budget int64) string {
 	p := r.piece
 	if r.text != nil {
-		if line, _ := r.text.Line(budget); line > 0 { // verify reports a failure to read
+		// A read error can be ignored here, because verify reports it.
+		if line, _ := r.text.Line(budget); line > 0 {
 			return fmt.Sprintf("%s, line %d", p.Path, line)
 		}
 		return fmt.Sprintf("%s, the line at byte %d", p.Path, r.text.Offset())
@@ -149,18 +155,19 @@ func (r *reader) place(budget int64) string {
 	return fmt.Sprintf("%s, row %d of its part", p.Path, r.n)
 }
 
-// progress is how many bytes of the piece were read, as far as that is known.
+// progress returns how many bytes of the piece have been read, or 0 if that is unknown.
 func (r *reader) progress() int64 {
 	if r.text == nil {
 		return 0
 	}
-	if r.text.Whole() { // its offsets are those of the decompressed text
+	// The offsets of such a file refer to the decoded text, so use the position in the file itself.
+	if r.text.Whole() {
 		return min(r.piece.Size, r.input.reached.Load())
 	}
 	return min(r.piece.Size, r.text.Offset()-r.piece.From)
 }
 
-// items are records that need no reading.
+// items implements Rows for records that are already in memory.
 type items struct {
 	count int
 	get   func(i int, v any) error

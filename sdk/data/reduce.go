@@ -14,26 +14,29 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 )
 
-// reduced is what a reduce task has made.
-type reduced struct {
-	Work   work          `json:"work"`
-	Part   Part          `json:"part"`
-	N      int           `json:"n,omitempty"`     // as in the share
-	Mapped Counters      `json:"mapped,omitzero"` // as in the share
+// reduceOutput is the result of a reduce task.
+type reduceOutput struct {
+	Work workspace `json:"work"`
+	Part Part      `json:"part"`
+	// N and Mapped are copied from the reduceInput.
+	N      int           `json:"n,omitempty"`
+	Mapped Counters      `json:"mapped,omitzero"`
 	Stats  *mrstats.Task `json:"stats,omitempty"`
 }
 
-// lossesMax is how often one run is made again for one reduce task.
-const lossesMax = 3
+// maxRemaps is how many times one reduce task recomputes the same lost run.
+const maxRemaps = 3
 
-func (p *program[In, K, V, Out]) reduceShare(ctx context.Context, s share) (reduced, error) {
+// reducePartition is the reduce task. If the file of a run is lost or damaged, it maps that split
+// again and starts over.
+func (p *program[In, K, V, Out]) reducePartition(ctx context.Context, s reduceInput) (reduceOutput, error) {
 	store, err := s.Work.open(ctx)
 	if err != nil {
-		return reduced{}, err
+		return reduceOutput{}, err
 	}
 	var runs []run
 	if err := s.Runs.read(ctx, store, &runs); err != nil {
-		return reduced{}, err
+		return reduceOutput{}, err
 	}
 	losses := map[int]int{}
 	for {
@@ -42,21 +45,22 @@ func (p *program[In, K, V, Out]) reduceShare(ctx context.Context, s share) (redu
 		if !errors.As(err, &bad) || ctx.Err() != nil {
 			return made, err
 		}
-		if losses[bad.number]++; losses[bad.number] > lossesMax {
-			return reduced{}, fmt.Errorf("the store does not keep what is written: %w", err)
+		if losses[bad.number]++; losses[bad.number] > maxRemaps {
+			return reduceOutput{}, fmt.Errorf("the store does not keep what is written: %w", err)
 		}
 		sdk.Log(ctx).Warn("a file of the store is lost or damaged: its split is mapped again", "split", runs[bad.number].Split.N, "error", err.Error())
-		if err := forget(ctx, store, runs[bad.number].Part.Name); err != nil {
-			return reduced{}, err
+		if err := invalidate(ctx, store, runs[bad.number].Part.Name); err != nil {
+			return reduceOutput{}, err
 		}
-		if runs[bad.number].Part, err = p.again(ctx, store, &runs[bad.number], losses[bad.number]); err != nil {
-			return reduced{}, err
+		if runs[bad.number].Part, err = p.remap(ctx, store, &runs[bad.number], losses[bad.number]); err != nil {
+			return reduceOutput{}, err
 		}
 	}
 }
 
-// again makes a run again, or takes what another reduce task has made for the same reason.
-func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *run, loss int) (Part, error) {
+// remap recomputes a lost run, or returns the replacement that another reduce task has already
+// written.
+func (p *program[In, K, V, Out]) remap(ctx context.Context, store Store, lost *run, loss int) (Part, error) {
 	s := lost.Split
 	note := s.Work.temporary("again-%d", s.N)
 	var part Part
@@ -72,7 +76,8 @@ func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *r
 	if err != nil {
 		return Part{}, err
 	}
-	if part = made.Part; !slices.Equal(made.records(), lost.records()) { // others may have read the first
+	// Other reduce tasks may have read the lost run, so the replacement must match it.
+	if part = made.Part; !slices.Equal(made.records(), lost.records()) {
 		return Part{}, sdk.Permanent(fmt.Errorf("split %d has other keys than before: the mapper must give the same for the same record; submit the job again", s.N))
 	}
 	doc, err := json.Marshal(part)
@@ -83,7 +88,7 @@ func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *r
 }
 
 // reduceRuns writes one partition of the result.
-func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s share, runs []run) (reduced, error) {
+func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s reduceInput, runs []run) (reduceOutput, error) {
 	ctx, meter := newMeter(ctx)
 	adapt := adapterOf(p.keys, p.values)
 	if p.stream != nil {
@@ -92,12 +97,12 @@ func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s 
 	m, done, err := openRuns(ctx, store, s, runs, adapt)
 	defer done()
 	if err != nil {
-		return reduced{}, err
+		return reduceOutput{}, err
 	}
 	name := fmt.Sprintf("%spart-%03d-%x", s.Work.Dir, s.From, sdk.Fence(ctx))
 	to, err := store.Create(ctx, name)
 	if err != nil {
-		return reduced{}, fmt.Errorf("write to the store: %w", err)
+		return reduceOutput{}, fmt.Errorf("write to the store: %w", err)
 	}
 	defer to.Abort()
 	w := newFileWriter(to, name)
@@ -117,19 +122,19 @@ func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s 
 		})
 	}
 	if err != nil {
-		return reduced{}, err
+		return reduceOutput{}, err
 	}
 	counters.RecordsWritten = sum(w.file.Rows)
 	counters.FilesWritten = min(counters.RecordsWritten, 1)
 	stats, err := meter.stats(ctx, counters)
 	if err != nil {
-		return reduced{}, err
+		return reduceOutput{}, err
 	}
-	return reduced{s.Work, w.file, s.N, s.Mapped, stats}, to.Commit(true)
+	return reduceOutput{s.Work, w.file, s.N, s.Mapped, stats}, to.Commit(true)
 }
 
-func (p *program[In, K, V, Out]) reduceBuckets(ctx context.Context, s share, m *merger, w *fileWriter) (err error) {
-	g := group[K, V]{ctx: ctx, from: m, keys: p.keys, values: sharing(p.values)}
+func (p *program[In, K, V, Out]) reduceBuckets(ctx context.Context, s reduceInput, m *merger, w *fileWriter) (err error) {
+	g := group[K, V]{ctx: ctx, from: m, keys: p.keys, values: withArena(p.values)}
 	values := g.all
 	var encoded []byte
 	var out Out
@@ -146,7 +151,8 @@ func (p *program[In, K, V, Out]) reduceBuckets(ctx context.Context, s share, m *
 				return err
 			}
 			out, err = p.reduce(ctx, key, values)
-			if g.end(); g.err != nil { // what was made of a part of the values is worth nothing
+			// A result computed from only some of the values is invalid.
+			if g.end(); g.err != nil {
 				return g.err
 			}
 			if err != nil {
@@ -170,7 +176,7 @@ func (p *program[In, K, V, Out]) reduceBuckets(ctx context.Context, s share, m *
 	return nil
 }
 
-// group is one key with its values.
+// group iterates over the values of one key for a reducer.
 type group[K, V any] struct {
 	ctx    context.Context
 	from   *merger
@@ -182,7 +188,9 @@ type group[K, V any] struct {
 	n      int
 	used   bool // the reducer has begun to iterate
 	err    error
-	read   struct { // here, for a pointer to a variable would cost an allocation
+	// read holds the decoded key and value. Taking the address of local variables instead would
+	// allocate.
+	read struct {
 		key   K
 		value V
 	}
@@ -195,15 +203,15 @@ func (g *group[K, V]) begin() (K, error) {
 	return g.read.key, err
 }
 
-// next drops a record.
+// next advances to the group's next record.
 func (g *group[K, V]) next() {
 	g.at, g.err = g.from.nextOf(g.prefix, g.key)
-	if g.n++; g.n%recordsPerLook == 0 && g.err == nil {
+	if g.n++; g.n%checkInterval == 0 && g.err == nil {
 		g.err = context.Cause(g.ctx)
 	}
 }
 
-// all yields the values, once. It breaks off at an error.
+// all yields the group's values. It may be called once, and stops early if it sets g.err.
 func (g *group[K, V]) all(yield func(V) bool) {
 	if g.used && g.err == nil {
 		g.err = sdk.Permanent(fmt.Errorf("key %.100q: the reducer iterates over its values twice: keep them with slices.Collect", fmt.Sprint(g.read.key)))
@@ -219,15 +227,16 @@ func (g *group[K, V]) all(yield func(V) bool) {
 	}
 }
 
-// end passes over what the reducer has not asked for.
+// end skips the values that the reducer has not consumed.
 func (g *group[K, V]) end() {
 	for g.at != nil && g.err == nil {
 		g.next()
 	}
 }
 
-// openRuns opens the share's buckets of all runs. done closes them.
-func openRuns(ctx context.Context, store Store, s share, runs []run, adapt adapter) (m *merger, done func(), err error) {
+// openRuns returns a merger over the partition's buckets in all runs. The caller must call done,
+// even after an error.
+func openRuns(ctx context.Context, store Store, s reduceInput, runs []run, adapt adapter) (m *merger, done func(), err error) {
 	var spills []*spill
 	m = newMerger(nil)
 	done = func() {
@@ -236,14 +245,14 @@ func openRuns(ctx context.Context, store Store, s share, runs []run, adapt adapt
 			s.remove()
 		}
 	}
-	if len(runs) <= splitsMax {
-		m, err = openSome(ctx, store, s, runs, 0)
+	if len(runs) <= maxSplits {
+		m, err = openGroup(ctx, store, s, runs, 0)
 		return m.adapt(adapt), done, err
 	}
-	// More than can be open at once: merged in groups first.
+	// There are too many files to open at once, so first merge them in groups into spill files.
 	var cursors []*cursor
-	for from := 0; from < len(runs); from += splitsMax {
-		part, err := openSome(ctx, store, s, runs[from:min(from+splitsMax, len(runs))], from)
+	for from := 0; from < len(runs); from += maxSplits {
+		part, err := openGroup(ctx, store, s, runs[from:min(from+maxSplits, len(runs))], from)
 		part.adapt(adapt)
 		var spilled *spill
 		if err == nil {
@@ -278,7 +287,8 @@ func openRuns(ctx context.Context, store Store, s share, runs []run, adapt adapt
 	return m, done, nil
 }
 
-func openSome(ctx context.Context, store Store, s share, runs []run, first int) (*merger, error) {
+// openGroup opens the partition's buckets in the given runs, which it numbers starting at first.
+func openGroup(ctx context.Context, store Store, s reduceInput, runs []run, first int) (*merger, error) {
 	var cursors []*cursor
 	for i := range runs {
 		part := &runs[i].Part
@@ -296,7 +306,7 @@ func openSome(ctx context.Context, store Store, s share, runs []run, first int) 
 	return newMerger(cursors), nil
 }
 
-// span is where some buckets are in a file.
+// span returns the offset and total size of the buckets [from, to) of a file.
 func span(p *Part, from, to int) (at, size int64) {
 	for _, n := range p.Sizes[:from] {
 		at += n

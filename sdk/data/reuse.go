@@ -16,43 +16,46 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// reuseSplit takes the run that an earlier job has made of the same input, or makes it, and keeps it for later jobs.
+// reuseSplit returns the cached run of a split with the same content, or else maps the split and
+// caches the run.
 func (p *program[In, K, V, Out]) reuseSplit(ctx context.Context, store Store, s split) (run, error) {
 	_, meter := newMeter(ctx)
 	pieces, err := s.pieces(ctx, store)
 	if err != nil {
 		return run{}, err
 	}
-	key, err := p.contentOf(ctx, store, s, pieces)
+	key, err := p.cacheKey(ctx, store, s, pieces)
 	if err != nil {
 		return run{}, err
 	}
 	shelf := newShelf(store, p.name, *p.reuse)
-	var kept keptRun
+	var kept cachedRun
 	if found, err := shelf.Get(ctx, key, &kept); err != nil {
 		return run{}, err
-	} else if found { // it counts as if it were mapped, so that the totals do not depend on the cache
+	} else if found {
+		// Count the cached records as if they had been mapped, so that the job's totals do not
+		// depend on the cache.
 		stats, err := meter.splitStats(ctx, s, pieces, Counters{RecordsRead: kept.Records, RecordsEmitted: kept.Emitted, User: kept.User})
-		return run{Split: s, Part: kept.Part, Reused: true, Tally: tally{Records: kept.Records}, Stats: stats}, err
+		return run{Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
-	// A later job has to report the bad records again, and may allow fewer.
+	// Do not cache a run with bad records: a later job must report them again, and may allow fewer.
 	if err == nil && r.Tally.Skipped == 0 && unchanged(ctx, pieces) {
-		err = shelf.Put(ctx, key, keptRun{r.Part, r.Tally.Records, r.Stats.Counters.RecordsEmitted, r.Stats.Counters.User})
+		err = shelf.Put(ctx, key, cachedRun{r.Part, r.Tally.Records, r.Stats.Counters.RecordsEmitted, r.Stats.Counters.User})
 	}
 	return r, err
 }
 
-// keptRun is a run in the cache.
-type keptRun struct {
+// cachedRun describes a run in the cache.
+type cachedRun struct {
 	Part    Part             `json:"part"`
 	Records int64            `json:"records"`
 	Emitted int64            `json:"emitted,omitempty"`
 	User    map[string]int64 `json:"counters,omitempty"`
 }
 
-// readersVersion is part of every cache key. It changes when the same input yields other records,
-// so that results with misreadings are recomputed.
+// readersVersion is part of every cache key. Change it when the readers produce different records
+// from the same input, so that cached results are recomputed.
 const readersVersion = "readers 2"
 
 // unchanged reports whether the files that a mapper has opened by itself are those that were
@@ -69,9 +72,9 @@ func unchanged(ctx context.Context, pieces []piece) bool {
 	return true
 }
 
-// contentOf says all that a run depends on, but for the code's version.
-func (p *program[In, K, V, Out]) contentOf(ctx context.Context, store Store, s split, pieces []piece) (string, error) {
-	d, err := s.Work.division(ctx, store)
+// cacheKey hashes everything that a split's run depends on, except for the version of the code.
+func (p *program[In, K, V, Out]) cacheKey(ctx context.Context, store Store, s split, pieces []piece) (string, error) {
+	d, err := s.Work.partitioner(ctx, store)
 	if err != nil {
 		return "", err
 	}
@@ -92,7 +95,7 @@ func (p *program[In, K, V, Out]) contentOf(ctx context.Context, store Store, s s
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// hash adds what a mapper sees of a piece.
+// hash writes everything that a mapper can observe of the piece to the hash.
 func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
 	fmt.Fprintf(to, "\n%s %d %#v ", p.Format, p.Side, p.Options.internal())
 	switch {
@@ -116,10 +119,12 @@ func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
 		return err
 	}
 	switch {
-	case r.text != nil && r.text.Whole(): // cheaper than decompressing it
+	// Hashing the file's bytes is cheaper than decompressing it.
+	case r.text != nil && r.text.Whole():
 		fmt.Fprint(to, p.From, " ")
 		err = hashBytes(r.input, to)
-	case r.text == nil && p.Part == nil: // only the format knows where its parts end
+	// Only a custom format knows where its row groups end, so hash the file's stamp.
+	case r.text == nil && p.Part == nil:
 		fmt.Fprint(to, p.From, p.Size, *r.input.stamp)
 	default:
 		err = hashRecords(r, to)
@@ -134,8 +139,8 @@ func hashBytes(in *input, to *bufio.Writer) error {
 	return err
 }
 
-// hashRecords takes records and not bytes, because the last line may end after the piece, and the
-// bytes of a table depend on the names of its files.
+// hashRecords hashes a piece's records. Its bytes would not do, because the last line may end after
+// the piece, and the bytes of a table depend on the names of its files.
 func hashRecords(r *reader, to *bufio.Writer) error {
 	if csv, ok := r.Rows.(*text.CSV); ok {
 		_, _ = to.WriteString(csv.Dialect())
@@ -153,13 +158,14 @@ func hashRecords(r *reader, to *bufio.Writer) error {
 		if r.text != nil {
 			add(r.text.Raw())
 		} else {
-			add(r.Rows.(*rows).row.record)
+			add(r.Rows.(*tableRows).row.record)
 		}
 	}
 }
 
-// boundsOf takes the bounds of an earlier Sort of the same inputs, for with others no run of it fits. They are chosen anew when the
-// input has become twice as large.
+// boundsOf returns the range boundaries of a Sort. With Reuse it takes those of an earlier job on
+// the same inputs, because cached runs are valid only for the same boundaries. It samples again
+// when the input size passes a power of two.
 func (p *program[In, K, V, Out]) boundsOf(ctx context.Context, store Store, in []Input, pieces [][]piece, buckets int) (bounds [][]byte, err error) {
 	if p.reuse == nil {
 		return p.sample(ctx, pieces, buckets)

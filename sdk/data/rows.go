@@ -6,14 +6,14 @@ import (
 	"fmt"
 )
 
-// rows reads the rows of a table for another MapReduce.
-type rows struct {
+// tableRows reads one bucket of a table as the input of another MapReduce.
+type tableRows struct {
 	from *merger
 	row  *cursor
 	set  func(v any, key, value []byte) error
 }
 
-func openRows(ctx context.Context, p *piece) (*rows, error) {
+func openRows(ctx context.Context, p *piece) (*tableRows, error) {
 	store, err := openStore(p.Path)
 	if err != nil {
 		return nil, err
@@ -22,10 +22,10 @@ func openRows(ctx context.Context, p *piece) (*rows, error) {
 	if err != nil {
 		return nil, cannotRead(ctx, err)
 	}
-	return &rows{from: newMerger([]*cursor{c})}, nil
+	return &tableRows{from: newMerger([]*cursor{c})}, nil
 }
 
-func (r *rows) Next() (bool, error) {
+func (r *tableRows) Next() (bool, error) {
 	var err error
 	if r.row == nil {
 		err = r.from.nextBucket()
@@ -36,7 +36,7 @@ func (r *rows) Next() (bool, error) {
 	return err == nil && r.row != nil, err
 }
 
-func (r *rows) Read(v any) error {
+func (r *tableRows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
 			reader() (func(v any, key, value []byte) error, adapter)
@@ -60,7 +60,7 @@ func (r *rows) Read(v any) error {
 	return nil
 }
 
-// errDecode marks a row that does not fit its Go type, which no retry changes.
+// errDecode marks a row that does not fit its Go type. Retrying cannot help.
 var errDecode = errors.New("cannot decode the rows of the table")
 
 func (r *Row[K, V]) reader() (func(v any, key, value []byte) error, adapter) {
@@ -74,4 +74,4 @@ func (r *Row[K, V]) reader() (func(v any, key, value []byte) error, adapter) {
 	}, adapterOf(keys, values)
 }
 
-func (r *rows) Close() error { return r.from.close() }
+func (r *tableRows) Close() error { return r.from.close() }

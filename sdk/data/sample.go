@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// A Sort looks at records of so many places first, so many bytes at each, to spread the keys evenly.
+// A Sort chooses its range boundaries from a sample. It reads at samplePlaces evenly spaced offsets
+// of the input, and at most sampleBytes and sampleRecords at each.
 const (
 	samplePlaces  = 256
 	sampleBytes   = 2 << 10
@@ -43,7 +44,8 @@ func (p *program[In, K, V, Out]) sample(ctx context.Context, splits [][]piece, n
 				if err := m.piece(ctx, &some); err != nil {
 					return nil, err
 				}
-				if !anywhere { // its beginning was all there is to see
+				// Only the start of this piece can be sampled, so skip its other offsets.
+				if !anywhere {
 					next += (at + size - next) / step * step
 				}
 			}

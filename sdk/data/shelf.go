@@ -34,7 +34,8 @@ type Reuse struct {
 const (
 	shelfAge   = 30 * 24 * time.Hour
 	shelfBytes = 10 << 30
-	// inUse is for how long after it was taken nothing of a shelf goes: a job may still read it.
+	// inUse is how long a result is safe from eviction after its last use, because a job may still
+	// be reading it.
 	inUse = time.Hour
 )
 
@@ -48,8 +49,9 @@ type Shelf struct {
 }
 
 const (
-	shelves  = "reuse/"
-	settings = "settings" // of a shelf, for whoever sweeps it
+	cacheDir = "reuse/"
+	// settingsFile holds a cache's Reuse limits, so that any process can evict from it.
+	settingsFile = "settings"
 )
 
 // OpenShelf opens a cache, and evicts expired and excess results from all caches in the store.
@@ -57,7 +59,7 @@ func OpenShelf(ctx context.Context, store Store, name string, reuse Reuse) (*She
 	s := newShelf(store, name, reuse)
 	doc, err := json.Marshal(s.reuse)
 	if err == nil {
-		err = write(ctx, store, s.dir+settings, doc, false)
+		err = write(ctx, store, s.dir+settingsFile, doc, false)
 	}
 	if err == nil {
 		err = sweepShelves(ctx, store, time.Now())
@@ -70,17 +72,18 @@ func OpenShelf(ctx context.Context, store Store, name string, reuse Reuse) (*She
 
 func newShelf(store Store, name string, reuse Reuse) *Shelf {
 	if reuse.Version == "" {
-		reuse.Version = ownProgram()
+		reuse.Version = executableHash()
 	}
 	reuse.Age, reuse.Bytes = cmp.Or(reuse.Age, shelfAge), cmp.Or(reuse.Bytes, shelfBytes)
-	return &Shelf{store, shelves + strings.ReplaceAll(name, "/", "_") + "/", reuse}
+	return &Shelf{store, cacheDir + strings.ReplaceAll(name, "/", "_") + "/", reuse}
 }
 
-// ownProgram is a hash of the program that runs.
-var ownProgram = sync.OnceValue(func() string {
+// executableHash returns a hash of the running executable. If it cannot be read, the result is a
+// unique value, which matches no cached result.
+var executableHash = sync.OnceValue(func() string {
 	path, err := os.Executable()
 	if err != nil {
-		return sdk.NewJobID() // like nothing before
+		return sdk.NewJobID()
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -94,18 +97,21 @@ var ownProgram = sync.OnceValue(func() string {
 	return hex.EncodeToString(sum.Sum(nil))
 })
 
-// place is the file of a key's note. Files of the key have its name, a dash and more.
-func (s *Shelf) place(key string) string {
+// notePath returns the name of the file that holds a key's note. The names of the result's other
+// files consist of this name, a dash and a suffix.
+func (s *Shelf) notePath(key string) string {
 	sum := sha256.Sum256([]byte(s.reuse.Version + "\x00" + key))
 	return s.dir + hex.EncodeToString(sum[:16])
 }
 
 // File returns the name of a file in the store that may accompany a result. Write it before calling
 // Put. It is evicted with the result.
-func (s *Shelf) File(key string) string { return s.place(key) + "-" + strings.ToLower(sdk.NewJobID()) }
+func (s *Shelf) File(key string) string {
+	return s.notePath(key) + "-" + strings.ToLower(sdk.NewJobID())
+}
 
-// noted is a note as it is stored.
-type noted struct {
+// storedNote is the content of a note's file. Taken is the time of the last recorded use.
+type storedNote struct {
 	Taken time.Time       `json:"taken"`
 	Note  json.RawMessage `json:"note"`
 }
@@ -116,11 +122,11 @@ func (s *Shelf) Put(ctx context.Context, key string, note any) error {
 	if err != nil {
 		return err
 	}
-	return s.put(ctx, s.place(key), doc)
+	return s.put(ctx, s.notePath(key), doc)
 }
 
 func (s *Shelf) put(ctx context.Context, place string, note []byte) error {
-	doc, err := json.Marshal(noted{time.Now(), note})
+	doc, err := json.Marshal(storedNote{time.Now(), note})
 	if err != nil {
 		return err
 	}
@@ -129,7 +135,7 @@ func (s *Shelf) put(ctx context.Context, place string, note []byte) error {
 
 // Get decodes a result's note into the pointer note. It returns false on a cache miss.
 func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
-	place := s.place(key)
+	place := s.notePath(key)
 	file, err := s.store.Read(ctx, place, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -142,9 +148,10 @@ func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	var n noted
+	var n storedNote
 	if json.Unmarshal(doc, &n) != nil || json.Unmarshal(n.Note, note) != nil {
-		return false, nil // torn by a power cut
+		// Treat a note that was torn by a power failure as a miss.
+		return false, nil
 	}
 	if time.Since(n.Taken) > inUse/4 {
 		return true, s.put(ctx, place, n.Note)
@@ -152,27 +159,29 @@ func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 	return true, nil
 }
 
-// forget removes the note that a file of a shelf belongs to, because the file is damaged. Other files are none of its business.
-func forget(ctx context.Context, store Store, file string) error {
-	end := strings.LastIndexByte(file, '-') // the shelf's name may have dashes too
-	if end < 0 || !strings.HasPrefix(file, shelves) {
+// invalidate deletes the note of the cached result that a damaged file belongs to. It does nothing
+// if the file is not in a cache.
+func invalidate(ctx context.Context, store Store, file string) error {
+	// Find the last dash, because the cache's name may contain dashes too.
+	end := strings.LastIndexByte(file, '-')
+	if end < 0 || !strings.HasPrefix(file, cacheDir) {
 		return nil
 	}
 	return store.Remove(ctx, file[:end])
 }
 
-// shelved is a result on a shelf.
-type shelved struct {
+// cacheEntry describes the files of one cached result.
+type cacheEntry struct {
 	files []string
 	bytes int64
 	taken time.Time
 }
 
-// sweepShelves removes what the settings of each shelf do not let stay.
+// sweepShelves evicts expired and excess results from every cache in the store.
 func sweepShelves(ctx context.Context, store Store, now time.Time) error {
 	var dir string
-	results := map[string]*shelved{}
-	for e, err := range store.List(ctx, shelves) {
+	results := map[string]*cacheEntry{}
+	for e, err := range store.List(ctx, cacheDir) {
 		if err != nil {
 			return err
 		}
@@ -184,13 +193,13 @@ func sweepShelves(ctx context.Context, store Store, now time.Time) error {
 			dir = e.Name[:at]
 			clear(results)
 		}
-		if e.Name[at:] == settings {
+		if e.Name[at:] == settingsFile {
 			continue
 		}
 		key, _, _ := strings.Cut(e.Name[at:], "-")
 		r := results[key]
 		if r == nil {
-			r = new(shelved)
+			r = new(cacheEntry)
 			results[key] = r
 		}
 		r.files = append(r.files, e.Name)
@@ -202,23 +211,24 @@ func sweepShelves(ctx context.Context, store Store, now time.Time) error {
 	return sweepShelf(ctx, store, dir, results, now)
 }
 
-func sweepShelf(ctx context.Context, store Store, dir string, results map[string]*shelved, now time.Time) error {
+func sweepShelf(ctx context.Context, store Store, dir string, results map[string]*cacheEntry, now time.Time) error {
 	if len(results) == 0 {
 		return nil
 	}
 	stay := Reuse{Age: shelfAge, Bytes: shelfBytes}
-	if file, err := store.Read(ctx, dir+settings, 0, -1); err == nil {
+	if file, err := store.Read(ctx, dir+settingsFile, 0, -1); err == nil {
 		var set Reuse
-		if json.NewDecoder(file).Decode(&set) == nil { // else a power cut has torn it
+		// Keep the defaults if a power failure has torn the file.
+		if json.NewDecoder(file).Decode(&set) == nil {
 			stay = set
 		}
 		_ = file.Close()
 	}
-	var all []*shelved
+	var all []*cacheEntry
 	for _, r := range results {
 		all = append(all, r)
 	}
-	slices.SortFunc(all, func(a, b *shelved) int { return b.taken.Compare(a.taken) })
+	slices.SortFunc(all, func(a, b *cacheEntry) int { return b.taken.Compare(a.taken) })
 	var total int64
 	for _, r := range all {
 		total += r.bytes
@@ -226,7 +236,8 @@ func sweepShelf(ctx context.Context, store Store, dir string, results map[string
 		if unused < inUse || unused < stay.Age && total <= stay.Bytes {
 			continue
 		}
-		for _, name := range r.files { // the note is the first: nobody takes what is being removed
+		// The note sorts first, so no job finds a result that is partly deleted.
+		for _, name := range r.files {
 			if err := store.Remove(ctx, name); err != nil {
 				return err
 			}

@@ -6,26 +6,28 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// share is the input of a reduce task: some buckets of all runs.
-type share struct {
-	Work work `json:"work"`
-	From int  `json:"from"`
-	To   int  `json:"to"` // not included
-	Runs kept `json:"runs"`
+// reduceInput is the input of a reduce task: the buckets [From, To) of all runs.
+type reduceInput struct {
+	Work workspace   `json:"work"`
+	From int         `json:"from"`
+	To   int         `json:"to"`
+	Runs storedValue `json:"runs"`
 	// The rest is for the job's statistics.
-	N       int      `json:"n,omitempty"`
-	Records int64    `json:"records,omitempty"`
-	Bytes   int64    `json:"bytes,omitempty"`
-	Mapped  Counters `json:"mapped,omitzero"` // of all map tasks; only the first share has them
+	N       int   `json:"n,omitempty"`
+	Records int64 `json:"records,omitempty"`
+	Bytes   int64 `json:"bytes,omitempty"`
+	// Mapped holds the totals of all map tasks. Only the first partition has them.
+	Mapped Counters `json:"mapped,omitzero"`
 }
 
 const (
-	shareMin = 256 << 10
-	shareMax = 32 << 20
+	minPartitionBytes = 256 << 10
+	maxPartitionBytes = 32 << 20
 )
 
-// share deals the buckets out: together where they are small, for a task has a price.
-func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share, error) {
+// shuffle is the task between the map and reduce phases. It assigns consecutive buckets to reduce
+// tasks, and groups small buckets together because each task has an overhead.
+func (p *program[In, K, V, Out]) shuffle(ctx context.Context, runs []run) ([]reduceInput, error) {
 	if len(runs) == 0 {
 		return nil, nil
 	}
@@ -37,7 +39,7 @@ func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share
 	if w.Skipped, err = gatherSkipped(ctx, store, w, runs); err != nil {
 		return nil, err
 	}
-	list := keeper{name: w.temporary("runs-%x", sdk.Fence(ctx))}
+	list := valueWriter{name: w.temporary("runs-%x", sdk.Fence(ctx))}
 	var mapped Counters
 	for i := range runs {
 		mapped.Add(countersOf(runs[i].Stats))
@@ -46,7 +48,7 @@ func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share
 	if len(mapped.User) > maxCounters {
 		return nil, errTooManyCounters
 	}
-	doc, err := list.keep(runs)
+	doc, err := list.add(runs)
 	if err == nil {
 		err = list.write(ctx, store)
 	}
@@ -69,8 +71,8 @@ func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share
 	if p.reuse != nil {
 		sdk.Log(ctx).Info("mapped", "splits", len(runs), "taken from earlier jobs", reused)
 	}
-	enough := max(shareMin, min(shareMax, total/8))
-	var shares []share
+	enough := max(minPartitionBytes, min(maxPartitionBytes, total/8))
+	var shares []reduceInput
 	from, size := 0, int64(0)
 	for bucket := range sizes {
 		size += sizes[bucket]
@@ -79,7 +81,7 @@ func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share
 			full = (bucket+1)*p.partitions >= (len(shares)+1)*len(sizes)
 		}
 		if full || p.stream != nil || bucket == len(sizes)-1 {
-			shares = append(shares, share{Work: w, From: from, To: bucket + 1, Runs: doc,
+			shares = append(shares, reduceInput{Work: w, From: from, To: bucket + 1, Runs: doc,
 				N: len(shares), Records: sum(records[from : bucket+1]), Bytes: size})
 			from, size = bucket+1, 0
 		}

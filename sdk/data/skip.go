@@ -14,14 +14,14 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// tally counts the records of a split or of a job.
-type tally struct {
+// recordCounts counts the records that a split or a job has read and skipped.
+type recordCounts struct {
 	Records int64  `json:"records,omitempty"`
 	Skipped int64  `json:"skipped,omitempty"`
 	File    string `json:"file,omitempty"` // lists the skipped ones
 }
 
-// skippedRecord is a line of that file.
+// skippedRecord is one line of recordCounts.File.
 type skippedRecord struct {
 	File   string `json:"file"`
 	Line   int64  `json:"line,omitempty"`
@@ -32,12 +32,12 @@ type skippedRecord struct {
 	Raw    []byte `json:"raw,omitempty"` // Record, if it is not UTF-8
 }
 
-// skippedTextMax is how much of a skipped record is kept.
-const skippedTextMax = 64 << 10
+// maxSkippedText is how many bytes of a skipped record are saved.
+const maxSkippedText = 64 << 10
 
 // skipper writes the bad records of a split to the store.
 type skipper struct {
-	tally
+	recordCounts
 	store Store
 	name  string
 	limit BadRecords
@@ -45,7 +45,8 @@ type skipper struct {
 	to    *bufio.Writer
 }
 
-// skip returns nil if the job goes on without the reader's current record.
+// skip records that the reader's current record is bad. It returns an error if the job may not skip
+// it.
 func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) {
 	var bad *format.BadRecord
 	if !errors.As(cause, &bad) || s.limit == (BadRecords{}) {
@@ -55,12 +56,13 @@ func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) 
 		return fmt.Errorf("more than %d bad records: %w", s.limit.Max, r.broken(cause))
 	}
 	if s.store == nil {
-		return nil // a sample: the map tasks will report the record
+		// The plan task is only sampling. The map tasks will report the record.
+		return nil
 	}
 	record := skippedRecord{File: r.piece.Path, Column: bad.Column, Reason: bad.Err.Error()}
 	if r.text != nil {
 		raw := r.text.Raw()
-		record.Record = string(raw[:min(len(raw), skippedTextMax)])
+		record.Record = string(raw[:min(len(raw), maxSkippedText)])
 		record.Raw = rawName(record.Record)
 		if record.Line, err = r.text.Line(math.MaxInt64); err != nil {
 			return err
@@ -94,13 +96,14 @@ func (s *skipper) abort() {
 	}
 }
 
-// gatherSkipped joins the bad records of all runs in one file, and applies the job's limit.
-func gatherSkipped(ctx context.Context, store Store, w work, runs []run) (all tally, err error) {
+// gatherSkipped concatenates the bad records of all runs into one file, and enforces the job's
+// limit.
+func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run) (all recordCounts, err error) {
 	for _, r := range runs {
 		all.Records, all.Skipped = all.Records+r.Tally.Records, all.Skipped+r.Tally.Skipped
 	}
 	if all.Skipped == 0 {
-		return tally{}, nil
+		return recordCounts{}, nil
 	}
 	all.File = fmt.Sprintf("%sskipped-%x.jsonl", w.Dir, sdk.Fence(ctx))
 	to, err := store.Create(ctx, all.File)
@@ -111,7 +114,8 @@ func gatherSkipped(ctx context.Context, store Store, w work, runs []run) (all ta
 	limit := w.Bad
 	for _, r := range runs {
 		if r.Tally.Skipped > 0 {
-			limit = cmp.Or(limit, r.Split.Work.Bad) // a worker of release 0.2 drops it
+			// A worker of release 0.2 may have dropped the limit from w.
+			limit = cmp.Or(limit, r.Split.Work.Bad)
 			if _, err := copyFrom(ctx, to, store, r.Tally.File); err != nil {
 				return all, err
 			}

@@ -7,30 +7,33 @@ import (
 	"slices"
 )
 
-// A sort that compares looks at two keys, somewhere in the buffer, whenever their prefixes are equal, and most records share their key with many
-// others. So places are dealt out by the bits of their prefixes, which keeps equal ones as they came, and a key is looked at once for each further
-// eight bytes that it shares with another.
+// The buffer uses a stable most-significant-digit radix sort on the entries' prefixes. A comparison
+// sort would fetch two keys from random places in the buffer whenever their prefixes are equal, and
+// most records share their key with many others. The radix sort reads a key only once for every
+// further eight bytes that it shares with another key.
 
 const (
-	// dealtMin is from how many places on it pays to deal them out.
-	dealtMin = 48
-	// depthMax is after how many equal bytes keys are compared.
-	depthMax = 64
+	// minRadixSort is the number of entries from which a radix sort is faster than an insertion
+	// sort.
+	minRadixSort = 48
+	// maxRadixDepth is the length of a common key prefix at which the sort falls back to comparing
+	// keys.
+	maxRadixDepth = 64
 )
 
-// sort orders the places by bucket and key, and those of equal keys as they came.
+// sort orders the entries by bucket and key. Equal keys stay in insertion order.
 func (b *buffer) sort() {
-	b.other = slices.Grow(b.other[:0], len(b.places))[:len(b.places)]
+	b.scratch = slices.Grow(b.scratch[:0], len(b.entries))[:len(b.entries)]
 	if b.hashed() {
-		b.sortFrom(b.places, 7)
+		b.sortFrom(b.entries, 7)
 	} else {
-		b.sortFrom(b.places, 8)
+		b.sortFrom(b.entries, 8)
 	}
 }
 
-// sortFrom sorts places whose prefixes go as far as byte depth of their keys.
-func (b *buffer) sortFrom(places []place, depth uint32) {
-	sortByPrefix(places, b.other)
+// sortFrom sorts entries whose prefixes cover their keys up to byte depth.
+func (b *buffer) sortFrom(places []sortEntry, depth uint32) {
+	sortByPrefix(places, b.scratch)
 	for len(places) > 1 {
 		first, n := places[0], 1
 		same := first.keySize <= depth
@@ -44,10 +47,10 @@ func (b *buffer) sortFrom(places []place, depth uint32) {
 	}
 }
 
-// sortTied sorts places of one prefix by what follows it.
-func (b *buffer) sortTied(places []place, depth uint32) {
-	if depth >= depthMax {
-		slices.SortFunc(places, func(x, y place) int {
+// sortTied sorts entries with equal prefixes by the key bytes from depth on.
+func (b *buffer) sortTied(places []sortEntry, depth uint32) {
+	if depth >= maxRadixDepth {
+		slices.SortFunc(places, func(x, y sortEntry) int {
 			return cmp.Or(bytes.Compare(b.at(x.key, x.keySize), b.at(y.key, y.keySize)), cmp.Compare(x.key, y.key))
 		})
 		return
@@ -62,9 +65,9 @@ func (b *buffer) sortTied(places []place, depth uint32) {
 	}
 }
 
-// sortByPrefix is stable. room is at least as long as places.
-func sortByPrefix(places, room []place) {
-	if len(places) < dealtMin {
+// sortByPrefix sorts entries stably by prefix. room is scratch space of at least the same length.
+func sortByPrefix(places, room []sortEntry) {
+	if len(places) < minRadixSort {
 		for i, p := range places {
 			for ; i > 0 && places[i-1].prefix > p.prefix; i-- {
 				places[i] = places[i-1]
@@ -80,7 +83,8 @@ func sortByPrefix(places, room []place) {
 	if differ == 0 {
 		return
 	}
-	shift := max(0, bits.Len64(differ)-8) & 63 // to the first eight bits that tell some apart
+	// The digit is the eight bits that start at the highest bit in which the prefixes differ.
+	shift := max(0, bits.Len64(differ)-8) & 63
 	var ends [256]uint32
 	for _, p := range places {
 		ends[byte(p.prefix>>shift)]++

@@ -66,10 +66,12 @@ func source[In any](format, pattern string) Source[In] {
 	return Source[In]{Inputs: []Input{{Format: format, Pattern: absolutePattern(cmp.Or(pattern, "."))}}}
 }
 
-// absolute is a path as workers need it.
+// absolute makes a local path absolute, because workers have other working directories. It leaves
+// URLs unchanged.
 func absolute(path string) string {
 	if path != "" && !strings.Contains(path, "://") {
-		if whole, err := filepath.Abs(path); err == nil { // else the folder we are in is gone: a task says what it does not find
+		// Abs fails if the working directory was deleted. A task then reports the missing path.
+		if whole, err := filepath.Abs(path); err == nil {
 			return whole
 		}
 	}
@@ -102,7 +104,7 @@ func Both[A, B any](a Source[A], b Source[B]) Source[Either[A, B]] {
 	return both
 }
 
-// side makes room for a record of one of the sources.
+// side allocates A if n is 1, and otherwise B, and returns the pointer to it.
 func (e *Either[A, B]) side(n int) any {
 	if n == 1 {
 		e.A = new(A)
@@ -112,7 +114,7 @@ func (e *Either[A, B]) side(n int) any {
 	return e.B
 }
 
-// target is where a record of an input goes.
+// target returns the pointer to decode a record into: in itself, or one side of an Either.
 func target[In any](in *In, side int) any {
 	if side == 0 {
 		return in
@@ -160,7 +162,8 @@ type File struct {
 
 func newFile(path string, size int64) File { return File{Path: path, Size: size, Raw: rawName(path)} }
 
-// rawName is nil for a name that JSON can carry.
+// rawName returns the bytes of a name that is not valid UTF-8, which JSON would alter, and
+// otherwise nil.
 func rawName(name string) []byte {
 	if utf8.ValidString(name) {
 		return nil

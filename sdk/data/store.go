@@ -100,7 +100,7 @@ func Open(address string) (Store, error) { return openStore(address) }
 func openStore(address string) (Store, error) {
 	scheme, _, ok := strings.Cut(address, "://")
 	if !ok {
-		return folder(address), nil
+		return dirStore(address), nil
 	}
 	schemesMu.Lock()
 	open := schemes[scheme]
@@ -111,5 +111,5 @@ func openStore(address string) (Store, error) {
 	return open(address)
 }
 
-// errDamaged marks a file of the store that is not what was written.
+// errDamaged marks a file whose content differs from what was written.
 var errDamaged = errors.New("damaged file")

@@ -13,12 +13,14 @@ import (
 )
 
 const (
-	// unheldKeep is how long files stay that have no hold, and whose job is not known: nobody can say whose they are.
+	// unheldKeep is how long files are kept if they have no hold and their job is unknown. They may
+	// belong to another cluster or namespace.
 	unheldKeep = 7 * 24 * time.Hour
-	// freshKeep is how long workers leave all files alone, so that the table of a job that is purged at its end can be read.
+	// freshKeep is how long workers spare newly written files, so that a table can be read even if
+	// its job is purged as soon as it finishes.
 	freshKeep = 10 * time.Minute
-	// askedMax is about how many jobs the cluster is asked at once.
-	askedMax = 500
+	// sweepBatch is the maximum number of jobs in one KnownJobs request.
+	sweepBatch = 500
 )
 
 // Sweeping is the chore that runs [Sweep] on every worker with a MapReduce, at startup and every
@@ -59,7 +61,7 @@ func Forget(ctx context.Context, cluster string) error {
 	if err != nil {
 		return err
 	}
-	for f, err := range listJobs(ctx, store, jobsFolder) {
+	for f, err := range listJobs(ctx, store, jobsDir) {
 		for _, h := range f.holds {
 			if h.cluster == cluster && err == nil {
 				err = store.Remove(ctx, h.on(f.owner))
@@ -72,14 +74,15 @@ func Forget(ctx context.Context, cluster string) error {
 	return nil
 }
 
-// jobFiles is what a listing says of the folder of a job.
+// jobFiles summarizes the listing of one job's directory.
 type jobFiles struct {
-	owner   string
-	holds   []hold
-	changed time.Time // when the last file was written that is no hold
+	owner string
+	holds []hold
+	// changed is when the newest file, other than a hold, was written.
+	changed time.Time
 }
 
-// listJobs yields the folders of jobs that begin with prefix.
+// listJobs yields a summary of each job directory whose name starts with prefix.
 func listJobs(ctx context.Context, store Store, prefix string) iter.Seq2[jobFiles, error] {
 	return func(yield func(jobFiles, error) bool) {
 		var f jobFiles
@@ -95,7 +98,7 @@ func listJobs(ctx context.Context, store Store, prefix string) iter.Seq2[jobFile
 				}
 				f = jobFiles{owner: owner}
 			}
-			name, held := strings.CutPrefix(rest, heldFolder)
+			name, held := strings.CutPrefix(rest, heldDir)
 			if h, ok := parseHold(name); held && ok {
 				f.holds = append(f.holds, h)
 			} else if e.Changed.After(f.changed) {
@@ -108,64 +111,69 @@ func listJobs(ctx context.Context, store Store, prefix string) iter.Seq2[jobFile
 	}
 }
 
-// sweeper goes over a store once. Any number of them may do so at the same time.
+// sweeper makes one garbage collection pass over a store. Any number of sweepers may run
+// concurrently.
 type sweeper struct {
 	client *sdk.Client
 	store  Store
 	fresh  time.Duration
-	failed error // the first about a single folder, which does not keep the others from their turn
+	// failed is the first error in a single directory. Such an error does not stop the pass.
+	failed error
 }
 
 func (s *sweeper) all(ctx context.Context) error {
 	var some []jobFiles
-	for f, err := range listJobs(ctx, s.store, jobsFolder) {
+	for f, err := range listJobs(ctx, s.store, jobsDir) {
 		if err != nil {
 			return err
 		}
-		if some = append(some, f); len(some) == askedMax {
-			if err := s.some(ctx, some); err != nil {
+		if some = append(some, f); len(some) == sweepBatch {
+			if err := s.sweepDirs(ctx, some); err != nil {
 				return err
 			}
 			some = some[:0]
 		}
 	}
-	err := s.some(ctx, some)
+	err := s.sweepDirs(ctx, some)
 	return cmp.Or(err, s.failed)
 }
 
-// verdict is what the cluster has said of a job.
-type verdict struct {
-	hold  hold // that the job has, or had, if it is one of those who answered
+// jobStatus is the cluster's answer about one job.
+type jobStatus struct {
+	// hold is the hold that the job would have if it belonged to the sweeper's cluster and
+	// namespace.
+	hold  hold
 	known bool
 }
 
-// some asks after it has listed: a hold is written for a job that is there, so one that is unknown then is gone.
-func (s *sweeper) some(ctx context.Context, folders []jobFiles) error {
+// sweepDirs sweeps a batch of directories. They must be listed before the cluster is asked: a hold
+// is written only for a job that exists, so a holder that is unknown afterwards has been purged.
+func (s *sweeper) sweepDirs(ctx context.Context, folders []jobFiles) error {
 	var jobs []string
 	for _, f := range folders {
 		jobs = append(jobs, f.jobs()...)
 	}
 	slices.Sort(jobs)
-	said := map[string]verdict{}
-	for asked := range slices.Chunk(slices.Compact(jobs), askedMax) {
+	said := map[string]jobStatus{}
+	for asked := range slices.Chunk(slices.Compact(jobs), sweepBatch) {
 		known, err := s.client.KnownJobs(ctx, asked...)
 		if err != nil {
 			return err
 		}
 		for _, job := range asked {
-			said[job] = verdict{hold: holdOf(known, job)}
+			said[job] = jobStatus{hold: holdOf(known, job)}
 		}
 		for _, job := range known.Jobs {
-			said[job.Id] = verdict{holdOf(known, job.Id), true}
+			said[job.Id] = jobStatus{holdOf(known, job.Id), true}
 		}
 	}
 	for _, f := range folders {
-		s.failed = cmp.Or(s.failed, s.one(ctx, f, said))
+		s.failed = cmp.Or(s.failed, s.sweepDir(ctx, f, said))
 	}
 	return nil
 }
 
-// jobs are those that may need the files.
+// jobs returns the jobs that may need the files: the owner and all holders.
 func (f *jobFiles) jobs() []string {
 	all := []string{f.owner}
 	for _, h := range f.holds {
@@ -174,8 +182,12 @@ func (f *jobFiles) jobs() []string {
 	return all
 }
 
-func (s *sweeper) one(ctx context.Context, f jobFiles, said map[string]verdict) error {
-	for _, job := range f.jobs() { // that came by a restore, or whose files were written without a hold
+// sweepDir adds missing holds to a directory, removes the holds of purged jobs, and deletes the
+// directory if no hold remains.
+func (s *sweeper) sweepDir(ctx context.Context, f jobFiles, said map[string]jobStatus) error {
+	// A live job lacks a hold if it was restored into this cluster, or if its files were written
+	// without one.
+	for _, job := range f.jobs() {
 		if v := said[job]; v.known && !slices.Contains(f.holds, v.hold) {
 			if err := holdFor(ctx, s.client, s.store, f.owner, job); err != nil {
 				return err
@@ -183,7 +195,7 @@ func (s *sweeper) one(ctx context.Context, f jobFiles, said map[string]verdict) 
 			f.holds = append(f.holds, v.hold)
 		}
 	}
-	ended := slices.DeleteFunc(slices.Clone(f.holds), func(h hold) bool { return said[h.job] != verdict{hold: h} })
+	ended := slices.DeleteFunc(slices.Clone(f.holds), func(h hold) bool { return said[h.job] != jobStatus{hold: h} })
 	switch age := max(0, time.Since(f.changed)); {
 	case age < s.fresh, len(f.holds) == 0 && age < unheldKeep:
 		return nil
@@ -198,9 +210,9 @@ func (s *sweeper) one(ctx context.Context, f jobFiles, said map[string]verdict) 
 	return nil
 }
 
-// remove removes a folder, unless something has come since it was listed.
+// remove deletes a job's directory, unless its files or holds have changed since it was listed.
 func (s *sweeper) remove(ctx context.Context, f jobFiles) error {
-	dir := jobsFolder + f.owner + "/"
+	dir := jobsDir + f.owner + "/"
 	for now, err := range listJobs(ctx, s.store, dir) {
 		if err != nil || now.changed.After(f.changed) || !slices.Equal(now.holds, f.holds) {
 			return err

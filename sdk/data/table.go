@@ -86,7 +86,7 @@ func (t Table[K, V]) Remove(ctx context.Context) error {
 	if t.Dir == "" {
 		return nil
 	}
-	if !strings.HasPrefix(t.Dir, jobsFolder) {
+	if !strings.HasPrefix(t.Dir, jobsDir) {
 		return fmt.Errorf("%q is no folder of a job: this is no table that a MapReduce has made", t.Dir)
 	}
 	store, err := openStore(t.Store)
@@ -153,7 +153,8 @@ func openBucket(ctx context.Context, store Store, part *Part, bucket int) (*curs
 	return newCursor(file, *part, 0, bucket), nil
 }
 
-// yieldAll yields a merger's next bucket.
+// yieldAll yields the records of the merger's next bucket and closes the merger. It reports whether
+// iteration should continue.
 func yieldAll(m *merger, yield func(*cursor, error) bool) bool {
 	defer m.close()
 	for err := m.nextBucket(); ; err = m.next() {
@@ -171,8 +172,8 @@ func yieldAll(m *merger, yield func(*cursor, error) bool) bool {
 	}
 }
 
-// table is what reducers have made.
-func (p *program[In, K, V, Out]) table(made []reduced) Table[K, Out] {
+// table assembles the table from the results of the reduce tasks.
+func (p *program[In, K, V, Out]) table(made []reduceOutput) Table[K, Out] {
 	t := Table[K, Out]{Stored{Ordered: p.reduce == nil, Parts: []Part{}, KeyType: p.keys.typeName(), ValueType: p.results.typeName()}}
 	if p.stream != nil {
 		t.ValueType = lineType
@@ -196,8 +197,8 @@ func (p *program[In, K, V, Out]) table(made []reduced) Table[K, Out] {
 	return t
 }
 
-// finish makes the table, and removes what is not a part of it.
-func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduced) (Table[K, Out], error) {
+// finish is the last task. It assembles the table and deletes the job's other files.
+func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduceOutput) (Table[K, Out], error) {
 	t := p.table(made)
 	if len(made) == 0 {
 		return t, nil
@@ -213,7 +214,8 @@ func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduced) (Ta
 	if err := store.Remove(ctx, w.Dir+"tmp/"); err != nil {
 		return t, err
 	}
-	for e, err := range store.List(ctx, w.Dir) { // what lost attempts have written
+	// Delete the output of failed attempts.
+	for e, err := range store.List(ctx, w.Dir) {
 		if err != nil {
 			return t, err
 		}

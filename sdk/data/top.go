@@ -17,7 +17,8 @@ func (t Table[K, V]) Top(ctx context.Context, n int, compare func(a, b V) int) (
 		slices.SortStableFunc(top, func(a, b Row[K, V]) int { return compare(b.Value, a.Value) })
 		top = top[:min(n, len(top))]
 	}
-	full := false // top[n-1] is the one to beat
+	// Once full is set, a row must exceed top[n-1] to be kept.
+	full := false
 	for row, err := range t.All(ctx) {
 		if err != nil {
 			return nil, err

@@ -47,9 +47,10 @@ type Started interface {
 }
 
 const (
-	quiet    = 5 * time.Second
-	remember = 3650 * 24 * time.Hour
-	// submitters is how many files are submitted at once. The client puts them into few messages.
+	defaultQuiet    = 5 * time.Second
+	defaultRemember = 3650 * 24 * time.Hour
+	// submitters is how many files are submitted concurrently. The client batches them into a few
+	// requests.
 	submitters = 256
 )
 
@@ -74,13 +75,13 @@ func Watch(name string, start func(ctx context.Context, f File, once sdk.SubmitO
 	}
 	w := &watcher{name: name, start: start, quiet: cfg.Quiet, remember: cfg.Remember, known: map[string]map[fileKey]bool{}}
 	if w.quiet <= 0 {
-		w.quiet = quiet
+		w.quiet = defaultQuiet
 	}
 	if w.remember <= 0 {
-		w.remember = remember
+		w.remember = defaultRemember
 	}
 	patient := sdk.Retry(sdk.RetryPolicy{MaxAttempts: 10_000, First: time.Second, Cap: time.Minute, CrashLimit: 10_000})
-	return sdk.NewTask(name, w.look, append([]sdk.TaskOption{patient}, cfg.Task...)...)
+	return sdk.NewTask(name, w.scan, append([]sdk.TaskOption{patient}, cfg.Task...)...)
 }
 
 type watcher struct {
@@ -89,11 +90,13 @@ type watcher struct {
 	quiet    time.Duration
 	remember time.Duration
 
-	mu    sync.Mutex
-	known map[string]map[fileKey]bool // by source; only spares the cluster the question
+	mu sync.Mutex
+	// known caches the submitted files of each source, guarded by mu. It only saves requests: the
+	// cluster does the deduplication.
+	known map[string]map[fileKey]bool
 }
 
-// fileKey tells files apart, also in the cluster.
+// fileKey identifies one version of a file. It is also the idempotency key of the file's job.
 type fileKey [16]byte
 
 func (w *watcher) key(f Entry) (key fileKey) {
@@ -103,7 +106,8 @@ func (w *watcher) key(f Entry) (key fileKey) {
 	return key
 }
 
-func (w *watcher) look(ctx context.Context, in Source[File]) (Watched, error) {
+// scan is the watcher's task.
+func (w *watcher) scan(ctx context.Context, in Source[File]) (Watched, error) {
 	source, err := json.Marshal(in.Inputs)
 	if err != nil {
 		return Watched{}, err
@@ -154,10 +158,11 @@ func (w *watcher) look(ctx context.Context, in Source[File]) (Watched, error) {
 	w.mu.Lock()
 	w.known[string(source)] = known
 	w.mu.Unlock()
-	return done, firstOf(failed)
+	return done, summarizeErrors(failed)
 }
 
-// submit submits a job for each file that is complete, and returns what went wrong for each.
+// submit submits a job for each complete file, and returns the error, or nil, for each element of
+// fresh.
 func (w *watcher) submit(ctx context.Context, fresh []Entry, whole []bool, done *Watched) []error {
 	failed := make([]error, len(fresh))
 	var made, tried atomic.Int64
@@ -177,19 +182,21 @@ func (w *watcher) submit(ctx context.Context, fresh []Entry, whole []bool, done 
 			if failed[i] = err; err == nil && !job.Existing() {
 				made.Add(1)
 			}
-			if n := tried.Add(1); n%recordsPerLook == 0 {
+			if n := tried.Add(1); n%checkInterval == 0 {
 				sdk.Progress(ctx, n, int64(len(fresh)), "files")
 			}
 			return nil
 		})
 	}
-	_ = all.Wait() // each has put its error into failed
+	// The goroutines report their errors in failed.
+	_ = all.Wait()
 	done.New = int(made.Load())
 	return failed
 }
 
-// firstOf says how many files have no job, and why the first of them has none.
-func firstOf(failed []error) error {
+// summarizeErrors returns an error with the number of failed submissions and the first cause, or
+// nil if there are none.
+func summarizeErrors(failed []error) error {
 	n, first := 0, error(nil)
 	for _, err := range failed {
 		if err != nil {
@@ -204,13 +211,15 @@ func firstOf(failed []error) error {
 	return fmt.Errorf("%d new files have no job yet; the first: %w", n, first)
 }
 
-// complete reports for each file whether it is all there: it waits, and looks again.
+// complete reports whether each file has been completely written. It waits once for the quiet
+// period, and then checks that each local file is unchanged and not open for writing.
 func (w *watcher) complete(ctx context.Context, fresh []Entry) ([]bool, error) {
 	whole := make([]bool, len(fresh))
 	waited := false
 	for i, f := range fresh {
 		if strings.Contains(f.Name, "://") {
-			whole[i] = true // a bucket shows an object when it has all of it
+			// An object appears in a bucket only when it is complete.
+			whole[i] = true
 			continue
 		}
 		if !waited {
@@ -229,7 +238,7 @@ func (w *watcher) complete(ctx context.Context, fresh []Entry) ([]bool, error) {
 		case err != nil:
 			return nil, err
 		default:
-			whole[i] = now.Size() == f.Size && now.ModTime().Equal(f.Changed) && !written(f.Name)
+			whole[i] = now.Size() == f.Size && now.ModTime().Equal(f.Changed) && !openForWriting(f.Name)
 		}
 	}
 	return whole, nil

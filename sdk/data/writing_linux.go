@@ -6,14 +6,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// written reports whether a program of this machine has a file open for writing: then Linux grants no read lease on it. Where it grants
-// none at all, as for files of others and on some network file systems, nothing is known, and the answer is no.
-func written(path string) bool {
+// openForWriting reports whether a process on this machine has the file open for writing, in which
+// case Linux refuses a read lease on it. It returns false if leases are unavailable, as for other
+// users' files and on some network file systems.
+func openForWriting(path string) bool {
 	file, err := os.Open(path)
 	if err != nil {
 		return false
 	}
 	defer file.Close()
-	_, err = unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_RDLCK) // closing the file ends it
+	// Closing the file releases the lease.
+	_, err = unix.FcntlInt(file.Fd(), unix.F_SETLEASE, unix.F_RDLCK)
 	return err == unix.EAGAIN
 }

@@ -2,5 +2,6 @@
 
 package data
 
-// written is not known here: whoever asks goes by the file's changes alone.
-func written(string) bool { return false }
+// openForWriting always returns false on this system, so the watcher relies on size and
+// modification time alone.
+func openForWriting(string) bool { return false }
