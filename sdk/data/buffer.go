@@ -8,6 +8,7 @@ import (
 	"math/bits"
 	"os"
 	"sync"
+	"unsafe"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -144,16 +145,19 @@ func (b *buffer) at(key, size uint32) []byte {
 	return chunk[start : start+size]
 }
 
-// add encodes a key and a value, and adds them to the buffer as one record.
-func add[K, V any](b *buffer, keys codec[K], values codec[V], k *K, v *V) (err error) {
-	to, err := keys.append(append(b.tail(), 0), k)
+// encoder appends the encoding of the value that v points to.
+type encoder = func(to []byte, v unsafe.Pointer) ([]byte, error)
+
+// add encodes the key at k and the value at v, and adds them to the buffer as one record.
+func (b *buffer) add(appendKey, appendValue encoder, k, v unsafe.Pointer) error {
+	to, err := appendKey(append(b.tail(), 0), k)
 	if err != nil {
 		return fmt.Errorf("write key: %w", err)
 	}
 	keySize := len(to) - 1
 	to = putLength(to, 0, keySize)
 	end := len(to)
-	if to, err = values.append(append(to, 0), v); err != nil {
+	if to, err = appendValue(append(to, 0), v); err != nil {
 		return fmt.Errorf("write value: %w", err)
 	}
 	to = putLength(to, end, len(to)-end-1)

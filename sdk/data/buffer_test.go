@@ -9,13 +9,17 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"unsafe"
 
 	"pgregory.net/rapid"
 )
 
+func appendString(to []byte, v unsafe.Pointer) ([]byte, error) {
+	return append(to, *(*string)(v)...), nil
+}
+
 // TestBuffer_WritesWhatWasAddedInOrder adds records of all sizes, with spills anywhere, and reads the file again.
 func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
-	keys, values := keyCodec[string](), valueCodec[string]()
 	rapid.Check(t, func(r *rapid.T) {
 		d := partitioner{buckets: rapid.IntRange(1, 9).Draw(r, "buckets")}
 		if rapid.Bool().Draw(r, "ranges") {
@@ -35,7 +39,7 @@ func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 				v.key += strings.Repeat("k", chunkSize)
 			}
 			want = append(want, v)
-			if err := add(b, keys, values, &v.key, &v.value); err != nil {
+			if err := b.add(appendString, appendString, unsafe.Pointer(&v.key), unsafe.Pointer(&v.value)); err != nil {
 				r.Fatal(err)
 			}
 			if rapid.IntRange(0, 9).Draw(r, "spill") == 0 {
@@ -116,7 +120,6 @@ func TestMerger_OfAnyNumberOfFiles(t *testing.T) {
 
 // TestBuffer_SortsKeysThatBeginAlike has enough of them to be dealt out, and zeros, which a prefix does not tell from the end of a key.
 func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
-	keys, values := keyCodec[string](), valueCodec[int]()
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, buckets := range []int{1, 3} {
 		b := newBuffer(partitioner{buckets: buckets})
@@ -125,7 +128,7 @@ func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 			for range random.IntN(6) {
 				key += []string{"\x00", "\x01", "k", "\xff"}[random.IntN(4)]
 			}
-			if err := add(b, keys, values, &key, &i); err != nil {
+			if err := b.add(appendString, appendString, unsafe.Pointer(&key), unsafe.Pointer(new(strconv.Itoa(i)))); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -142,7 +145,7 @@ func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 
 // TestSharing_ReadsWhatWasWritten, and leaves it alone when the next is read.
 func TestSharing_ReadsWhatWasWritten(t *testing.T) {
-	c := withArena(valueCodec[string]())
+	c := codec[string]{valueCodec[string]().untyped.withArena()}
 	got := make([]string, 500)
 	want := func(i int) string { return strings.Repeat(strconv.Itoa(i), i%60) }
 	var block []byte

@@ -12,77 +12,125 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
-type codec[T any] struct {
-	append func(to []byte, v *T) ([]byte, error)
-	read   func(from []byte, v *T) error
-	schema string // empty for the short forms
-	err    error  // set if the type cannot be stored
+// codec encodes keys or values of type T for record files. It is a typed view of an untypedCodec,
+// so that almost no code is compiled again for each T.
+type codec[T any] struct{ untyped *untypedCodec }
+
+func (c codec[T]) append(to []byte, v *T) ([]byte, error) {
+	return c.untyped.append(to, unsafe.Pointer(v))
 }
 
+func (c codec[T]) read(from []byte, v *T) error { return c.untyped.read(from, unsafe.Pointer(v)) }
+
+// untypedCodec encodes the values of one Go type. Numbers, strings and some lists, which most jobs
+// emit, have compact "short forms". All other types are composite, and are encoded by package wire.
+type untypedCodec struct {
+	typ reflect.Type
+	// The argument v of append and read must point to a value of type typ.
+	append func(to []byte, v unsafe.Pointer) ([]byte, error)
+	read   func(from []byte, v unsafe.Pointer) error
+
+	composite *wire.Type // nil for the short forms
+	schema    string     // empty for the short forms
+	err       error      // set if the type cannot be stored
+}
+
+// keyCodec returns an order-preserving codec: the encoded keys sort as cmp.Compare sorts the keys,
+// so sorting and merging only compare bytes.
+//
+//go:noinline
 func keyCodec[K any]() codec[K] {
-	t := reflect.TypeFor[K]()
+	c := newKeyCodec(reflect.TypeFor[K]())
+	if t := c.composite; t != nil { // set here, because zeroing a value by reflection is slower
+		c.read = func(from []byte, k unsafe.Pointer) error {
+			*(*K)(k) = *new(K)
+			return t.ReadKey(from, k)
+		}
+	}
+	return codec[K]{c}
+}
+
+// valueCodec returns a codec for values. It need not preserve order, so it uses varints.
+//
+//go:noinline
+func valueCodec[V any]() codec[V] {
+	c := newValueCodec(reflect.TypeFor[V]())
+	if t := c.composite; t != nil {
+		c.read = func(from []byte, v unsafe.Pointer) error {
+			*(*V)(v) = *new(V)
+			return t.Read(from, v)
+		}
+	}
+	return codec[V]{c}
+}
+
+// newKeyCodec is the non-generic part of keyCodec. It leaves read unset for a composite type.
+func newKeyCodec(t reflect.Type) *untypedCodec {
 	size := t.Size()
 	switch kind := t.Kind(); {
 	case kind == reflect.String:
-		return textCodec[K]()
+		return textCodec(t)
 	case kind >= reflect.Int && kind <= reflect.Int64:
-		return fixed(func(v *K) uint64 { return uint64(wire.Signed(unsafe.Pointer(v), size)) ^ 1<<63 },
-			func(u uint64, v *K) { format.StoreInteger(unsafe.Pointer(v), size, u^1<<63) })
+		return fixed(t, func(v unsafe.Pointer) uint64 { return uint64(wire.Signed(v, size)) ^ 1<<63 },
+			func(u uint64, v unsafe.Pointer) { format.StoreInteger(v, size, u^1<<63) })
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
-		return fixed(func(v *K) uint64 { return wire.Unsigned(unsafe.Pointer(v), size) },
-			func(u uint64, v *K) { format.StoreInteger(unsafe.Pointer(v), size, u) })
+		return fixed(t, func(v unsafe.Pointer) uint64 { return wire.Unsigned(v, size) },
+			func(u uint64, v unsafe.Pointer) { format.StoreInteger(v, size, u) })
 	case kind == reflect.Float32, kind == reflect.Float64:
-		return fixed(func(v *K) uint64 { return wire.OrderedBits(float(v, size)) },
-			func(u uint64, v *K) { setFloat(v, size, wire.FromOrderedBits(u)) })
+		return fixed(t, func(v unsafe.Pointer) uint64 { return wire.OrderedBits(float(v, size)) },
+			func(u uint64, v unsafe.Pointer) { setFloat(v, size, wire.FromOrderedBits(u)) })
 	}
-	return compositeKeys[K]()
+	return compositeKeys(t)
 }
 
-func valueCodec[V any]() codec[V] {
-	t := reflect.TypeFor[V]()
+// newValueCodec is the non-generic part of valueCodec. It leaves read unset for a composite type.
+func newValueCodec(t reflect.Type) *untypedCodec {
 	if isJSONMarshaler(t) {
-		return compositeValues[V]()
+		return compositeValues(t)
 	}
 	size := t.Size()
 	switch kind := t.Kind(); {
 	case kind == reflect.String, kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
-		return textCodec[V]()
+		return textCodec(t)
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.String && !isJSONMarshaler(t.Elem()):
-		return textsCodec[V]()
+		return textsCodec(t)
 	case kind == reflect.Slice && t.Elem().Kind() == reflect.Int && !isJSONMarshaler(t.Elem()):
-		return numbersCodec[V]()
+		return numbersCodec(t)
 	case kind >= reflect.Int && kind <= reflect.Int64:
-		return codec[V]{
-			append: func(to []byte, v *V) ([]byte, error) {
-				return binary.AppendVarint(to, wire.Signed(unsafe.Pointer(v), size)), nil
+		return &untypedCodec{
+			typ: t,
+			append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+				return binary.AppendVarint(to, wire.Signed(v, size)), nil
 			},
-			read: func(from []byte, v *V) error {
+			read: func(from []byte, v unsafe.Pointer) error {
 				i, n := binary.Varint(from)
-				format.StoreInteger(unsafe.Pointer(v), size, uint64(i))
+				format.StoreInteger(v, size, uint64(i))
 				return checkVarint(n, from)
 			},
 		}
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
-		return codec[V]{
-			append: func(to []byte, v *V) ([]byte, error) {
-				return binary.AppendUvarint(to, wire.Unsigned(unsafe.Pointer(v), size)), nil
+		return &untypedCodec{
+			typ: t,
+			append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+				return binary.AppendUvarint(to, wire.Unsigned(v, size)), nil
 			},
-			read: func(from []byte, v *V) error {
+			read: func(from []byte, v unsafe.Pointer) error {
 				u, n := binary.Uvarint(from)
-				format.StoreInteger(unsafe.Pointer(v), size, u)
+				format.StoreInteger(v, size, u)
 				return checkVarint(n, from)
 			},
 		}
 	case kind == reflect.Float32, kind == reflect.Float64:
-		return fixed(func(v *V) uint64 { return math.Float64bits(float(v, size)) },
-			func(u uint64, v *V) { setFloat(v, size, math.Float64frombits(u)) })
+		return fixed(t, func(v unsafe.Pointer) uint64 { return math.Float64bits(float(v, size)) },
+			func(u uint64, v unsafe.Pointer) { setFloat(v, size, math.Float64frombits(u)) })
 	case kind == reflect.Struct && t.NumField() == 0:
-		return codec[V]{
-			append: func(to []byte, _ *V) ([]byte, error) { return to, nil },
-			read:   func([]byte, *V) error { return nil },
+		return &untypedCodec{
+			typ:    t,
+			append: func(to []byte, _ unsafe.Pointer) ([]byte, error) { return to, nil },
+			read:   func([]byte, unsafe.Pointer) error { return nil },
 		}
 	}
-	return compositeValues[V]()
+	return compositeValues(t)
 }
 
 // isJSONMarshaler reports whether t or *t implements json.Marshaler.
@@ -93,17 +141,24 @@ func isJSONMarshaler(t reflect.Type) bool {
 
 // textCodec encodes any string or byte slice type as its bytes. Decoding copies them, because the
 // cursor reuses its buffer for the next block.
-func textCodec[T any]() codec[T] {
-	if reflect.TypeFor[T]().Kind() == reflect.String {
-		return codec[T]{
-			append: func(to []byte, v *T) ([]byte, error) { return append(to, *(*string)(unsafe.Pointer(v))...), nil },
-			read:   func(from []byte, v *T) error { *(*string)(unsafe.Pointer(v)) = string(from); return nil },
+func textCodec(t reflect.Type) *untypedCodec {
+	if t.Kind() == reflect.String {
+		return &untypedCodec{
+			typ:    t,
+			append: func(to []byte, v unsafe.Pointer) ([]byte, error) { return append(to, *(*string)(v)...), nil },
+			read:   func(from []byte, v unsafe.Pointer) error { *(*string)(v) = string(from); return nil },
 		}
 	}
-	return codec[T]{
-		append: func(to []byte, v *T) ([]byte, error) { return append(to, *(*[]byte)(unsafe.Pointer(v))...), nil },
-		read:   func(from []byte, v *T) error { *(*[]byte)(unsafe.Pointer(v)) = append([]byte{}, from...); return nil },
+	return &untypedCodec{
+		typ:    t,
+		append: appendBytes,
+		read:   func(from []byte, v unsafe.Pointer) error { *(*[]byte)(v) = append([]byte{}, from...); return nil },
 	}
+}
+
+// appendBytes appends the []byte that v points to.
+func appendBytes(to []byte, v unsafe.Pointer) ([]byte, error) {
+	return append(to, *(*[]byte)(v)...), nil
 }
 
 // arenaBytes is the size of an allocation that short strings share. A reducer that retains one of
@@ -112,13 +167,14 @@ const arenaBytes = 1 << 10
 
 // withArena returns a codec that decodes short strings into shared allocations, which is cheaper
 // than interning them. It returns c for other types. The result is not safe for concurrent use.
-func withArena[V any](c codec[V]) codec[V] {
-	if t := reflect.TypeFor[V](); t.Kind() != reflect.String || isJSONMarshaler(t) {
+func (c *untypedCodec) withArena() *untypedCodec {
+	if c.typ.Kind() != reflect.String || isJSONMarshaler(c.typ) {
 		return c
 	}
 	var room []byte
-	c.read = func(from []byte, v *V) error {
-		text := (*string)(unsafe.Pointer(v))
+	shared := *c
+	shared.read = func(from []byte, v unsafe.Pointer) error {
+		text := (*string)(v)
 		if len(from) == 0 || len(from) > arenaBytes/8 {
 			*text = string(from)
 			return nil
@@ -130,15 +186,16 @@ func withArena[V any](c codec[V]) codec[V] {
 		*text, room = unsafe.String(&room[0], n), room[n:]
 		return nil
 	}
-	return c
+	return &shared
 }
 
 // textsCodec encodes a []string as its length, followed by the length and bytes of each string. A
 // nil slice is encoded as no bytes.
-func textsCodec[T any]() codec[T] {
-	return codec[T]{
-		append: func(to []byte, v *T) ([]byte, error) {
-			list := *(*[]string)(unsafe.Pointer(v))
+func textsCodec(t reflect.Type) *untypedCodec {
+	return &untypedCodec{
+		typ: t,
+		append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+			list := *(*[]string)(v)
 			if list == nil {
 				return to, nil
 			}
@@ -148,9 +205,10 @@ func textsCodec[T any]() codec[T] {
 			}
 			return to, nil
 		},
-		read: func(from []byte, v *T) error {
-			list := (*[]string)(unsafe.Pointer(v))
-			if *list = nil; len(from) == 0 {
+		read: func(from []byte, v unsafe.Pointer) error {
+			list := (*[]string)(v)
+			*list = nil
+			if len(from) == 0 {
 				return nil
 			}
 			count, n := binary.Uvarint(from)
@@ -174,10 +232,11 @@ func textsCodec[T any]() codec[T] {
 
 // numbersCodec encodes a []int as its length, followed by the difference between each element and
 // the previous one, which is small in a sorted list. A nil slice is encoded as no bytes.
-func numbersCodec[T any]() codec[T] {
-	return codec[T]{
-		append: func(to []byte, v *T) ([]byte, error) {
-			list := *(*[]int)(unsafe.Pointer(v))
+func numbersCodec(t reflect.Type) *untypedCodec {
+	return &untypedCodec{
+		typ: t,
+		append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+			list := *(*[]int)(v)
 			if list == nil {
 				return to, nil
 			}
@@ -189,9 +248,10 @@ func numbersCodec[T any]() codec[T] {
 			}
 			return to, nil
 		},
-		read: func(from []byte, v *T) error {
-			list := (*[]int)(unsafe.Pointer(v))
-			if *list = nil; len(from) == 0 {
+		read: func(from []byte, v unsafe.Pointer) error {
+			list := (*[]int)(v)
+			*list = nil
+			if len(from) == 0 {
 				return nil
 			}
 			count, n := binary.Uvarint(from)
@@ -215,10 +275,13 @@ func numbersCodec[T any]() codec[T] {
 }
 
 // fixed returns a codec that encodes a value as eight big-endian bytes.
-func fixed[T any](get func(*T) uint64, set func(uint64, *T)) codec[T] {
-	return codec[T]{
-		append: func(to []byte, v *T) ([]byte, error) { return binary.BigEndian.AppendUint64(to, get(v)), nil },
-		read: func(from []byte, v *T) error {
+func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, unsafe.Pointer)) *untypedCodec {
+	return &untypedCodec{
+		typ: t,
+		append: func(to []byte, v unsafe.Pointer) ([]byte, error) {
+			return binary.BigEndian.AppendUint64(to, get(v)), nil
+		},
+		read: func(from []byte, v unsafe.Pointer) error {
 			if len(from) != 8 {
 				return fmt.Errorf("%w: a number of %d bytes", errDamaged, len(from))
 			}
@@ -239,17 +302,17 @@ func checkVarint(n int, from []byte) error {
 // float and setFloat access a value of any floating-point type by its size. The caller has checked
 // its kind.
 
-func float[T any](v *T, size uintptr) float64 {
+func float(v unsafe.Pointer, size uintptr) float64 {
 	if size == 4 {
-		return float64(*(*float32)(unsafe.Pointer(v)))
+		return float64(*(*float32)(v))
 	}
-	return *(*float64)(unsafe.Pointer(v))
+	return *(*float64)(v)
 }
 
-func setFloat[T any](v *T, size uintptr, f float64) {
+func setFloat(v unsafe.Pointer, size uintptr, f float64) {
 	if size == 4 {
-		*(*float32)(unsafe.Pointer(v)) = float32(f)
+		*(*float32)(v) = float32(f)
 		return
 	}
-	*(*float64)(unsafe.Pointer(v)) = f
+	*(*float64)(v) = f
 }

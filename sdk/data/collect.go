@@ -1,37 +1,16 @@
 package data
 
 import (
-	"context"
-	"iter"
 	"reflect"
 	"sync"
 	"unsafe"
-
-	"github.com/fanfold/fanfold/sdk"
 )
-
-// program is what a user has written, with the forms of its types.
-type program[In any, K comparable, V, Out any] struct {
-	name    string
-	each    func(ctx context.Context, in In, emit func(K, V)) error
-	reduce  func(ctx context.Context, key K, values iter.Seq[V]) (Out, error) // nil: records go on as they are
-	combine func(a, b V) V                                                    // nil: none
-	reuse   *Reuse                                                            // nil: all is done anew
-	keys    codec[K]
-	values  codec[V]
-	results codec[Out]
-	tables  *sync.Pool // of *combined[V]: one that has grown serves the next split
-
-	partitions int // 0: by the size of what is mapped
-	mapping    []sdk.EachOption
-	stream     streamer // replaces each, reduce and combine if set
-}
 
 // collector receives the records that a mapper emits, combines them if the job has a combiner, and
 // writes them sorted.
 type collector[K comparable, V any] struct {
-	keys   codec[K]
-	values codec[V]
+	keys   *untypedCodec
+	values *untypedCodec
 	buffer *buffer
 	// table is nil if the job has no combiner.
 	table   *combineTable[V]
@@ -50,12 +29,14 @@ type collector[K comparable, V any] struct {
 	encoded []byte
 }
 
-func (p *program[In, K, V, Out]) collect(d partitioner) *collector[K, V] {
+// newCollector returns a collector, which the caller must free. combine may be nil.
+func newCollector[K comparable, V any](p *program, d partitioner, combine func(a, b V) V) *collector[K, V] {
 	c := &collector[K, V]{keys: p.keys, values: p.values, buffer: newBuffer(d), tables: p.tables}
-	c.textKeys = reflect.TypeFor[K]().Kind() == reflect.String
-	if p.combine != nil {
-		if c.table, _ = p.tables.Get().(*combineTable[V]); c.table == nil {
-			c.table = newCombineTable(p.combine)
+	c.textKeys = p.keys.typ.Kind() == reflect.String
+	if combine != nil {
+		c.table, _ = p.tables.Get().(*combineTable[V])
+		if c.table == nil {
+			c.table = newCombineTable(combine)
 		}
 	}
 	c.memory.reserve(1)
@@ -82,7 +63,7 @@ func (c *collector[K, V]) emit(k K, v V) {
 			c.table.add(unsafe.Slice(unsafe.StringData(text), len(text)), v)
 		} else {
 			c.key = k
-			if c.encoded, c.err = c.keys.append(c.encoded[:0], &c.key); c.err != nil {
+			if c.encoded, c.err = c.keys.append(c.encoded[:0], unsafe.Pointer(&c.key)); c.err != nil {
 				return
 			}
 			c.table.add(c.encoded, v)
@@ -94,7 +75,7 @@ func (c *collector[K, V]) emit(k K, v V) {
 		return
 	}
 	c.key, c.value = k, v
-	if c.err = add(c.buffer, c.keys, c.values, &c.key, &c.value); c.err != nil {
+	if c.err = c.buffer.add(c.keys.append, c.values.append, unsafe.Pointer(&c.key), unsafe.Pointer(&c.value)); c.err != nil {
 		return
 	}
 	if size := c.buffer.size(); size > c.memory.size && !c.memory.reserve(size) {
@@ -105,11 +86,11 @@ func (c *collector[K, V]) emit(k K, v V) {
 // emptyTable moves the combined records into the sort buffer, and then spills the buffer if spill
 // is set.
 func (c *collector[K, V]) emptyTable(spill bool) error {
-	encoded, room, key := textCodec[[]byte](), new([headSize]byte), new([]byte)
+	room, key := new([headSize]byte), new([]byte)
 	for i := range c.table.entries {
 		e := &c.table.entries[i]
 		*key = c.table.key(e, room)
-		if err := add(c.buffer, encoded, c.values, key, &e.value); err != nil {
+		if err := c.buffer.add(appendBytes, c.values.append, unsafe.Pointer(key), unsafe.Pointer(&e.value)); err != nil {
 			return err
 		}
 	}
@@ -120,19 +101,19 @@ func (c *collector[K, V]) emptyTable(spill bool) error {
 	return nil
 }
 
-// finish writes all emitted records in sorted order.
-func (c *collector[K, V]) finish(w *fileWriter) error {
+// finish writes all emitted records in sorted order, and returns their number before combining.
+func (c *collector[K, V]) finish(w *fileWriter) (emitted int64, _ error) {
 	if c.err != nil {
-		return c.err
+		return 0, c.err
 	}
 	w.file.describe(c.keys.schema, c.values.schema)
 	if c.table == nil {
-		return c.buffer.finish(w, copyRecords)
+		return c.emitted, c.buffer.finish(w, copyRecords)
 	}
 	if err := c.emptyTable(false); err != nil {
-		return err
+		return 0, err
 	}
-	return c.buffer.finish(w, c.combineRecords)
+	return c.emitted, c.buffer.finish(w, c.combineRecords)
 }
 
 // combineRecords writes the merger's current bucket, combining the values of each key into one.
@@ -143,7 +124,7 @@ func (c *collector[K, V]) combineRecords(m *merger, w *fileWriter) error {
 		var sum V
 		for n := 0; first != nil && string(first.key) == string(key); n, first = n+1, m.first() {
 			var v V
-			err := c.values.read(first.value, &v)
+			err := c.values.read(first.value, unsafe.Pointer(&v))
 			if err == nil {
 				err = m.next()
 			}
@@ -157,7 +138,7 @@ func (c *collector[K, V]) combineRecords(m *merger, w *fileWriter) error {
 			}
 		}
 		var err error
-		if encoded, err = c.values.append(encoded[:0], &sum); err != nil {
+		if encoded, err = c.values.append(encoded[:0], unsafe.Pointer(&sum)); err != nil {
 			return err
 		}
 		if err := w.add(key, encoded); err != nil {
@@ -165,8 +146,4 @@ func (c *collector[K, V]) combineRecords(m *merger, w *fileWriter) error {
 		}
 	}
 	return nil
-}
-
-func newProgram[In any, K comparable, V, Out any](name string) *program[In, K, V, Out] {
-	return &program[In, K, V, Out]{name: name, keys: keyCodec[K](), values: valueCodec[V](), results: valueCodec[Out]()}
 }

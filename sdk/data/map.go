@@ -32,7 +32,7 @@ func (r *run) records() []int64 {
 }
 
 // mapSplit is the map task.
-func (p *program[In, K, V, Out]) mapSplit(ctx context.Context, s split) (run, error) {
+func (p *program) mapSplit(ctx context.Context, s split) (run, error) {
 	store, err := s.Work.open(ctx)
 	if err != nil {
 		return run{}, err
@@ -55,7 +55,7 @@ func (s split) pieces(ctx context.Context, store Store) (all []piece, err error)
 }
 
 // runSplit maps a split into a file of the given name.
-func (p *program[In, K, V, Out]) runSplit(ctx context.Context, store Store, s split, name string) (run, error) {
+func (p *program) runSplit(ctx context.Context, store Store, s split, name string) (run, error) {
 	ctx, meter := newMeter(ctx)
 	pieces, err := s.pieces(ctx, store)
 	if err != nil {
@@ -84,15 +84,16 @@ func (p *program[In, K, V, Out]) runSplit(ctx context.Context, store Store, s sp
 	return r, to.commit()
 }
 
-func (p *program[In, K, V, Out]) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *fileWriter) (_ recordCounts, emitted int64, _ error) {
+// mapPieces runs the mapper over the pieces of a split, and writes its output sorted.
+func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *fileWriter) (_ recordCounts, emitted int64, _ error) {
 	d, err := s.Work.partitioner(ctx, store)
 	if err != nil {
 		return recordCounts{}, 0, err
 	}
-	c := p.collect(d)
-	defer c.free()
-	m := mapping[In, K, V]{each: p.each, emit: c.emit, failed: &c.err, total: sizeOf(pieces)}
+	m := &mapping{total: sizeOf(pieces)}
 	m.skipper = skipper{store: store, limit: s.Work.Bad, name: s.Work.temporary("skipped-%d-%x", s.N, sdk.Fence(ctx))}
+	out := p.loops.collect(p, m, d)
+	defer out.free()
 	defer m.abort()
 	for i := range pieces {
 		if err := m.piece(ctx, &pieces[i]); err != nil {
@@ -102,7 +103,20 @@ func (p *program[In, K, V, Out]) mapPieces(ctx context.Context, store Store, s s
 	if err := m.commit(); err != nil {
 		return recordCounts{}, 0, fmt.Errorf("write to the store: %w", err)
 	}
-	return m.recordCounts, c.emitted, c.finish(w)
+	emitted, err = out.finish(w)
+	return m.recordCounts, emitted, err
+}
+
+// mapOutput is a collector without its type parameters.
+type mapOutput interface {
+	finish(w *fileWriter) (emitted int64, err error)
+	free()
+}
+
+func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d partitioner) mapOutput {
+	c := newCollector[K](p, d, f.combine)
+	f.connect(m, c.emit, &c.err)
+	return c
 }
 
 // lazyFile is the file of a run. It is created by the first write, so that a worker that is killed
@@ -140,11 +154,9 @@ func (f *lazyFile) abort() {
 }
 
 // mapping feeds the records of pieces to a mapper.
-type mapping[In, K, V any] struct {
-	each func(ctx context.Context, in In, emit func(K, V)) error
-	emit func(K, V)
-	// failed points to the first error of emit.
-	failed *error
+type mapping struct {
+	// records runs the mapper over the records of a reader. It is set by userFuncs.connect.
+	records func(ctx context.Context, from *reader) error
 	// limit is the maximum number of records to read from each piece, or 0 for all.
 	limit       int
 	done, total int64
@@ -158,48 +170,56 @@ const checkInterval = 1 << 10
 // because the error may recur on every attempt.
 const lineBudget = 256 << 20
 
-func (m *mapping[In, K, V]) piece(ctx context.Context, p *piece) error {
+func (m *mapping) piece(ctx context.Context, p *piece) error {
 	from, err := open(ctx, p)
 	if err != nil {
 		return err
 	}
 	err = from.finish(m.records(context.WithValue(ctx, pieceKey{}, p), from))
-	m.done, m.Records = m.done+p.Size, m.Records+from.n
+	m.done += p.Size
+	m.Records += from.n
 	if err == nil && from.text != nil && from.text.Decoder.SawInvalidUTF8 {
 		sdk.Log(ctx).Warn("cells that are not UTF-8 keep their bytes: set ReadOptions.Encoding to convert them", "file", p.Path)
 	}
 	return err
 }
 
-func (m *mapping[In, K, V]) records(ctx context.Context, from *reader) error {
-	in := new(In)
-	for m.limit == 0 || from.n < int64(m.limit) {
-		if more, err := from.Next(); err != nil {
-			return from.broken(err)
-		} else if !more {
-			break
-		}
-		if from.n++; from.n%checkInterval == 0 {
-			sdk.Progress(ctx, m.done+from.progress(), m.total, "bytes")
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
+// connect makes m call the mapper with emit. failed must point to the first error of emit.
+//
+//go:noinline
+func (f *userFuncs[In, K, V, Out]) connect(m *mapping, emit func(K, V), failed *error) {
+	each := f.each
+	m.records = func(ctx context.Context, from *reader) error {
+		in := new(In)
+		for m.limit == 0 || from.n < int64(m.limit) {
+			if more, err := from.Next(); err != nil {
+				return from.broken(err)
+			} else if !more {
+				break
+			}
+			from.n++
+			if from.n%checkInterval == 0 {
+				sdk.Progress(ctx, m.done+from.progress(), m.total, "bytes")
+				if ctx.Err() != nil {
+					return context.Cause(ctx)
+				}
+			}
+			var zero In
+			*in = zero
+			if err := from.Read(target(in, from.piece.Side)); err != nil {
+				if err := m.skip(ctx, from, err); err != nil {
+					return err
+				}
+				continue
+			}
+			err := each(ctx, *in, emit)
+			if err == nil {
+				err = *failed
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", from.location(lineBudget), err)
 			}
 		}
-		var zero In
-		*in = zero
-		if err := from.Read(target(in, from.piece.Side)); err != nil {
-			if err := m.skip(ctx, from, err); err != nil {
-				return err
-			}
-			continue
-		}
-		err := m.each(ctx, *in, m.emit)
-		if err == nil {
-			err = *m.failed
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", from.location(lineBudget), err)
-		}
+		return nil
 	}
-	return nil
 }

@@ -33,8 +33,11 @@ const parallelWrites = 4
 // existing partition files of this layout, so Write is idempotent, but concurrent writes of
 // different tables need different directories. The files belong to the caller and outlive the job.
 func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([]File, error) {
-	o := output[K, V]{layout}
-	parts, err := o.begin(ctx, sdk.Pair[Table[K, V], string]{First: t, Second: absolute(folder)})
+	return newOutput[K, V](layout).writeAll(ctx, t.Stored, folder)
+}
+
+func (o *output) writeAll(ctx context.Context, t Stored, folder string) ([]File, error) {
+	parts, err := o.begin(ctx, t, absolute(folder))
 	if err != nil {
 		return nil, err
 	}
@@ -71,18 +74,35 @@ func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In
 	if err := layout.check(); err != nil {
 		panic("data: " + r.Name() + ": " + err.Error())
 	}
-	name, o := r.Name()+"."+string(layout), output[K, Out]{layout}
+	name, o := r.Name()+"."+string(layout), newOutput[K, Out](layout)
 	return sdk.NewWorkflow(name, func(in sdk.Ref[Route[In]]) sdk.Ref[[]File] {
 		folder := sdk.Pick(in, func(r *Route[In]) *string { return &r.To })
 		table := sdk.Then(sdk.Pick(in, func(r *Route[In]) *Source[In] { return &r.From }), r.Workflow)
-		parts := sdk.Then(sdk.Zip(table, folder), sdk.NewTask(name+".begin", o.begin), sdk.StepName("begin"))
-		files := sdk.Each(parts, sdk.NewTask(name+".write", o.write), sdk.StepName("write"))
-		return sdk.Then(sdk.Zip(files, folder), sdk.NewTask(name+".end", o.end), sdk.StepName("end"))
+		begin := sdk.NewTask(name+".begin", func(ctx context.Context, in sdk.Pair[Table[K, Out], string]) ([]partition, error) {
+			return o.begin(ctx, in.First.Stored, in.Second)
+		})
+		return o.addSteps(name, sdk.Then(sdk.Zip(table, folder), begin, sdk.StepName("begin")), folder)
 	}, withRetry(r.options)...)
 }
 
+// addSteps adds the steps write and end to the workflow with the given name.
+//
+//go:noinline
+func (o *output) addSteps(name string, parts sdk.Ref[[]partition], folder sdk.Ref[string]) sdk.Ref[[]File] {
+	files := sdk.Each(parts, sdk.NewTask(name+".write", o.write), sdk.StepName("write"))
+	return sdk.Then(sdk.Zip(files, folder), sdk.NewTask(name+".end", o.end), sdk.StepName("end"))
+}
+
 // output exports a table to files in three steps: begin, write for each partition, and end.
-type output[K comparable, V any] struct{ layout Layout }
+type output struct {
+	layout       Layout
+	row          reflect.Type // Row[K, V]
+	keys, values *untypedCodec
+}
+
+func newOutput[K comparable, V any](layout Layout) *output {
+	return &output{layout, reflect.TypeFor[Row[K, V]](), keyCodec[K]().untyped, valueCodec[V]().untyped}
+}
 
 // partition is the input of a task that writes a file.
 type partition struct {
@@ -99,8 +119,8 @@ type partition struct {
 
 func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
 
-func (o output[K, V]) begin(ctx context.Context, in sdk.Pair[Table[K, V], string]) ([]partition, error) {
-	t, folder := in.First, in.Second
+// begin validates the destination, removes its success marker, and lists the files to write.
+func (o *output) begin(ctx context.Context, t Stored, folder string) ([]partition, error) {
 	if folder == "" {
 		return nil, sdk.Permanent(errors.New("no folder is named for the files"))
 	}
@@ -113,7 +133,14 @@ func (o output[K, V]) begin(ctx context.Context, in sdk.Pair[Table[K, V], string
 	}
 	parts := make([]partition, max(1, len(t.Parts)))
 	for i := range parts {
-		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout), recordCounts{}, t.ValueType == lineType}
+		parts[i] = partition{
+			Store:   t.Store,
+			Parts:   t.Parts[i:min(i+1, len(t.Parts))],
+			Ordered: t.Ordered,
+			Folder:  folder,
+			Name:    fmt.Sprintf("part-%05d.%s", i, o.layout),
+			Lines:   t.ValueType == lineType,
+		}
 	}
 	if t.Skipped > 0 {
 		skipped := recordCounts{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, pathIn(t.Store, ""))}
@@ -122,7 +149,7 @@ func (o output[K, V]) begin(ctx context.Context, in sdk.Pair[Table[K, V], string
 	return parts, cmp.Or(store.Remove(ctx, successMarker), store.Remove(ctx, skippedName))
 }
 
-func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
+func (o *output) write(ctx context.Context, p partition) (File, error) {
 	store, err := openStore(p.Folder)
 	if err != nil {
 		return File{}, err
@@ -138,7 +165,7 @@ func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
 	}
 	counted := &countedWriter{ctx: ctx, to: file}
 	if p.Lines && o.layout == AsLines { // nothing needs decoding
-		lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: keyCodec[K]().typeName(), ValueType: lineType}
+		lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.typeName(), ValueType: lineType}
 		if err = lines.Print(ctx, counted, AsLines, -1); err == nil {
 			err = file.Commit(true)
 		}
@@ -148,21 +175,24 @@ func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
 		return newFile(path, counted.size), nil
 	}
 	to := bufio.NewWriterSize(counted, 256<<10)
-	at := new(Row[K, V])
-	current := reflect.ValueOf(at).Elem()
-	rows, err := rowWriter(to, o.layout, current.Type())
+	row := reflect.New(o.row).Elem()
+	key, value := row.Field(0).Addr().UnsafePointer(), row.Field(1).Addr().UnsafePointer()
+	rows, err := rowWriter(to, o.layout, o.row)
 	if err != nil {
 		return File{}, sdk.Permanent(fmt.Errorf("write %s: %w", path, err))
 	}
-	for row, err := range (Table[K, V]{Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}}).All(ctx) {
-		if err != nil {
-			return File{}, err
+	t := Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}
+	for c, err := range t.records(ctx, adapterOf(o.keys, o.values)) {
+		if err == nil {
+			err = errors.Join(o.keys.read(c.key, key), o.values.read(c.value, value))
 		}
-		*at = row
-		if err := rows.Write(current); counted.err != nil {
+		if err != nil {
+			return File{}, t.unreadable(err)
+		}
+		if err := rows.Write(row); counted.err != nil {
 			break
 		} else if err != nil {
-			return File{}, sdk.Permanent(fmt.Errorf("write %s: the row of key %.100q: %w", path, fmt.Sprint(row.Key), err))
+			return File{}, sdk.Permanent(fmt.Errorf("write %s: the row of key %.100q: %w", path, fmt.Sprint(row.Field(0).Interface()), err))
 		}
 	}
 	if err = cmp.Or(rows.Close(), to.Flush()); err == nil {
@@ -206,7 +236,7 @@ func (w *countedWriter) Write(b []byte) (n int, _ error) {
 
 // end verifies that all files exist, deletes those left by an earlier table or a killed attempt,
 // and writes the success marker.
-func (o output[K, V]) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
+func (o *output) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
 	files, folder := in.First, in.Second
 	store, err := openStore(folder)
 	if err != nil {

@@ -73,13 +73,16 @@ func (p Pipeline) Check() error {
 //
 // Each task calls pipeline, so that the job's headers can choose it. It must return the same for
 // all tasks of a job. Retries and panics are as for [MapReduce].
-func Streaming(name string, pipeline func(ctx context.Context) (Pipeline, error), opts ...sdk.WorkflowOption) *sdk.Workflow[Source[string], Table[struct{}, string]] {
+func Streaming(
+	name string, pipeline func(ctx context.Context) (Pipeline, error), opts ...sdk.WorkflowOption,
+) *sdk.Workflow[Source[string], Table[struct{}, string]] {
 	if pipeline == nil {
 		panic("data: Streaming " + name + " needs a function")
 	}
-	p := newProgram[string, struct{}, struct{}, string](name)
+	f := new(userFuncs[string, struct{}, struct{}, string])
+	p := f.newProgram(name)
 	p.stream = pipeline
-	return p.declare(opts).Workflow
+	return f.declare(p, opts).Workflow
 }
 
 // streamer provides the pipeline of a task.

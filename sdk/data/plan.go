@@ -198,9 +198,16 @@ func (c *splitter) addTable(in Input) {
 	}
 }
 
+// sourceSpec is a Source without its type parameter.
+type sourceSpec struct {
+	Inputs     []Input
+	SplitBytes int64
+	Bad        BadRecords
+}
+
 // plan is the first task. It lists the input, divides it into splits and prepares the job's
 // directory.
-func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]split, error) {
+func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err := cmp.Or(p.keys.err, p.values.err, p.results.err); err != nil {
 		return nil, err
 	}
@@ -215,7 +222,7 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 	if in.Bad.Max < 0 || in.Bad.Share < 0 || in.Bad.Share > 1 {
 		return nil, sdk.Permanent(fmt.Errorf("invalid BadRecords %+v: Max must not be negative, and Share must be between 0 and 1", in.Bad))
 	}
-	c := splitter{stable: p.reuse != nil, combined: p.combine != nil, numbered: in.Bad != BadRecords{}}
+	c := splitter{stable: p.reuse != nil, combined: p.combines(), numbered: in.Bad != BadRecords{}}
 	pieces, err := c.cut(ctx, in.Inputs, in.SplitBytes)
 	if err != nil {
 		return nil, err
@@ -239,7 +246,7 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 			return nil, err
 		}
 	}
-	if p.reduce == nil && p.stream == nil {
+	if !p.reduces && p.stream == nil {
 		bounds, err := p.boundsOf(ctx, store, in.Inputs, pieces, w.Buckets)
 		if err != nil {
 			return nil, err

@@ -25,8 +25,8 @@ const (
 )
 
 // typeName returns the name of the codec's encoding, for Stored.KeyType or ValueType.
-func (c codec[T]) typeName() string {
-	switch t := reflect.TypeFor[T](); {
+func (c *untypedCodec) typeName() string {
+	switch t := c.typ; {
 	case c.schema != "":
 		return schemaType + c.schema
 	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:

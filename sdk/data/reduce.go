@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
@@ -29,7 +30,7 @@ const maxRemaps = 3
 
 // reducePartition is the reduce task. If the file of a run is lost or damaged, it maps that split
 // again and starts over.
-func (p *program[In, K, V, Out]) reducePartition(ctx context.Context, s reduceInput) (reduceOutput, error) {
+func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOutput, error) {
 	store, err := s.Work.open(ctx)
 	if err != nil {
 		return reduceOutput{}, err
@@ -60,7 +61,7 @@ func (p *program[In, K, V, Out]) reducePartition(ctx context.Context, s reduceIn
 
 // remap recomputes a lost run, or returns the replacement that another reduce task has already
 // written.
-func (p *program[In, K, V, Out]) remap(ctx context.Context, store Store, lost *run, loss int) (Part, error) {
+func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (Part, error) {
 	s := lost.Split
 	note := s.Work.temporary("again-%d", s.N)
 	var part Part
@@ -88,7 +89,7 @@ func (p *program[In, K, V, Out]) remap(ctx context.Context, store Store, lost *r
 }
 
 // reduceRuns writes one partition of the result.
-func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s reduceInput, runs []run) (reduceOutput, error) {
+func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, runs []run) (reduceOutput, error) {
 	ctx, meter := newMeter(ctx)
 	adapt := adapterOf(p.keys, p.values)
 	if p.stream != nil {
@@ -133,42 +134,20 @@ func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s 
 	return reduceOutput{s.Work, w.file, s.N, s.Mapped, stats}, to.Commit(true)
 }
 
-func (p *program[In, K, V, Out]) reduceBuckets(ctx context.Context, s reduceInput, m *merger, w *fileWriter) (err error) {
-	g := group[K, V]{ctx: ctx, from: m, keys: p.keys, values: withArena(p.values)}
-	values := g.all
-	var encoded []byte
-	var out Out
+// reduceBuckets reduces the partition's buckets one by one. A Sort copies their records instead.
+func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *merger, w *fileWriter) error {
+	reduceBucket := copyRecords
+	if p.reduces {
+		reduceBucket = p.loops.reducer(ctx, p)
+	}
 	for bucket := s.From; bucket < s.To; bucket++ {
 		if err := m.nextBucket(); err != nil {
 			return err
 		}
-		if p.reduce == nil {
-			err = copyRecords(m, w)
+		if err := reduceBucket(m, w); err != nil {
+			return err
 		}
-		for p.reduce != nil && m.first() != nil {
-			key, err := g.begin()
-			if err != nil {
-				return err
-			}
-			out, err = p.reduce(ctx, key, values)
-			// A result computed from only some of the values is invalid.
-			if g.end(); g.err != nil {
-				return g.err
-			}
-			if err != nil {
-				return fmt.Errorf("key %v: %w", key, err)
-			}
-			if encoded, err = p.results.append(encoded[:0], &out); err == nil {
-				err = w.add(g.key, encoded)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		if err == nil {
-			err = w.endBucket()
-		}
-		if err != nil {
+		if err := w.endBucket(); err != nil {
 			return err
 		}
 		sdk.Progress(ctx, int64(bucket-s.From+1), int64(s.To-s.From), "buckets")
@@ -176,18 +155,49 @@ func (p *program[In, K, V, Out]) reduceBuckets(ctx context.Context, s reduceInpu
 	return nil
 }
 
+//go:noinline
+func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func(*merger, *fileWriter) error {
+	g := &group[K, V]{ctx: ctx, keys: p.keys.read, values: p.values.withArena().read}
+	values := g.all
+	var encoded []byte
+	var out Out
+	return func(m *merger, w *fileWriter) error {
+		g.from = m
+		for m.first() != nil {
+			key, err := g.begin()
+			if err != nil {
+				return err
+			}
+			out, err = f.reduce(ctx, key, values)
+			g.end()
+			if g.err != nil { // a result computed from only some of the values is invalid
+				return g.err
+			}
+			if err != nil {
+				return fmt.Errorf("key %v: %w", key, err)
+			}
+			if encoded, err = p.results.append(encoded[:0], unsafe.Pointer(&out)); err != nil {
+				return err
+			}
+			if err := w.add(g.key, encoded); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
 // group iterates over the values of one key for a reducer.
 type group[K, V any] struct {
-	ctx    context.Context
-	from   *merger
-	keys   codec[K]
-	values codec[V]
-	key    []byte
-	prefix uint64
-	at     *cursor // the next record; nil at the group's end
-	n      int
-	used   bool // the reducer has begun to iterate
-	err    error
+	ctx          context.Context
+	from         *merger
+	keys, values func(from []byte, v unsafe.Pointer) error // decoders of K and V
+	key          []byte
+	prefix       uint64
+	at           *cursor // the next record; nil at the group's end
+	n            int
+	used         bool // the reducer has begun to iterate
+	err          error
 	// read holds the decoded key and value. Taking the address of local variables instead would
 	// allocate.
 	read struct {
@@ -199,7 +209,7 @@ type group[K, V any] struct {
 func (g *group[K, V]) begin() (K, error) {
 	g.at, g.used = g.from.first(), false
 	g.key, g.prefix = append(g.key[:0], g.at.key...), g.at.prefix
-	err := g.keys.read(g.key, &g.read.key)
+	err := g.keys(g.key, unsafe.Pointer(&g.read.key))
 	return g.read.key, err
 }
 
@@ -218,7 +228,7 @@ func (g *group[K, V]) all(yield func(V) bool) {
 	}
 	g.used = true
 	for g.at != nil && g.err == nil {
-		if g.err = g.values.read(g.at.value, &g.read.value); g.err == nil {
+		if g.err = g.values(g.at.value, unsafe.Pointer(&g.read.value)); g.err == nil {
 			g.next()
 		}
 		if g.err != nil || !yield(g.read.value) {

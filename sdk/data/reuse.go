@@ -11,14 +11,13 @@ import (
 	"fmt"
 	"io"
 	"math/bits"
-	"reflect"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
 // reuseSplit returns the cached run of a split with the same content, or else maps the split and
 // caches the run.
-func (p *program[In, K, V, Out]) reuseSplit(ctx context.Context, store Store, s split) (run, error) {
+func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, error) {
 	_, meter := newMeter(ctx)
 	pieces, err := s.pieces(ctx, store)
 	if err != nil {
@@ -73,14 +72,15 @@ func unchanged(ctx context.Context, pieces []piece) bool {
 }
 
 // cacheKey hashes everything that a split's run depends on, except for the version of the code.
-func (p *program[In, K, V, Out]) cacheKey(ctx context.Context, store Store, s split, pieces []piece) (string, error) {
+func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []piece) (string, error) {
 	d, err := s.Work.partitioner(ctx, store)
 	if err != nil {
 		return "", err
 	}
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
-	fmt.Fprintln(to, readersVersion, d.buckets, reflect.TypeFor[In](), reflect.TypeFor[K](), reflect.TypeFor[V](), p.combine != nil, p.keys.schema, p.values.schema)
+	fmt.Fprintln(to, readersVersion, d.buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
+		p.keys.schema, p.values.schema)
 	for _, bound := range d.bounds {
 		fmt.Fprintf(to, "%x ", bound)
 	}
@@ -166,7 +166,7 @@ func hashRecords(r *reader, to *bufio.Writer) error {
 // boundsOf returns the range boundaries of a Sort. With Reuse it takes those of an earlier job on
 // the same inputs, because cached runs are valid only for the same boundaries. It samples again
 // when the input size passes a power of two.
-func (p *program[In, K, V, Out]) boundsOf(ctx context.Context, store Store, in []Input, pieces [][]piece, buckets int) (bounds [][]byte, err error) {
+func (p *program) boundsOf(ctx context.Context, store Store, in []Input, pieces [][]piece, buckets int) (bounds [][]byte, err error) {
 	if p.reuse == nil {
 		return p.sample(ctx, pieces, buckets)
 	}
@@ -181,7 +181,7 @@ func (p *program[In, K, V, Out]) boundsOf(ctx context.Context, store Store, in [
 		}
 	}
 	shelf := newShelf(store, p.name, *p.reuse)
-	key := fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(total)), reflect.TypeFor[K](), inputs)
+	key := fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(total)), p.keys.typ, inputs)
 	if found, err := shelf.Get(ctx, key, &bounds); found || err != nil {
 		return bounds, err
 	}

@@ -71,7 +71,7 @@ func (r *Row[K, V]) reader() (func(v any, key, value []byte) error, adapter) {
 			return err
 		}
 		return values.read(value, &row.Value)
-	}, adapterOf(keys, values)
+	}, adapterOf(keys.untyped, values.untyped)
 }
 
 func (r *tableRows) Close() error { return r.from.close() }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"unsafe"
 )
 
 // A Sort chooses its range boundaries from a sample. It reads at samplePlaces evenly spaced offsets
@@ -14,14 +15,11 @@ const (
 	sampleRecords = 32
 )
 
-// sample chooses bounds between up to n buckets. Equal keys are in one.
-func (p *program[In, K, V, Out]) sample(ctx context.Context, splits [][]piece, n int) ([][]byte, error) {
+// sample chooses the range boundaries for up to n buckets. Equal keys fall into the same bucket.
+func (p *program) sample(ctx context.Context, splits [][]piece, n int) ([][]byte, error) {
 	var keys [][]byte
-	var failed error
-	m := mapping[In, K, V]{each: p.each, failed: &failed, limit: sampleRecords, emit: func(k K, _ V) {
-		key, err := p.keys.append(nil, &k)
-		keys, failed = append(keys, key), cmp.Or(failed, err)
-	}}
+	m := &mapping{limit: sampleRecords}
+	p.loops.collectKeys(p, m, &keys)
 	m.skipper.limit.Share = 1
 	var total int64
 	for _, pieces := range splits {
@@ -29,23 +27,24 @@ func (p *program[In, K, V, Out]) sample(ctx context.Context, splits [][]piece, n
 			total += max(1, pieces[i].Size)
 		}
 	}
-	step, next, at := max(1, total/samplePlaces), int64(0), int64(0)
+	step := max(1, total/samplePlaces)
+	var next, at int64 // offsets in the whole input: of the next sample, and of the current piece
 	for _, pieces := range splits {
 		for i := range pieces {
 			size := max(1, pieces[i].Size)
-			anywhere := next < at+size && cuttable(ctx, &pieces[i])
+			seekable := next < at+size && cuttable(ctx, &pieces[i])
 			for ; next < at+size; next += step {
-				some := pieces[i]
-				if anywhere {
-					some.Line = 0
-					some.From += next - at
-					some.Size = min(sampleBytes, some.Size-(next-at))
+				part := pieces[i]
+				if seekable {
+					part.Line = 0
+					part.From += next - at
+					part.Size = min(sampleBytes, part.Size-(next-at))
 				}
-				if err := m.piece(ctx, &some); err != nil {
+				if err := m.piece(ctx, &part); err != nil {
 					return nil, err
 				}
 				// Only the start of this piece can be sampled, so skip its other offsets.
-				if !anywhere {
+				if !seekable {
 					next += (at + size - next) / step * step
 				}
 			}
@@ -60,4 +59,13 @@ func (p *program[In, K, V, Out]) sample(ctx context.Context, splits [][]piece, n
 		}
 	}
 	return bounds, nil
+}
+
+func (f *userFuncs[In, K, V, Out]) collectKeys(p *program, m *mapping, keys *[][]byte) {
+	var failed error
+	f.connect(m, func(k K, _ V) {
+		key, err := p.keys.append(nil, unsafe.Pointer(&k))
+		*keys = append(*keys, key)
+		failed = cmp.Or(failed, err)
+	}, &failed)
 }

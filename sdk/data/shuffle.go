@@ -27,7 +27,7 @@ const (
 
 // shuffle is the task between the map and reduce phases. It assigns consecutive buckets to reduce
 // tasks, and groups small buckets together because each task has an overhead.
-func (p *program[In, K, V, Out]) shuffle(ctx context.Context, runs []run) ([]reduceInput, error) {
+func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error) {
 	if len(runs) == 0 {
 		return nil, nil
 	}

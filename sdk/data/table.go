@@ -53,7 +53,7 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) {
 		keys, values := keyCodec[K](), valueCodec[V]()
 		var row Row[K, V]
-		for c, err := range t.records(ctx, adapterOf(keys, values)) {
+		for c, err := range t.records(ctx, adapterOf(keys.untyped, values.untyped)) {
 			if err == nil {
 				err = errors.Join(keys.read(c.key, &row.Key), values.read(c.value, &row.Value))
 			}
@@ -173,8 +173,8 @@ func yieldAll(m *merger, yield func(*cursor, error) bool) bool {
 }
 
 // table assembles the table from the results of the reduce tasks.
-func (p *program[In, K, V, Out]) table(made []reduceOutput) Table[K, Out] {
-	t := Table[K, Out]{Stored{Ordered: p.reduce == nil, Parts: []Part{}, KeyType: p.keys.typeName(), ValueType: p.results.typeName()}}
+func (p *program) table(made []reduceOutput) Stored {
+	t := Stored{Ordered: !p.reduces, Parts: []Part{}, KeyType: p.keys.typeName(), ValueType: p.results.typeName()}
 	if p.stream != nil {
 		t.ValueType = lineType
 	}
@@ -198,7 +198,7 @@ func (p *program[In, K, V, Out]) table(made []reduceOutput) Table[K, Out] {
 }
 
 // finish is the last task. It assembles the table and deletes the job's other files.
-func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduceOutput) (Table[K, Out], error) {
+func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, error) {
 	t := p.table(made)
 	if len(made) == 0 {
 		return t, nil
