@@ -9,6 +9,7 @@ import (
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
@@ -215,13 +216,13 @@ func textsCodec(t reflect.Type) *untypedCodec {
 			// All the strings share this one copy.
 			text := string(from[max(n, 0):])
 			if n <= 0 || count > uint64(len(text)) {
-				return fmt.Errorf("%w: a broken list", errDamaged)
+				return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
 			}
 			*list = make([]string, count)
 			for i := range *list {
 				size, n := binary.Uvarint(from[len(from)-len(text):])
 				if n <= 0 || size > uint64(len(text)-n) {
-					return fmt.Errorf("%w: a broken list", errDamaged)
+					return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
 				}
 				(*list)[i], text = text[n:n+int(size)], text[n+int(size):]
 			}
@@ -256,15 +257,16 @@ func numbersCodec(t reflect.Type) *untypedCodec {
 			}
 			count, n := binary.Uvarint(from)
 			if n <= 0 || count > uint64(len(from)) {
-				return fmt.Errorf("%w: a broken list", errDamaged)
+				return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
 			}
 			*list = make([]int, count)
 			last := 0
 			for i := range *list {
 				from = from[n:]
 				var distance int64
-				if distance, n = binary.Varint(from); n <= 0 {
-					return fmt.Errorf("%w: a broken list", errDamaged)
+				distance, n = binary.Varint(from)
+				if n <= 0 {
+					return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
 				}
 				last += int(distance)
 				(*list)[i] = last
@@ -283,7 +285,7 @@ func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, uns
 		},
 		read: func(from []byte, v unsafe.Pointer) error {
 			if len(from) != 8 {
-				return fmt.Errorf("%w: a number of %d bytes", errDamaged, len(from))
+				return fmt.Errorf("%w: a number of %d bytes", spill.ErrDamaged, len(from))
 			}
 			set(binary.BigEndian.Uint64(from), v)
 			return nil
@@ -294,7 +296,7 @@ func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, uns
 // checkVarint returns an error unless a varint of n bytes took up all of from.
 func checkVarint(n int, from []byte) error {
 	if n != len(from) || n == 0 {
-		return fmt.Errorf("%w: a number of %d bytes", errDamaged, len(from))
+		return fmt.Errorf("%w: a number of %d bytes", spill.ErrDamaged, len(from))
 	}
 	return nil
 }

@@ -3,12 +3,19 @@ package data
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"math"
+	"reflect"
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 func sameOrder[K cmp.Ordered](t *testing.T, gen *rapid.Generator[K]) {
@@ -100,4 +107,47 @@ func readsLists[E comparable](t *testing.T, gen *rapid.Generator[E]) {
 			r.Fatalf("%v was read although its end is missing", list)
 		}
 	})
+}
+
+// TestSharing_ReadsWhatWasWritten, and leaves it alone when the next is read.
+func TestSharing_ReadsWhatWasWritten(t *testing.T) {
+	c := codec[string]{valueCodec[string]().untyped.withArena()}
+	got := make([]string, 500)
+	want := func(i int) string { return strings.Repeat(strconv.Itoa(i), i%60) }
+	var block []byte
+	for i := range got {
+		block = append(block[:0], want(i)...)
+		if err := c.read(block, &got[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range got {
+		if got[i] != want(i) {
+			t.Fatalf("value %d is %q, want %q", i, got[i], want(i))
+		}
+	}
+}
+
+// FuzzCodecs: a key or a value is called damaged, or comes back.
+func FuzzCodecs(f *testing.F) {
+	seeds := fuzz.Texts("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+		damagedOrStable(t, valueCodec[[]string](), b)
+		damagedOrStable(t, valueCodec[[]int](), b)
+		damagedOrStable(t, valueCodec[int16](), b)
+		damagedOrStable(t, valueCodec[uint64](), b)
+		damagedOrStable(t, keyCodec[int](), b)
+	})
+}
+
+func damagedOrStable[T any](t *testing.T, c codec[T], b []byte) {
+	var got, again T
+	err := c.read(b, &got)
+	if errors.Is(err, spill.ErrDamaged) {
+		return
+	}
+	written, writeErr := c.append(nil, &got)
+	if err = errors.Join(err, writeErr, c.read(written, &again)); err != nil || !reflect.DeepEqual(got, again) {
+		t.Fatalf("%#v came back as %#v, %v", got, again, err)
+	}
 }

@@ -18,7 +18,9 @@ import (
 )
 
 // run runs a MapReduce on a cluster whose workers are configured.
-func run[In any, V any](t *testing.T, m *data.Reduction[In, string, V, V], in data.Source[In], cfg sdk.WorkerConfig, meanwhile func(*sdktest.Cluster, []*sdktest.Worker)) (table data.Table[string, V], err error) {
+func run[In any, V any](t *testing.T, m *data.Reduction[In, string, V, V], in data.Source[In], cfg sdk.WorkerConfig,
+	meanwhile func(*sdktest.Cluster, []*sdktest.Worker),
+) (table data.Table[string, V], err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)

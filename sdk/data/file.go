@@ -1,300 +1,140 @@
 package data
 
 import (
-	"bufio"
-	"encoding/binary"
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
-	"math"
+	"strings"
+	"unicode/utf8"
 
-	"github.com/klauspost/compress/s2"
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// A record file consists of consecutive buckets, each of which holds key-value records in key
-// order. A bucket is a sequence of blocks. A block's checksum also covers the file's name and the
-// block's offset, so a misplaced block is detected like a flipped bit:
-//
-//	block:  checksum u32, raw size u32, stored size u32, stored bytes
-//	record: key size uvarint, key, value size uvarint, value
-//
-// The stored bytes are compressed with s2, unless that saves too little. The size and row count of
-// each bucket are kept outside the file, in its Part, so truncation is detected too.
+type pieceKey struct{}
 
-// Part describes one file of sorted records in the store, which is divided into buckets.
-type Part struct {
-	Format int     `json:"format"` // 1, or 2 if it has a schema
-	Name   string  `json:"name"`
-	Sizes  []int64 `json:"sizes"` // per bucket, in bytes
-	Rows   []int64 `json:"rows"`  // per bucket
-	// Keys and Values are the schemas of composite types.
-	Keys   string `json:"keys,omitempty"`
-	Values string `json:"values,omitempty"`
-}
-
-// partFormat is the newest version of the file layout and of the key and value encodings.
-const partFormat = 2
-
-const (
-	blockSize   = 64 << 10
-	blockHeader = 12
-	// maxRecord limits the encoded size of a key with its value.
-	maxRecord = 256 << 20
-)
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-func blockChecksum(name string, at int64, header, stored []byte) uint32 {
-	var place [8]byte
-	binary.LittleEndian.PutUint64(place[:], uint64(at))
-	sum := crc32.Update(crc32.Checksum([]byte(name), castagnoli), castagnoli, place[:])
-	return crc32.Update(crc32.Update(sum, castagnoli, header), castagnoli, stored)
-}
-
-// fileWriter writes a record file. The caller must add the records in order.
-type fileWriter struct {
-	to    io.Writer
-	file  Part
-	at    int64
-	plain int64 // bytes before compression
-	// size and rows are those of the current bucket.
-	size, rows  int64
-	raw, stored []byte
-}
-
-func newFileWriter(to io.Writer, name string) *fileWriter {
-	return &fileWriter{to: to, file: Part{Format: 1, Name: name}, raw: make([]byte, 0, blockSize+blockSize/4)}
-}
-
-func (w *fileWriter) add(key, value []byte) error {
-	w.raw = appendRecord(w.raw, key, value)
-	return w.added()
-}
-
-// addRecord is like add for a record that is already encoded.
-func (w *fileWriter) addRecord(record []byte) error {
-	w.raw = append(w.raw, record...)
-	return w.added()
-}
-
-func (w *fileWriter) added() error {
-	w.rows++
-	if len(w.raw) < blockSize {
-		return nil
+// InputFile returns the file that a mapper's current record comes from. ctx must be the mapper's.
+// It returns the zero File for the records of a [List] or a table.
+func InputFile(ctx context.Context) File {
+	p, _ := ctx.Value(pieceKey{}).(*piece)
+	if p == nil || p.Path == "" || p.Part != nil {
+		return File{}
 	}
-	return w.flush()
+	if p.Stamp == nil {
+		return newFile(p.Path, 0)
+	}
+	return newFile(p.Path, p.Stamp.Size)
 }
 
-func appendRecord(to, key, value []byte) []byte {
-	to = append(binary.AppendUvarint(to, uint64(len(key))), key...)
-	return append(binary.AppendUvarint(to, uint64(len(value))), value...)
+// Open opens the file, and decompresses it if its name ends in .gz or .zst. Other archives are the
+// mapper's to read. In a mapper, reading fails with [ErrChanged] if the file has changed since the
+// job began.
+func (f File) Open(ctx context.Context) (io.ReadCloser, error) {
+	file, err := f.openRaw(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var plain io.ReadCloser
+	switch name := f.name(); {
+	case strings.HasSuffix(name, ".gz"):
+		plain, err = text.Gunzip(file)
+	case strings.HasSuffix(name, ".zst"):
+		plain, err = text.Unzstd(file)
+	default:
+		return file, nil
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("read %s: %w", f.Path, err), file.Close())
+	}
+	return &section{plain, closers{plain, file}}, nil
 }
 
-func (w *fileWriter) flush() error {
-	if len(w.raw) == 0 {
-		return nil
+func (f File) openRaw(ctx context.Context) (io.ReadCloser, error) {
+	if p, _ := ctx.Value(pieceKey{}).(*piece); p != nil && p.Stamp != nil && p.Path == f.name() {
+		in, err := openInput(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		stream := in.Stream(0, in.Size())
+		return &verified{io.LimitReader(stream, in.Size()), stream, in}, nil
 	}
-	if need := blockHeader + s2.MaxEncodedLen(len(w.raw)); cap(w.stored) < need {
-		w.stored = make([]byte, need)
+	where, name := splitAddress(f.name())
+	store, err := openStore(where)
+	if err != nil {
+		return nil, err
 	}
-	block := w.stored[:cap(w.stored)]
-	stored := s2.Encode(block[blockHeader:], w.raw)
-	if len(stored) >= len(w.raw)-len(w.raw)/16 {
-		stored = block[blockHeader : blockHeader+copy(block[blockHeader:], w.raw)]
+	return store.Read(ctx, name, 0, -1)
+}
+
+// verified reads an input to its planned size, and then checks that it has not changed.
+type verified struct {
+	io.Reader
+	stream io.Closer
+	in     *input
+}
+
+func (v *verified) Read(to []byte) (int, error) {
+	n, err := v.Reader.Read(to)
+	if err != nil {
+		if changed := v.in.verify(); changed != nil {
+			return n, changed
+		}
 	}
-	block = block[:blockHeader+len(stored)]
-	binary.LittleEndian.PutUint32(block[4:], uint32(len(w.raw)))
-	binary.LittleEndian.PutUint32(block[8:], uint32(len(stored)))
-	binary.LittleEndian.PutUint32(block, blockChecksum(w.file.Name, w.at, block[4:blockHeader], stored))
-	w.raw, w.plain = w.raw[:0], w.plain+int64(len(w.raw))
-	n, err := w.to.Write(block)
-	w.at += int64(n)
-	w.size += int64(n)
+	return n, err
+}
+
+func (v *verified) Close() error { return errors.Join(v.stream.Close(), v.in.close()) }
+
+type closers []io.Closer
+
+func (all closers) Close() (err error) {
+	for _, c := range all {
+		err = errors.Join(err, c.Close())
+	}
 	return err
 }
 
-// endBucket finishes the current bucket and starts the next.
-func (w *fileWriter) endBucket() error {
-	err := w.flush()
-	w.file.Sizes = append(w.file.Sizes, w.size)
-	w.file.Rows = append(w.file.Rows, w.rows)
-	w.size, w.rows = 0, 0
-	return err
+// File is a record of [Files], and the file passed to the callback of [Watch].
+type File struct {
+	Path string `json:"path"`
+	Size int64  `json:"size"`
+	// Raw holds the path if it is not valid UTF-8, which JSON cannot represent. Open and Bytes use
+	// it.
+	Raw []byte `json:"raw,omitempty"`
+	// Skipped is set for _skipped.jsonl, the last output file of a job that has skipped bad
+	// records. It is their number.
+	Skipped int64 `json:"skipped,omitempty"`
 }
 
-// cursor reads the records of one file. nextBucket advances to the first record of the next bucket,
-// and next to the following record within it.
-type cursor struct {
-	from io.ReadCloser
-	in   *bufio.Reader
-	file Part
-	// number is the file's index among those being merged. It breaks ties between equal keys.
-	number int
-	bucket int
-	at     int64
-	// rows is the number of unread records in the bucket, and end is the offset where the bucket
-	// ends.
-	rows int64
-	end  int64
+func newFile(path string, size int64) File { return File{Path: path, Size: size, Raw: rawName(path)} }
 
-	raw, stored []byte
-	// left is the unread part of raw.
-	left []byte
-
-	// Set by an adapter.
-	invalid              error
-	convert              func(to, value []byte) ([]byte, error)
-	converted, rewritten []byte
-
-	// The current record.
-	// prefix holds the first eight bytes of key, which decide most comparisons.
-	prefix     uint64
-	key, value []byte
-	// record is the encoded form of key and value.
-	record []byte
-	// done is set at the end of the bucket.
-	done bool
-}
-
-// newCursor returns a cursor over from, which must be positioned at the start of the given bucket
-// of f.
-func newCursor(from io.ReadCloser, f Part, number, bucket int) *cursor {
-	c := &cursor{from: from, in: bufio.NewReaderSize(from, 16<<10), file: f, number: number, bucket: bucket - 1}
-	for _, size := range f.Sizes[:bucket] {
-		c.at += size
-	}
-	c.end = c.at
-	return c
-}
-
-func (c *cursor) nextBucket() error {
-	if c.file.Format < 1 || c.file.Format > partFormat {
-		return fmt.Errorf("%s has format %d, of which this program knows nothing: it is older than the one that wrote it", c.file.Name, c.file.Format)
-	}
-	if c.invalid != nil {
-		return c.invalid
-	}
-	if c.bucket++; c.bucket >= len(c.file.Sizes) || c.bucket >= len(c.file.Rows) {
-		return c.damaged("has no bucket %d", c.bucket)
-	}
-	c.rows = c.file.Rows[c.bucket]
-	c.end += c.file.Sizes[c.bucket]
-	return c.next()
-}
-
-// next advances to the next record, or sets done at the end of the bucket.
-func (c *cursor) next() error {
-	if c.rows == 0 {
-		if len(c.left) > 0 || c.at != c.end {
-			return c.damaged("has more in bucket %d than was written", c.bucket)
-		}
-		c.done = true
-		c.key, c.value, c.record = nil, nil, nil
+// rawName returns the bytes of a name that is not valid UTF-8, which JSON would alter, and
+// otherwise nil.
+func rawName(name string) []byte {
+	if utf8.ValidString(name) {
 		return nil
 	}
-	c.done = false
-	if len(c.left) == 0 {
-		if err := c.load(); err != nil {
-			return err
-		}
-	}
-	key, n := binary.Uvarint(c.left)
-	if n <= 0 || key > uint64(len(c.left)-n) {
-		return c.damaged("has a broken record")
-	}
-	end := n + int(key)
-	value, m := binary.Uvarint(c.left[end:])
-	if m <= 0 || value > uint64(len(c.left)-end-m) {
-		return c.damaged("has a broken record")
-	}
-	whole := end + m + int(value)
-	c.key, c.value, c.record = c.left[n:end], c.left[end+m:whole], c.left[:whole]
-	c.prefix = prefixOf(c.key)
-	c.left = c.left[whole:]
-	c.rows--
-	if c.convert != nil {
-		return c.convertRecord()
-	}
-	return nil
+	return []byte(name)
 }
 
-// prefixOf returns the first eight bytes of key, padded with zeros, as an integer that sorts like
-// them.
-func prefixOf(key []byte) uint64 {
-	if len(key) >= 8 {
-		return binary.BigEndian.Uint64(key)
+func (f File) name() string {
+	if f.Raw != nil {
+		return string(f.Raw)
 	}
-	// Read past the end of the key, and mask off the extra bytes.
-	if cap(key) >= 8 {
-		return binary.BigEndian.Uint64(key[:8]) &^ (math.MaxUint64 >> (8 * len(key)))
-	}
-	var p uint64
-	for i, b := range key {
-		p |= uint64(b) << (56 - 8*i)
-	}
-	return p
+	return f.Path
 }
 
-// load reads, verifies and decompresses the next block.
-func (c *cursor) load() error {
-	var header [blockHeader]byte
-	if c.at >= c.end {
-		return c.damaged("has fewer records in bucket %d than were written", c.bucket)
+// Bytes reads the whole file, as Open does.
+func (f File) Bytes(ctx context.Context) ([]byte, error) {
+	from, err := f.Open(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if _, err := io.ReadFull(c.in, header[:]); err != nil {
-		return c.broken(err)
+	defer from.Close()
+	all := bytes.NewBuffer(make([]byte, 0, min(max(f.Size, 0), 1<<30)+bytes.MinRead))
+	if _, err := all.ReadFrom(from); err != nil {
+		return nil, fmt.Errorf("read %s: %w", f.Path, err)
 	}
-	raw, stored := binary.LittleEndian.Uint32(header[4:]), binary.LittleEndian.Uint32(header[8:])
-	if int64(stored) > c.end-c.at-blockHeader || raw > maxRecord+2*blockSize || stored > raw {
-		return c.damaged("has a broken block at byte %d", c.at)
-	}
-	if cap(c.stored) < int(stored) {
-		c.stored = make([]byte, max(stored, min(2*stored, blockSize+blockSize/4)))
-	}
-	c.stored = c.stored[:stored]
-	if _, err := io.ReadFull(c.in, c.stored); err != nil {
-		return c.broken(err)
-	}
-	if blockChecksum(c.file.Name, c.at, header[4:], c.stored) != binary.LittleEndian.Uint32(header[:]) {
-		return c.damaged("has other bytes than were written, at byte %d", c.at)
-	}
-	c.at += blockHeader + int64(stored)
-	if raw == stored {
-		c.raw, c.stored = c.stored, c.raw
-		c.left = c.raw
-		return nil
-	}
-	if cap(c.raw) < int(raw) {
-		c.raw = make([]byte, max(raw, min(2*raw, blockSize+blockSize/4)))
-	}
-	plain, err := s2.Decode(c.raw[:cap(c.raw)], c.stored)
-	if err != nil || len(plain) != int(raw) {
-		return c.damaged("has a broken block at byte %d", c.at)
-	}
-	c.raw, c.left = plain, plain
-	return nil
-}
-
-func (c *cursor) close() error { return c.from.Close() }
-
-// damagedFile is an error in one of several merged files. number identifies the file.
-type damagedFile struct {
-	number int
-	err    error
-}
-
-func (e *damagedFile) Error() string { return e.err.Error() }
-func (e *damagedFile) Unwrap() error { return e.err }
-
-func (c *cursor) damaged(format string, args ...any) error {
-	return &damagedFile{c.number, fmt.Errorf("%w: %s %s", errDamaged, c.file.Name, fmt.Sprintf(format, args...))}
-}
-
-// broken wraps a read error. An early end of file counts as damage.
-func (c *cursor) broken(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return c.damaged("ends at byte %d, before what was written", c.at)
-	}
-	return &damagedFile{c.number, fmt.Errorf("read %s: %w", c.file.Name, err)}
+	return all.Bytes(), nil
 }

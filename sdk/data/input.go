@@ -141,7 +141,8 @@ func (in *input) verify() error {
 }
 
 func (in *input) changed() error {
-	return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another size or modification time: submit the job again", in.path, ErrChanged))
+	return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another size or "+
+		"modification time: submit the job again", in.path, ErrChanged))
 }
 
 // recordError remembers the first read error for verify, and returns err.
@@ -222,7 +223,8 @@ func (s *stream) Read(to []byte) (n int, err error) {
 		}
 	}
 	n, err = s.body.Read(to)
-	if s.at += int64(n); err == io.EOF && s.at < s.to {
+	s.at += int64(n)
+	if err == io.EOF && s.at < s.to {
 		err = io.ErrUnexpectedEOF
 	} else if err == io.EOF {
 		err = nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // run is the result of a map task: one file with all its records, sorted within each bucket.
@@ -63,7 +64,7 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	}
 	to := &lazyFile{ctx: ctx, store: store, name: name}
 	defer to.abort()
-	r, w := run{Split: s}, newFileWriter(to, name)
+	r, w := run{Split: s}, spill.NewWriter(to, name)
 	var counters Counters
 	if p.stream == nil {
 		r.Tally, counters.RecordsEmitted, err = p.mapPieces(ctx, store, s, pieces, w)
@@ -80,12 +81,12 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	if r.Stats, err = meter.splitStats(ctx, s, pieces, counters); err != nil {
 		return run{}, err
 	}
-	r.Part = w.file
+	r.Part = Part(w.Part)
 	return r, to.commit()
 }
 
 // mapPieces runs the mapper over the pieces of a split, and writes its output sorted.
-func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *fileWriter) (_ recordCounts, emitted int64, _ error) {
+func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *spill.Writer) (_ recordCounts, emitted int64, _ error) {
 	d, err := s.Work.partitioner(ctx, store)
 	if err != nil {
 		return recordCounts{}, 0, err
@@ -109,11 +110,11 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 
 // mapOutput is a collector without its type parameters.
 type mapOutput interface {
-	finish(w *fileWriter) (emitted int64, err error)
+	finish(w *spill.Writer) (emitted int64, err error)
 	free()
 }
 
-func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d partitioner) mapOutput {
+func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Partitioner) mapOutput {
 	c := newCollector[K](p, d, f.combine)
 	f.connect(m, c.emit, &c.err)
 	return c

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // Reduction is a map-reduce workflow from a [Source] to a [Table]. Like any workflow it can be
@@ -137,11 +138,11 @@ func (p *program) combines() bool { return p.tables != nil }
 // each task, never for each record.
 type recordLoops interface {
 	// collect connects m to the mapper, and the mapper to a new collector.
-	collect(p *program, m *mapping, d partitioner) mapOutput
+	collect(p *program, m *mapping, d spill.Partitioner) mapOutput
 	// collectKeys connects m to the mapper, and appends each emitted key to keys, encoded.
 	collectKeys(p *program, m *mapping, keys *[][]byte)
 	// reducer returns a function that reduces a merger's current bucket. It is for one task.
-	reducer(ctx context.Context, p *program) func(*merger, *fileWriter) error
+	reducer(ctx context.Context, p *program) func(*spill.Merger, *spill.Writer) error
 }
 
 // userFuncs holds the user's functions, and implements recordLoops with them.

@@ -36,7 +36,8 @@ func Find(ctx context.Context, pattern string) ([]Entry, error) {
 }
 
 func findAny(ctx context.Context, pattern string) (found []Entry, err error) {
-	if pattern = withoutFileScheme(pattern); strings.Contains(pattern, "://") {
+	pattern = withoutFileScheme(pattern)
+	if strings.Contains(pattern, "://") {
 		found, err = findInStore(ctx, pattern)
 	} else {
 		found, err = findOnDisk(ctx, pattern)
@@ -104,7 +105,8 @@ func statFile(path string, named bool) (Entry, error) {
 	case info.Mode().IsRegular():
 		return Entry{Name: path, Size: info.Size(), Changed: info.ModTime()}, nil
 	case named, info.Mode()&fs.ModeNamedPipe != 0:
-		return Entry{}, sdk.Permanent(fmt.Errorf("%s is a named pipe, socket or device, which tasks cannot split or read again: save its data to a file", path))
+		return Entry{}, sdk.Permanent(fmt.Errorf("%s is a named pipe, socket or device, which tasks cannot "+
+			"split or read again: save its data to a file", path))
 	}
 	return Entry{}, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/lines"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // A streaming map-reduce stores lines as records, so that it can use the same sort and file format
@@ -30,8 +31,8 @@ const (
 type lineSorter struct {
 	order   lines.Order
 	builtin string
-	buffer  *buffer
-	memory  memoryGrant
+	buffer  *spill.Buffer
+	memory  spill.Grant
 	// counts is nil for the built-in sum, and once few lines have turned out to repeat.
 	counts    *combineTable[int64]
 	sums      *combineTable[partialSum]
@@ -47,19 +48,19 @@ type partialSum struct {
 
 func newLineSorter(p *Pipeline, builtin string, buckets int) *lineSorter {
 	s := &lineSorter{order: lines.NewOrder(p.KeyFields, p.Numeric), builtin: builtin,
-		buffer: newBuffer(partitioner{buckets: buckets}), perBucket: make([]int64, buckets)}
+		buffer: spill.NewBuffer(spill.Partitioner{Buckets: buckets}), perBucket: make([]int64, buckets)}
 	if builtin == builtinSum {
 		s.sums = newCombineTable(func(a, b partialSum) partialSum { return partialSum{a.sum.Add(b.sum), a.lines + b.lines} })
 	} else {
 		s.counts = newCombineTable(func(a, b int64) int64 { return a + b })
 	}
-	s.memory.reserve(1)
+	s.memory.Reserve(1)
 	return s
 }
 
 func (s *lineSorter) free() {
-	s.buffer.free()
-	s.memory.release()
+	s.buffer.Free()
+	s.memory.Release()
 }
 
 func (s *lineSorter) add(line []byte) error {
@@ -82,21 +83,23 @@ func (s *lineSorter) add(line []byte) error {
 	default:
 		s.counts.add(line, 1)
 		size = 2 * s.counts.size
-		if s.counted++; len(s.counts.entries) >= duplicatesSample && s.counted < 2*int64(len(s.counts.entries)) {
+		s.counted++
+		if len(s.counts.entries) >= duplicatesSample && s.counted < 2*int64(len(s.counts.entries)) {
 			s.emptyTable()
 			s.counts, size = nil, 0
 		}
 	}
-	if size += s.buffer.size(); size <= s.memory.size || s.memory.reserve(size) {
+	size += s.buffer.Size()
+	if size <= s.memory.Size || s.memory.Reserve(size) {
 		return nil
 	}
 	s.emptyTable()
-	return s.buffer.spill()
+	return s.buffer.Spill()
 }
 
 // put adds the record for n lines to the buffer.
 func (s *lineSorter) put(line []byte, n int64, sum *lines.Decimal) {
-	record, value := s.order.AppendPrefix(append(s.buffer.tail(), 0), line), s.value[:0]
+	record, value := s.order.AppendPrefix(append(s.buffer.Tail(), 0), line), s.value[:0]
 	if s.order.HasPrefix() {
 		value = binary.AppendUvarint(value, uint64(len(record)-1))
 	}
@@ -107,16 +110,15 @@ func (s *lineSorter) put(line []byte, n int64, sum *lines.Decimal) {
 	}
 	record, s.value = append(record, line...), value
 	keySize := len(record) - 1
-	record = putLength(record, 0, keySize)
+	record = spill.PutLength(record, 0, keySize)
 	key := len(record) - keySize
 	record = append(binary.AppendUvarint(record, uint64(len(value))), value...)
 	bucket := 0
-	if s.buffer.hashed() {
-		bucket = s.buffer.bucketOf(s.order.Key(line))
+	if s.buffer.Hashed() {
+		bucket = s.buffer.BucketOf(s.order.Key(line))
 	}
 	s.perBucket[bucket] += n
-	at := s.buffer.store(record) + uint32(key)
-	s.buffer.addEntry(at, s.buffer.at(at, uint32(keySize)), bucket)
+	s.buffer.AddToBucket(bucket, record, key, keySize)
 }
 
 func (s *lineSorter) emptyTable() {
@@ -137,15 +139,15 @@ func (s *lineSorter) emptyTable() {
 	}
 }
 
-func (s *lineSorter) finish(w *fileWriter) error {
+func (s *lineSorter) finish(w *spill.Writer) error {
 	s.emptyTable()
-	return s.buffer.finish(w, copyRecords)
+	return s.buffer.Finish(w, spill.CopyRecords)
 }
 
 // sortedLines turns the merged records of one bucket back into lines.
 type sortedLines struct {
 	ctx         context.Context
-	from        *merger
+	from        *spill.Merger
 	builtin     string
 	prefixed    bool
 	opened      bool
@@ -159,19 +161,19 @@ type sortedLines struct {
 // linesBlock is how many bytes of lines are produced at once.
 const linesBlock = 256 << 10
 
-func newSortedLines(ctx context.Context, p *Pipeline, builtin string, from *merger) *sortedLines {
+func newSortedLines(ctx context.Context, p *Pipeline, builtin string, from *spill.Merger) *sortedLines {
 	return &sortedLines{ctx: ctx, from: from, builtin: builtin, prefixed: len(p.Numeric) > 0}
 }
 
 func (s *sortedLines) next() (_ []byte, err error) {
 	if err = context.Cause(s.ctx); err == nil && !s.opened {
-		s.opened, err = true, s.from.nextBucket()
+		s.opened, err = true, s.from.NextBucket()
 	}
 	s.block = s.block[:0]
 	for err == nil && len(s.block) < linesBlock {
 		if s.repeats > 0 {
 			s.repeat()
-		} else if c := s.from.first(); c == nil {
+		} else if c := s.from.First(); c == nil {
 			break
 		} else if s.builtin != "" {
 			err = s.fold(c)
@@ -182,7 +184,7 @@ func (s *sortedLines) next() (_ []byte, err error) {
 				s.line, s.repeats = append(append(s.line[:0], line...), '\n'), countOf(value)-1
 			}
 			s.done++
-			err = s.from.next()
+			err = s.from.Next()
 		}
 	}
 	if s.total > 0 {
@@ -208,12 +210,12 @@ func (s *sortedLines) repeat() {
 
 // parse returns a record's line and value without the numeric prefix. It needs no bounds checks,
 // because the block has passed its checksum.
-func (s *sortedLines) parse(c *cursor) (line, value []byte) {
+func (s *sortedLines) parse(c *spill.Cursor) (line, value []byte) {
 	if !s.prefixed {
-		return c.key, c.value
+		return c.Key, c.Value
 	}
-	prefix, n := binary.Uvarint(c.value)
-	return c.key[prefix:], c.value[n:]
+	prefix, n := binary.Uvarint(c.Value)
+	return c.Key[prefix:], c.Value[n:]
 }
 
 func countOf(value []byte) int64 {
@@ -222,21 +224,21 @@ func countOf(value []byte) int64 {
 }
 
 // fold consumes all records with the key of c, and appends one line with their count or sum.
-func (s *sortedLines) fold(c *cursor) (err error) {
+func (s *sortedLines) fold(c *spill.Cursor) (err error) {
 	key, _ := s.parse(c)
 	s.block = append(append(s.block, key...), '\t')
-	s.line = append(s.line[:0], c.key...)
+	s.line = append(s.line[:0], c.Key...)
 	var count int64
 	var sum lines.Decimal
-	for prefix := c.prefix; c != nil; s.done++ {
+	for prefix := c.Prefix; c != nil; s.done++ {
 		if _, value := s.parse(c); s.builtin == builtinCount {
 			count += countOf(value)
 		} else if n, ok := lines.ParseSum(value); ok {
 			sum = sum.Add(n)
 		} else {
-			return c.damaged("has a broken sum")
+			return c.Damaged("has a broken sum")
 		}
-		if c, err = s.from.nextOf(prefix, s.line); err != nil {
+		if c, err = s.from.NextOf(prefix, s.line); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/lines"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
@@ -29,7 +30,7 @@ func (f Filter) run(ctx context.Context, in *lines.Reader, out *lines.Writer) (e
 
 // mapPieces runs the mapper and the combiner, and writes the result sorted. It returns the number
 // of lines in each partition.
-func (p *Pipeline) mapPieces(ctx context.Context, pieces []piece, to *fileWriter, c *Counters) ([]int64, error) {
+func (p *Pipeline) mapPieces(ctx context.Context, pieces []piece, to *spill.Writer, c *Counters) ([]int64, error) {
 	result := newLineSorter(p, p.Reducer.Builtin, p.Partitions)
 	defer result.free()
 	mapped := result
@@ -61,29 +62,29 @@ func (p *Pipeline) mapPieces(ctx context.Context, pieces []piece, to *fileWriter
 }
 
 func (p *Pipeline) combine(ctx context.Context, from, to *lineSorter) error {
-	file, err := newSpill(from.finish)
+	file, err := spill.NewFile(from.finish)
 	if err != nil {
 		return err
 	}
-	defer file.remove()
-	from.memory.release()
-	c, err := file.cursor(0)
+	defer file.Remove()
+	from.memory.Release()
+	c, err := file.Cursor(0)
 	if err != nil {
 		return err
 	}
-	sorted := newSortedLines(ctx, p, p.Combiner.Builtin, newMerger([]*cursor{c}))
+	sorted := newSortedLines(ctx, p, p.Combiner.Builtin, spill.NewMerger([]*spill.Cursor{c}))
 	return p.Combiner.Filter.run(ctx, lines.NewReader(sorted.next), lines.NewWriter(to.add))
 }
 
 // reduce runs the reducer for a partition, whose files hold the given number of records.
-func (p *Pipeline) reduce(ctx context.Context, from *merger, records int64, to *fileWriter) (written int64, err error) {
+func (p *Pipeline) reduce(ctx context.Context, from *spill.Merger, records int64, to *spill.Writer) (written int64, err error) {
 	sorted := newSortedLines(ctx, p, p.Reducer.Builtin, from)
 	sorted.total = records
 	err = p.Reducer.Filter.run(ctx, lines.NewReader(sorted.next), lines.NewWriter(func(line []byte) error {
 		written += int64(len(line)) + 1
-		return to.add(nil, line)
+		return to.Add(nil, line)
 	}))
-	return written, cmp.Or(err, to.endBucket())
+	return written, cmp.Or(err, to.EndBucket())
 }
 
 // pieceBlocks reads a sequence of text pieces in blocks of whole lines, without parsing each line.

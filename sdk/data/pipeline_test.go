@@ -48,7 +48,8 @@ func systemSort(t *testing.T, text string, args ...string) string {
 
 // oddLines has up to three fields on each line, many of which are numbers or nearly so.
 func oddLines(n int) string {
-	fields := []string{"", "a", "a\x01", "a b", "é", "\xff", "a\r", "0", "-0", "1", "01", "1.0", "1.5", ".5", "-.5", "-1", "-1.5", "-10", "9", "10", " 7", "+8", "1e3", "3x", "-",
+	fields := []string{"", "a", "a\x01", "a b", "é", "\xff", "a\r", "0", "-0", "1", "01", "1.0", "1.5", ".5",
+		"-.5", "-1", "-1.5", "-10", "9", "10", " 7", "+8", "1e3", "3x", "-",
 		"12345678901234567890", "12345678901234567891", strings.Repeat("9", 130), "-" + strings.Repeat("9", 130), strings.Repeat("long ", 40)}
 	random := rand.New(rand.NewPCG(1, 2))
 	var b strings.Builder
@@ -125,7 +126,8 @@ func TestStreaming_KeepsKeysInOnePartition(t *testing.T) {
 		return err
 	}}
 	for _, keyFields := range []int{1, 2} {
-		where, first, all := map[string]byte{}, map[string]byte{}, ""
+		where, first := map[string]byte{}, map[string]byte{}
+		var all strings.Builder
 		spread := false
 		for line := range strings.Lines(streamed(t, data.Pipeline{Reducer: tagged, Partitions: 7, KeyFields: keyFields}, text, 20_000)) {
 			fields := strings.Split(line[1:len(line)-1], "\t")
@@ -134,17 +136,19 @@ func TestStreaming_KeepsKeysInOnePartition(t *testing.T) {
 				t.Fatalf("key %q is in two partitions", key)
 			}
 			spread = spread || first[fields[0]] != 0 && first[fields[0]] != line[0]
-			where[key], first[fields[0]], all = line[0], line[0], all+line[1:]
+			where[key], first[fields[0]] = line[0], line[0]
+			all.WriteString(line[1:])
 		}
-		if systemSort(t, all) != systemSort(t, text) || spread != (keyFields == 2) {
-			t.Errorf("%d key fields: %d bytes of %d; a first field is in several partitions: %v", keyFields, len(all), len(text), spread)
+		if systemSort(t, all.String()) != systemSort(t, text) || spread != (keyFields == 2) {
+			t.Errorf("%d key fields: %d bytes of %d; a first field is in several partitions: %v", keyFields, all.Len(), len(text), spread)
 		}
 	}
 }
 
 func TestStreaming_CountsAndSumsExactly(t *testing.T) {
 	store(t)
-	numbers := []string{"1", "-2", "0.1", "0.20", "-0.003", "9223372036854775807", "-922337203685477580", "999999999999999999", "1e+06", "2.5E-7", "+4", " 5\r", "1e30"}
+	numbers := []string{"1", "-2", "0.1", "0.20", "-0.003", "9223372036854775807", "-922337203685477580", "999999999999999999",
+		"1e+06", "2.5E-7", "+4", " 5\r", "1e30"}
 	random, sums, counts := rand.New(rand.NewPCG(3, 4)), map[string]*big.Rat{}, map[string]int{}
 	var text strings.Builder
 	for range 3000 {

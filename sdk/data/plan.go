@@ -3,13 +3,16 @@ package data
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"math/bits"
+	"slices"
 	"strings"
+	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/text"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // workspace is passed to every task of a MapReduce. It says where the job's files are and how keys
@@ -34,168 +37,6 @@ type split struct {
 	// EmptyFiles is the number of empty input files in the whole job. Only the first split has it,
 	// and counts them as read.
 	EmptyFiles int64 `json:"empty_files,omitempty"`
-}
-
-const (
-	minSplitBytes = 1 << 20
-	maxSplitBytes = 32 << 20
-	minBuckets    = 64
-	// maxSplits is how many files are merged at once. It also limits the number of splits, unless
-	// the user has chosen their size.
-	maxSplits = 256
-	// maxPartitions is the number of buckets that fit in the first byte of a sortEntry's prefix.
-	maxPartitions = 256
-	// pieceWeight is the overhead of opening a file, expressed in bytes, so that a million small
-	// files do not form a single split.
-	pieceWeight = 4 << 10
-)
-
-// splitSize returns how many bytes one map task reads of an input of total bytes. asked is the
-// user's choice, or 0. A combiner leaves one record per key and split, so it gets splits of twice
-// the size.
-func splitSize(total, asked int64, combined bool) int64 {
-	if asked > 0 {
-		return asked
-	}
-	size := min(maxSplitBytes, total/32)
-	if combined {
-		size *= 2
-	}
-	return max(minSplitBytes, size, total/maxSplits)
-}
-
-// splitter groups the pieces of the input into splits.
-type splitter struct {
-	size int64
-	// stable makes split boundaries depend only on the nearby pieces, as in content-defined
-	// chunking, so that a change to the input invalidates few cached splits.
-	stable   bool
-	combined bool // the job has a combiner
-	numbered bool // the job skips bad records, so many tasks may need line numbers
-	splits   [][]piece
-	room     int64
-	empty    int64 // files that are in no split
-}
-
-func (c *splitter) add(p piece, weight int64) {
-	if c.room <= 0 {
-		c.splits = append(c.splits, nil)
-		if c.room = c.size; c.stable {
-			c.room *= 2
-		}
-	}
-	last := len(c.splits) - 1
-	c.splits[last] = append(c.splits[last], p)
-	c.room -= weight
-	// The probability is such that a split has c.size bytes on average.
-	if c.stable && pieceHash(&p) < float64(weight)/float64(c.size) {
-		c.end()
-	}
-}
-
-// pieceHash hashes the identity of a piece to a number in [0, 1).
-func pieceHash(p *piece) float64 {
-	return float64(crc32.Checksum(fmt.Append(nil, p.Path, p.Bucket), castagnoli)) / (1 << 32)
-}
-
-// end makes the next piece start a new split.
-func (c *splitter) end() { c.room = 0 }
-
-// cut lists the inputs and cuts them into splits.
-func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piece, error) {
-	found := make([][]Entry, len(inputs))
-	var total int64
-	for i, in := range inputs {
-		if err := text.Check(in.Options.internal()); err != nil {
-			return nil, sdk.Permanent(err)
-		}
-		if in.Pattern != "" {
-			var err error
-			if found[i], err = Find(ctx, in.Pattern); err != nil {
-				return nil, err
-			}
-		}
-		for _, f := range found[i] {
-			total += f.Size + pieceWeight
-		}
-		if in.Table != nil {
-			total += in.Table.Bytes
-		}
-	}
-	c.size = splitSize(total, asked, c.combined && !c.stable)
-	if c.stable {
-		// Round down to a power of two, so that the size changes only when the input doubles.
-		c.size = 1 << (bits.Len64(uint64(c.size)) - 1)
-	}
-	for i, in := range inputs {
-		var err error
-		switch {
-		case in.Format == "list":
-			c.addItems(in, maxSplits)
-		case in.Table != nil:
-			c.addTable(in)
-		default:
-			for n, stamp := range stampsOf(in, found[i]) {
-				if err = c.addFile(ctx, in, found[i][n], stamp); err != nil {
-					return nil, err
-				}
-			}
-		}
-	}
-	return c.splits, nil
-}
-
-func (c *splitter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) error {
-	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size, Stamp: stamp, Options: in.Options}
-	switch {
-	case f.Size == 0 && in.Format != "files":
-		c.empty++
-		return nil
-	case in.Format == "files", f.Size <= c.size+c.size/2:
-		c.add(whole, f.Size+pieceWeight)
-		return nil
-	}
-	n := (f.Size + c.size - 1) / c.size
-	// Cut the file into ranges of equal size.
-	size := (f.Size + n - 1) / n
-	if c.stable {
-		// With a fixed size, appending to a file changes only its last split.
-		size = c.size
-	}
-	ranges, err := cutFile(ctx, whole, size, c.numbered)
-	c.end()
-	for _, r := range ranges {
-		p := whole
-		p.From, p.Size, p.Line = r.From, r.To-r.From, r.Line
-		c.add(p, c.size)
-	}
-	return err
-}
-
-// addItems spreads the items of a list over up to n splits regardless of their size, because a
-// small item may stand for a lot of work.
-func (c *splitter) addItems(in Input, n int) {
-	size := max(1, (len(in.Items.doc)+n-1)/n)
-	if c.stable {
-		size = 1 << bits.Len(uint(size-1))
-	}
-	for rest := in.Items.doc; len(rest) > 0; {
-		some := rest[:min(size, len(rest))]
-		rest = rest[len(some):]
-		c.end()
-		c.add(piece{Format: in.Format, Side: in.Side, Items: some}, c.size)
-	}
-}
-
-func (c *splitter) addTable(in Input) {
-	for i := range in.Table.Parts {
-		part := &in.Table.Parts[i]
-		for bucket, size := range part.Sizes {
-			if size > 0 {
-				c.add(piece{Format: in.Format, Side: in.Side, Part: part, Bucket: bucket, Size: size, Path: in.Table.Store}, size)
-			}
-		}
-	}
 }
 
 // sourceSpec is a Source without its type parameter.
@@ -302,7 +143,8 @@ func (w workspace) open(ctx context.Context) (Store, error) {
 		return nil, err
 	}
 	if err := exists(ctx, store, w.temporary(marker)); err != nil {
-		return nil, fmt.Errorf("worker %s does not find this job's data in the store %s: set %s, for all workers, to a folder or bucket that all of them reach: %w",
+		return nil, fmt.Errorf("worker %s does not find this job's data in the store %s: "+
+			"set %s, for all workers, to a folder or bucket that all of them reach: %w",
 			sdk.Info(ctx).Worker, cmp.Or(w.Store, "?"), AddressVariable, err)
 	}
 	// A forked job continues with the files of the original job, and must hold them.
@@ -318,12 +160,103 @@ func (w workspace) temporary(format string, args ...any) string {
 }
 
 // partitioner returns the job's assignment of keys to buckets.
-func (w workspace) partitioner(ctx context.Context, store Store) (partitioner, error) {
-	d := partitioner{buckets: w.Buckets}
+func (w workspace) partitioner(ctx context.Context, store Store) (spill.Partitioner, error) {
+	d := spill.Partitioner{Buckets: w.Buckets}
 	if w.Bounds.File != "" || w.Bounds.Inline != nil {
-		if err := w.Bounds.read(ctx, store, &d.bounds); err != nil {
+		if err := w.Bounds.read(ctx, store, &d.Bounds); err != nil {
 			return d, err
 		}
 	}
 	return d, nil
+}
+
+// A Sort chooses its range boundaries from a sample. It reads at samplePlaces evenly spaced offsets
+// of the input, and at most sampleBytes and sampleRecords at each.
+const (
+	samplePlaces  = 256
+	sampleBytes   = 2 << 10
+	sampleRecords = 32
+)
+
+// sample chooses the range boundaries for up to n buckets. Equal keys fall into the same bucket.
+func (p *program) sample(ctx context.Context, splits [][]piece, n int) ([][]byte, error) {
+	var keys [][]byte
+	m := &mapping{limit: sampleRecords}
+	p.loops.collectKeys(p, m, &keys)
+	m.skipper.limit.Share = 1
+	var total int64
+	for _, pieces := range splits {
+		for i := range pieces {
+			total += max(1, pieces[i].Size)
+		}
+	}
+	step := max(1, total/samplePlaces)
+	var next, at int64 // offsets in the whole input: of the next sample, and of the current piece
+	for _, pieces := range splits {
+		for i := range pieces {
+			size := max(1, pieces[i].Size)
+			seekable := next < at+size && cuttable(ctx, &pieces[i])
+			for ; next < at+size; next += step {
+				part := pieces[i]
+				if seekable {
+					part.Line = 0
+					part.From += next - at
+					part.Size = min(sampleBytes, part.Size-(next-at))
+				}
+				if err := m.piece(ctx, &part); err != nil {
+					return nil, err
+				}
+				// Only the start of this piece can be sampled, so skip its other offsets.
+				if !seekable {
+					next += (at + size - next) / step * step
+				}
+			}
+			at += size
+		}
+	}
+	slices.SortFunc(keys, slices.Compare)
+	bounds := [][]byte{}
+	for i := 1; i < n; i++ {
+		if at := i * len(keys) / n; at > 0 && (len(bounds) == 0 || slices.Compare(bounds[len(bounds)-1], keys[at]) < 0) {
+			bounds = append(bounds, keys[at])
+		}
+	}
+	return bounds, nil
+}
+
+func (f *userFuncs[In, K, V, Out]) collectKeys(p *program, m *mapping, keys *[][]byte) {
+	var failed error
+	f.connect(m, func(k K, _ V) {
+		key, err := p.keys.append(nil, unsafe.Pointer(&k))
+		*keys = append(*keys, key)
+		failed = cmp.Or(failed, err)
+	}, &failed)
+}
+
+// boundsOf returns the range boundaries of a Sort. With Reuse it takes those of an earlier job on
+// the same inputs, because cached runs are valid only for the same boundaries. It samples again
+// when the input size passes a power of two.
+func (p *program) boundsOf(ctx context.Context, store Store, in []Input, pieces [][]piece, buckets int) (bounds [][]byte, err error) {
+	if p.reuse == nil {
+		return p.sample(ctx, pieces, buckets)
+	}
+	inputs, err := json.Marshal(in)
+	if err != nil {
+		return nil, err
+	}
+	var total int64
+	for _, some := range pieces {
+		for i := range some {
+			total += some[i].Size
+		}
+	}
+	shelf := newShelf(store, p.name, *p.reuse)
+	key := fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(total)), p.keys.typ, inputs)
+	if found, err := shelf.Get(ctx, key, &bounds); found || err != nil {
+		return bounds, err
+	}
+	if bounds, err = p.sample(ctx, pieces, buckets); err != nil {
+		return nil, err
+	}
+	return bounds, shelf.Put(ctx, key, bounds)
 }

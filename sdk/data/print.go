@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
@@ -54,9 +55,9 @@ func (t Stored) Print(ctx context.Context, w io.Writer, layout Layout, limit int
 	if err != nil {
 		return err
 	}
-	sameTypes := func(c *cursor) {
-		if [2]string{c.file.Keys, c.file.Values} != schemas {
-			c.invalid = fmt.Errorf("%s has rows of other types than its table", c.file.Name)
+	sameTypes := func(c *spill.Cursor) {
+		if [2]string{c.Part.Keys, c.Part.Values} != schemas {
+			c.Invalid = fmt.Errorf("%s has rows of other types than its table", c.Part.Name)
 		}
 	}
 	n := int64(0)
@@ -64,13 +65,14 @@ func (t Stored) Print(ctx context.Context, w io.Writer, layout Layout, limit int
 		if n == limit {
 			break
 		}
-		if n++; err == nil && n%checkInterval == 0 {
+		n++
+		if err == nil && n%checkInterval == 0 {
 			err = context.Cause(ctx)
 		}
 		if err != nil {
 			return t.unreadable(err)
 		}
-		if err := row(c.key, c.value); err != nil {
+		if err := row(c.Key, c.Value); err != nil {
 			return fmt.Errorf("row %d: %w", n, err)
 		}
 	}

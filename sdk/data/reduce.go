@@ -13,6 +13,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // reduceOutput is the result of a reduce task.
@@ -42,18 +43,19 @@ func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOut
 	losses := map[int]int{}
 	for {
 		made, err := p.reduceRuns(ctx, store, s, runs)
-		var bad *damagedFile
+		var bad *spill.FileError
 		if !errors.As(err, &bad) || ctx.Err() != nil {
 			return made, err
 		}
-		if losses[bad.number]++; losses[bad.number] > maxRemaps {
+		losses[bad.Number]++
+		if losses[bad.Number] > maxRemaps {
 			return reduceOutput{}, fmt.Errorf("the store does not keep what is written: %w", err)
 		}
-		sdk.Log(ctx).Warn("a file of the store is lost or damaged: its split is mapped again", "split", runs[bad.number].Split.N, "error", err.Error())
-		if err := invalidate(ctx, store, runs[bad.number].Part.Name); err != nil {
+		sdk.Log(ctx).Warn("a file of the store is lost or damaged: its split is mapped again", "split", runs[bad.Number].Split.N, "error", err.Error())
+		if err := invalidate(ctx, store, runs[bad.Number].Part.Name); err != nil {
 			return reduceOutput{}, err
 		}
-		if runs[bad.number].Part, err = p.remap(ctx, store, &runs[bad.number], losses[bad.number]); err != nil {
+		if runs[bad.Number].Part, err = p.remap(ctx, store, &runs[bad.Number], losses[bad.Number]); err != nil {
 			return reduceOutput{}, err
 		}
 	}
@@ -67,7 +69,8 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 	var part Part
 	if file, err := store.Read(ctx, note, 0, -1); err == nil {
 		doc, err := io.ReadAll(file)
-		if err = errors.Join(err, file.Close()); err == nil && json.Unmarshal(doc, &part) == nil && part.Name != lost.Part.Name && (lost.Lines != nil || slices.Equal(part.Rows, lost.Part.Rows)) {
+		valid := errors.Join(err, file.Close()) == nil && json.Unmarshal(doc, &part) == nil
+		if valid && part.Name != lost.Part.Name && (lost.Lines != nil || slices.Equal(part.Rows, lost.Part.Rows)) {
 			return part, nil
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -78,8 +81,10 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 		return Part{}, err
 	}
 	// Other reduce tasks may have read the lost run, so the replacement must match it.
-	if part = made.Part; !slices.Equal(made.records(), lost.records()) {
-		return Part{}, sdk.Permanent(fmt.Errorf("split %d has other keys than before: the mapper must give the same for the same record; submit the job again", s.N))
+	part = made.Part
+	if !slices.Equal(made.records(), lost.records()) {
+		return Part{}, sdk.Permanent(fmt.Errorf("split %d has other keys than before: "+
+			"the mapper must give the same for the same record; submit the job again", s.N))
 	}
 	doc, err := json.Marshal(part)
 	if err == nil {
@@ -93,7 +98,7 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 	ctx, meter := newMeter(ctx)
 	adapt := adapterOf(p.keys, p.values)
 	if p.stream != nil {
-		adapt = func(*cursor) {}
+		adapt = func(*spill.Cursor) {}
 	}
 	m, done, err := openRuns(ctx, store, s, runs, adapt)
 	defer done()
@@ -106,12 +111,12 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 		return reduceOutput{}, fmt.Errorf("write to the store: %w", err)
 	}
 	defer to.Abort()
-	w := newFileWriter(to, name)
-	w.file.describe(p.keys.schema, p.results.schema)
+	w := spill.NewWriter(to, name)
+	w.SetSchemas(p.keys.schema, p.results.schema)
 	var counters Counters
 	if p.stream == nil {
 		err = p.reduceBuckets(ctx, s, m, w)
-		counters.BytesWritten = w.plain
+		counters.BytesWritten = w.RawBytes
 	} else {
 		var records int64
 		for i := range runs {
@@ -125,29 +130,29 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 	if err != nil {
 		return reduceOutput{}, err
 	}
-	counters.RecordsWritten = sum(w.file.Rows)
+	counters.RecordsWritten = sum(w.Part.Rows)
 	counters.FilesWritten = min(counters.RecordsWritten, 1)
 	stats, err := meter.stats(ctx, counters)
 	if err != nil {
 		return reduceOutput{}, err
 	}
-	return reduceOutput{s.Work, w.file, s.N, s.Mapped, stats}, to.Commit(true)
+	return reduceOutput{s.Work, Part(w.Part), s.N, s.Mapped, stats}, to.Commit(true)
 }
 
 // reduceBuckets reduces the partition's buckets one by one. A Sort copies their records instead.
-func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *merger, w *fileWriter) error {
-	reduceBucket := copyRecords
+func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Merger, w *spill.Writer) error {
+	reduceBucket := spill.CopyRecords
 	if p.reduces {
 		reduceBucket = p.loops.reducer(ctx, p)
 	}
 	for bucket := s.From; bucket < s.To; bucket++ {
-		if err := m.nextBucket(); err != nil {
+		if err := m.NextBucket(); err != nil {
 			return err
 		}
 		if err := reduceBucket(m, w); err != nil {
 			return err
 		}
-		if err := w.endBucket(); err != nil {
+		if err := w.EndBucket(); err != nil {
 			return err
 		}
 		sdk.Progress(ctx, int64(bucket-s.From+1), int64(s.To-s.From), "buckets")
@@ -156,14 +161,14 @@ func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *merger, w
 }
 
 //go:noinline
-func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func(*merger, *fileWriter) error {
+func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func(*spill.Merger, *spill.Writer) error {
 	g := &group[K, V]{ctx: ctx, keys: p.keys.read, values: p.values.withArena().read}
 	values := g.all
 	var encoded []byte
 	var out Out
-	return func(m *merger, w *fileWriter) error {
+	return func(m *spill.Merger, w *spill.Writer) error {
 		g.from = m
-		for m.first() != nil {
+		for m.First() != nil {
 			key, err := g.begin()
 			if err != nil {
 				return err
@@ -179,7 +184,7 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func
 			if encoded, err = p.results.append(encoded[:0], unsafe.Pointer(&out)); err != nil {
 				return err
 			}
-			if err := w.add(g.key, encoded); err != nil {
+			if err := w.Add(g.key, encoded); err != nil {
 				return err
 			}
 		}
@@ -190,11 +195,11 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func
 // group iterates over the values of one key for a reducer.
 type group[K, V any] struct {
 	ctx          context.Context
-	from         *merger
+	from         *spill.Merger
 	keys, values func(from []byte, v unsafe.Pointer) error // decoders of K and V
 	key          []byte
 	prefix       uint64
-	at           *cursor // the next record; nil at the group's end
+	at           *spill.Cursor // the next record; nil at the group's end
 	n            int
 	used         bool // the reducer has begun to iterate
 	err          error
@@ -207,16 +212,17 @@ type group[K, V any] struct {
 }
 
 func (g *group[K, V]) begin() (K, error) {
-	g.at, g.used = g.from.first(), false
-	g.key, g.prefix = append(g.key[:0], g.at.key...), g.at.prefix
+	g.at, g.used = g.from.First(), false
+	g.key, g.prefix = append(g.key[:0], g.at.Key...), g.at.Prefix
 	err := g.keys(g.key, unsafe.Pointer(&g.read.key))
 	return g.read.key, err
 }
 
 // next advances to the group's next record.
 func (g *group[K, V]) next() {
-	g.at, g.err = g.from.nextOf(g.prefix, g.key)
-	if g.n++; g.n%checkInterval == 0 && g.err == nil {
+	g.at, g.err = g.from.NextOf(g.prefix, g.key)
+	g.n++
+	if g.n%checkInterval == 0 && g.err == nil {
 		g.err = context.Cause(g.ctx)
 	}
 }
@@ -224,11 +230,12 @@ func (g *group[K, V]) next() {
 // all yields the group's values. It may be called once, and stops early if it sets g.err.
 func (g *group[K, V]) all(yield func(V) bool) {
 	if g.used && g.err == nil {
-		g.err = sdk.Permanent(fmt.Errorf("key %.100q: the reducer iterates over its values twice: keep them with slices.Collect", fmt.Sprint(g.read.key)))
+		g.err = sdk.Permanent(fmt.Errorf("key %.100q: the reducer iterates over its values twice: "+
+			"keep them with slices.Collect", fmt.Sprint(g.read.key)))
 	}
 	g.used = true
 	for g.at != nil && g.err == nil {
-		if g.err = g.values(g.at.value, unsafe.Pointer(&g.read.value)); g.err == nil {
+		if g.err = g.values(g.at.Value, unsafe.Pointer(&g.read.value)); g.err == nil {
 			g.next()
 		}
 		if g.err != nil || !yield(g.read.value) {
@@ -246,34 +253,34 @@ func (g *group[K, V]) end() {
 
 // openRuns returns a merger over the partition's buckets in all runs. The caller must call done,
 // even after an error.
-func openRuns(ctx context.Context, store Store, s reduceInput, runs []run, adapt adapter) (m *merger, done func(), err error) {
-	var spills []*spill
-	m = newMerger(nil)
+func openRuns(ctx context.Context, store Store, s reduceInput, runs []run, adapt adapter) (m *spill.Merger, done func(), err error) {
+	var spills []*spill.File
+	m = spill.NewMerger(nil)
 	done = func() {
-		_ = m.close()
+		_ = m.Close()
 		for _, s := range spills {
-			s.remove()
+			s.Remove()
 		}
 	}
 	if len(runs) <= maxSplits {
 		m, err = openGroup(ctx, store, s, runs, 0)
-		return m.adapt(adapt), done, err
+		return m.Adapt(adapt), done, err
 	}
 	// There are too many files to open at once, so first merge them in groups into spill files.
-	var cursors []*cursor
+	var cursors []*spill.Cursor
 	for from := 0; from < len(runs); from += maxSplits {
 		part, err := openGroup(ctx, store, s, runs[from:min(from+maxSplits, len(runs))], from)
-		part.adapt(adapt)
-		var spilled *spill
+		part.Adapt(adapt)
+		var spilled *spill.File
 		if err == nil {
-			spilled, err = newSpill(func(w *fileWriter) error {
+			spilled, err = spill.NewFile(func(w *spill.Writer) error {
 				for range s.To - s.From {
-					err := part.nextBucket()
+					err := part.NextBucket()
 					if err == nil {
-						err = copyRecords(part, w)
+						err = spill.CopyRecords(part, w)
 					}
 					if err == nil {
-						err = w.endBucket()
+						err = w.EndBucket()
 					}
 					if err != nil {
 						return err
@@ -282,38 +289,38 @@ func openRuns(ctx context.Context, store Store, s reduceInput, runs []run, adapt
 				return nil
 			})
 		}
-		_ = part.close()
+		_ = part.Close()
 		if err != nil {
 			return m, done, err
 		}
 		spills = append(spills, spilled)
-		c, err := spilled.cursor(len(cursors))
+		c, err := spilled.Cursor(len(cursors))
 		if err != nil {
 			return m, done, err
 		}
 		cursors = append(cursors, c)
 	}
-	m = newMerger(cursors)
+	m = spill.NewMerger(cursors)
 	return m, done, nil
 }
 
 // openGroup opens the partition's buckets in the given runs, which it numbers starting at first.
-func openGroup(ctx context.Context, store Store, s reduceInput, runs []run, first int) (*merger, error) {
-	var cursors []*cursor
+func openGroup(ctx context.Context, store Store, s reduceInput, runs []run, first int) (*spill.Merger, error) {
+	var cursors []*spill.Cursor
 	for i := range runs {
 		part := &runs[i].Part
 		from, size := span(part, s.From, s.To)
 		if size == 0 {
-			cursors = append(cursors, newCursor(io.NopCloser(bytes.NewReader(nil)), *part, first+i, s.From))
+			cursors = append(cursors, spill.NewCursor(io.NopCloser(bytes.NewReader(nil)), spill.Part(*part), first+i, s.From))
 			continue
 		}
 		file, err := store.Read(ctx, part.Name, from, size)
 		if err != nil {
-			return newMerger(cursors), &damagedFile{first + i, fmt.Errorf("open %s: %w", part.Name, err)}
+			return spill.NewMerger(cursors), &spill.FileError{Number: first + i, Err: fmt.Errorf("open %s: %w", part.Name, err)}
 		}
-		cursors = append(cursors, newCursor(file, *part, first+i, s.From))
+		cursors = append(cursors, spill.NewCursor(file, spill.Part(*part), first+i, s.From))
 	}
-	return newMerger(cursors), nil
+	return spill.NewMerger(cursors), nil
 }
 
 // span returns the offset and total size of the buckets [from, to) of a file.

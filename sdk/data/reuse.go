@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"math/bits"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
@@ -79,9 +78,9 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	}
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
-	fmt.Fprintln(to, readersVersion, d.buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
+	fmt.Fprintln(to, readersVersion, d.Buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
 		p.keys.schema, p.values.schema)
-	for _, bound := range d.bounds {
+	for _, bound := range d.Bounds {
 		fmt.Fprintf(to, "%x ", bound)
 	}
 	for i := range pieces {
@@ -158,35 +157,7 @@ func hashRecords(r *reader, to *bufio.Writer) error {
 		if r.text != nil {
 			add(r.text.Raw())
 		} else {
-			add(r.Rows.(*tableRows).row.record)
+			add(r.Rows.(*tableRows).row.Record)
 		}
 	}
-}
-
-// boundsOf returns the range boundaries of a Sort. With Reuse it takes those of an earlier job on
-// the same inputs, because cached runs are valid only for the same boundaries. It samples again
-// when the input size passes a power of two.
-func (p *program) boundsOf(ctx context.Context, store Store, in []Input, pieces [][]piece, buckets int) (bounds [][]byte, err error) {
-	if p.reuse == nil {
-		return p.sample(ctx, pieces, buckets)
-	}
-	inputs, err := json.Marshal(in)
-	if err != nil {
-		return nil, err
-	}
-	var total int64
-	for _, some := range pieces {
-		for i := range some {
-			total += some[i].Size
-		}
-	}
-	shelf := newShelf(store, p.name, *p.reuse)
-	key := fmt.Sprintf("bounds %d %v %s", bits.Len64(uint64(total)), p.keys.typ, inputs)
-	if found, err := shelf.Get(ctx, key, &bounds); found || err != nil {
-		return bounds, err
-	}
-	if bounds, err = p.sample(ctx, pieces, buckets); err != nil {
-		return nil, err
-	}
-	return bounds, shelf.Put(ctx, key, bounds)
 }

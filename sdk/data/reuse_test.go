@@ -17,14 +17,17 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// books are files of some size, one word a line.
-func books(t *testing.T, n int) (dir string, want map[string]int) {
+// books writes n files of about 80 kB. Each repeats one word, once per line. A scale above 1 pads
+// the lines with spaces, so that the same size needs fewer lines.
+func books(t *testing.T, n, scale int) (dir string, want map[string]int) {
 	t.Helper()
 	files, want := map[string]string{}, map[string]int{}
 	for i := range n {
 		word := fmt.Sprintf("word%d", i)
-		files[fmt.Sprintf("%03d.txt", i)] = strings.Repeat(word+"\n", 10_000+i)
-		want[word] = 10_000 + i
+		line := word + strings.Repeat(" ", (len(word)+1)*(scale-1)) + "\n"
+		count := (10_000 + i) / scale
+		files[fmt.Sprintf("%03d.txt", i)] = strings.Repeat(line, count)
+		want[word] = count
 	}
 	return texts(t, files), want
 }
@@ -39,7 +42,7 @@ func mapped(lines *atomic.Int64, reuse data.Reuse) *data.Reduction[string, strin
 
 func TestReuse_MapsOnlyWhatHasChanged(t *testing.T) {
 	at := store(t)
-	dir, want := books(t, 200)
+	dir, want := books(t, 200, 10)
 	var lines atomic.Int64
 	run := func(why, version string, most int64) {
 		t.Helper()
@@ -52,7 +55,7 @@ func TestReuse_MapsOnlyWhatHasChanged(t *testing.T) {
 			t.Errorf("%s: %d lines were mapped, want at most %d", why, n, most)
 		}
 	}
-	const all = 3_000_000
+	const all = 300_000
 	run("at first", "1", all)
 	run("nothing has changed", "1", 0)
 	change := func(name, word string) {
@@ -93,8 +96,12 @@ func TestReuse_MapsOnlyWhatHasChanged(t *testing.T) {
 
 func TestReuse_AFileThatGrowsIsMappedAtItsEnd(t *testing.T) {
 	store(t)
-	text, _ := some(400_000)
-	dir := texts(t, map[string]string{"log": text})
+	// 20 MB in long lines: the number of splits depends on the bytes, and the test's time on the words.
+	var text strings.Builder
+	for i := range 20_000 {
+		fmt.Fprintf(&text, "%01000d\n", i%7)
+	}
+	dir := texts(t, map[string]string{"log": text.String()})
 	var lines atomic.Int64
 	words := mapped(&lines, data.Reuse{Version: "1"})
 	sdktest.Run(t, words, data.Lines(dir))
@@ -117,7 +124,7 @@ func TestReuse_AFileThatGrowsIsMappedAtItsEnd(t *testing.T) {
 
 func TestReuse_OfASort(t *testing.T) {
 	store(t)
-	dir, want := books(t, 60)
+	dir, want := books(t, 60, 1)
 	var lines atomic.Int64
 	order := data.Sort("lines", func(_ context.Context, line string, emit func(string, int)) error {
 		lines.Add(1)

@@ -1,14 +1,15 @@
 package data
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
-	"fmt"
+	"io"
 	"path/filepath"
+	"slices"
 	"strings"
-	"unicode/utf8"
+	"sync"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
 // Source describes the input of a [MapReduce] without containing its files' records. In is the
@@ -148,46 +149,101 @@ func (i *Items) UnmarshalJSON(doc []byte) error {
 	return json.Unmarshal(doc, &i.doc)
 }
 
-// File is a record of [Files], and the file passed to the callback of [Watch].
-type File struct {
-	Path string `json:"path"`
-	Size int64  `json:"size"`
-	// Raw holds the path if it is not valid UTF-8, which JSON cannot represent. Open and Bytes use
-	// it.
-	Raw []byte `json:"raw,omitempty"`
-	// Skipped is set for _skipped.jsonl, the last output file of a job that has skipped bad
-	// records. It is their number.
-	Skipped int64 `json:"skipped,omitempty"`
+// ReadOptions describes text files that [Lines], [JSONLines] or [CSV] cannot recognize on their
+// own. The zero value of each field selects its default. See [Source.With].
+type ReadOptions struct {
+	// Encoding is utf-8, utf-16le, utf-16be, or a single-byte encoding such as windows-1252. A byte
+	// order mark takes precedence. By default, lines and cells keep their bytes.
+	Encoding string `json:"encoding,omitempty"`
+	// SkipLines is the number of lines to ignore at the start of each file.
+	SkipLines int `json:"skip_lines,omitempty"`
+	// TimeLayouts are layouts of package time, such as "2/1/2006", that are tried before ISO 8601.
+	TimeLayouts []string `json:"time_layouts,omitempty"`
+
+	// The remaining fields apply to CSV only.
+
+	// Delimiter is an ASCII character. By default a comma, semicolon, tab or bar is detected.
+	Delimiter rune `json:"delimiter,omitempty"`
+	// NoHeader makes the first row a record. Its columns are Columns, or else the struct's fields.
+	NoHeader bool `json:"no_header,omitempty"`
+	// Columns names all columns in order, in place of the header's names.
+	Columns []string `json:"columns,omitempty"`
+	// Null lists the texts that mean null, as an empty cell always does. By default these are NULL,
+	// \N, NA and similar, except in string fields.
+	Null []string `json:"null,omitempty"`
+	// DecimalComma reads numbers such as 1.234,5.
+	DecimalComma bool `json:"decimal_comma,omitempty"`
+	// NoQuotes treats all quotes as text.
+	NoQuotes bool `json:"no_quotes,omitempty"`
+	// StrictQuotes applies the quoting of CSV to a TSV file, where a stray quote is otherwise text.
+	StrictQuotes bool `json:"strict_quotes,omitempty"`
+	// SkipBlankRows ignores rows of nothing but delimiters, which are otherwise bad records.
+	SkipBlankRows bool `json:"skip_blank_rows,omitempty"`
+	// KeepBlankRows reads such rows as records of nulls.
+	KeepBlankRows bool `json:"keep_blank_rows,omitempty"`
 }
 
-func newFile(path string, size int64) File { return File{Path: path, Size: size, Raw: rawName(path)} }
-
-// rawName returns the bytes of a name that is not valid UTF-8, which JSON would alter, and
-// otherwise nil.
-func rawName(name string) []byte {
-	if utf8.ValidString(name) {
-		return nil
-	}
-	return []byte(name)
+func (o *ReadOptions) internal() format.Options {
+	return format.Options(*cmp.Or(o, new(ReadOptions)))
 }
 
-func (f File) name() string {
-	if f.Raw != nil {
-		return string(f.Raw)
+// With returns a copy of the source whose text files are read with the given options. Invalid
+// options fail the job.
+func (s Source[In]) With(options ReadOptions) Source[In] {
+	s.Inputs = slices.Clone(s.Inputs)
+	for i := range s.Inputs {
+		if in := &s.Inputs[i]; isText(in.Format) {
+			in.Format, in.Options = baseFormat(in.Format)+withOptions, &options
+		}
 	}
-	return f.Path
+	return s
 }
 
-// Bytes reads the whole file, as Open does.
-func (f File) Bytes(ctx context.Context) ([]byte, error) {
-	from, err := f.Open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer from.Close()
-	all := bytes.NewBuffer(make([]byte, 0, min(max(f.Size, 0), 1<<30)+bytes.MinRead))
-	if _, err := all.ReadFrom(from); err != nil {
-		return nil, fmt.Errorf("read %s: %w", f.Path, err)
-	}
-	return all.Bytes(), nil
+// BadRecords limits how many records that cannot be decoded a job skips before it fails. If both
+// fields are set, both limits apply. The zero value skips none.
+type BadRecords struct {
+	Max   int64   `json:"max,omitempty"`
+	Share float64 `json:"share,omitempty"` // of all records, from 0 to 1
+}
+
+// SkipBad returns a copy of the source that skips bad records. The limit is for the whole job,
+// including any source that this one is united with. [Stored.Skipped] reports the records.
+func (s Source[In]) SkipBad(limit BadRecords) Source[In] {
+	s.Bad = limit
+	return s
+}
+
+// Format opens a file in a custom input format. It returns the rows that start, or whose row group
+// starts, in the byte range [from, end), so that several tasks can share one file.
+type Format func(file io.ReaderAt, size, from, end int64) (Rows, error)
+
+// Rows iterates over the rows of a file.
+type Rows interface {
+	// Next advances to the next row. It returns false at the end.
+	Next() (bool, error)
+	// Read decodes the current row into v, a pointer to the Source's record type.
+	Read(v any) error
+	Close() error
+}
+
+var (
+	formatsMu sync.Mutex
+	formats   = map[string]Format{}
+)
+
+// RegisterFormat registers an input format under a name. A format's package calls it on import, so
+// workers must import that package too.
+func RegisterFormat(name string, open Format) {
+	formatsMu.Lock()
+	defer formatsMu.Unlock()
+	formats[name] = open
+}
+
+// Formatted returns a source of the rows of files in a registered format.
+func Formatted[T any](format, pattern string) Source[T] { return source[T](format, pattern) }
+
+func formatOf(name string) Format {
+	formatsMu.Lock()
+	defer formatsMu.Unlock()
+	return formats[name]
 }

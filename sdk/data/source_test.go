@@ -125,7 +125,8 @@ func TestCSV_ReadsRowsByTheirHeader(t *testing.T) {
 	if diff := cmp.Diff(map[string]int{`{"city":"Rom","count":0,"price":1.5,"Note":""}`: 1}, read(t, data.CSV[sale](dir+"/b.csv"))); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff(map[string]int{`{"city":"Rom","count":"","note":"","price":"1.5"}`: 1}, read(t, data.CSV[map[string]string](dir+"/b.csv"))); diff != "" {
+	asMap := map[string]int{`{"city":"Rom","count":"","note":"","price":"1.5"}`: 1}
+	if diff := cmp.Diff(asMap, read(t, data.CSV[map[string]string](dir+"/b.csv"))); diff != "" {
 		t.Error(diff)
 	}
 }

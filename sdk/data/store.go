@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"iter"
 	"os"
@@ -111,5 +112,5 @@ func openStore(address string) (Store, error) {
 	return open(address)
 }
 
-// errDamaged marks a file whose content differs from what was written.
-var errDamaged = errors.New("damaged file")
+// castagnoli is the table for the checksums of stored values and for hashes in file names.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -127,7 +127,8 @@ func (s *sweeper) all(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if some = append(some, f); len(some) == sweepBatch {
+		some = append(some, f)
+		if len(some) == sweepBatch {
 			if err := s.sweepDirs(ctx, some); err != nil {
 				return err
 			}

@@ -1,7 +1,9 @@
 package data
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // Table is the result of a [MapReduce]: key-value rows in files of the store. The value itself is a
@@ -41,6 +44,17 @@ type Stored struct {
 	ValueType string `json:"value_type,omitempty"`
 }
 
+// Part describes one file of sorted records in the store, which is divided into buckets.
+type Part struct {
+	Format int     `json:"format"` // 1, or 2 if it has a schema
+	Name   string  `json:"name"`
+	Sizes  []int64 `json:"sizes"` // per bucket, in bytes
+	Rows   []int64 `json:"rows"`  // per bucket
+	// Keys and Values are the schemas of composite types.
+	Keys   string `json:"keys,omitempty"`
+	Values string `json:"values,omitempty"`
+}
+
 // Row is a key with its value.
 type Row[K comparable, V any] struct {
 	Key   K `json:"key"`
@@ -55,7 +69,7 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 		var row Row[K, V]
 		for c, err := range t.records(ctx, adapterOf(keys.untyped, values.untyped)) {
 			if err == nil {
-				err = errors.Join(keys.read(c.key, &row.Key), values.read(c.value, &row.Value))
+				err = errors.Join(keys.read(c.Key, &row.Key), values.read(c.Value, &row.Value))
 			}
 			if err != nil {
 				yield(Row[K, V]{}, t.unreadable(err))
@@ -70,7 +84,8 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 
 func (t *Stored) unreadable(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("the store %s of this table is not reached from here, or its files are gone: they go with their job, which sdk.Retain keeps longer: %w", t.Store, err)
+		err = fmt.Errorf("the store %s of this table is not reached from here, or its files are gone: "+
+			"they go with their job, which sdk.Retain keeps longer: %w", t.Store, err)
 	}
 	return fmt.Errorf("read table: %w", err)
 }
@@ -97,8 +112,8 @@ func (t Table[K, V]) Remove(ctx context.Context) error {
 }
 
 // records yields the stored records in key order.
-func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*cursor, error] {
-	return func(yield func(*cursor, error) bool) {
+func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*spill.Cursor, error] {
+	return func(yield func(*spill.Cursor, error) bool) {
 		if len(t.Parts) == 0 {
 			return
 		}
@@ -107,15 +122,8 @@ func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*cursor, 
 			yield(nil, err)
 			return
 		}
-		var together []*merger
-		if !t.Ordered {
-			together = []*merger{newMerger(nil)}
-		}
-		defer func() {
-			for _, m := range together {
-				_ = m.close()
-			}
-		}()
+		var unordered []*spill.Cursor // the buckets of a hash-partitioned table, which must be merged
+		defer func() { _ = spill.NewMerger(unordered).Close() }()
 		for i := range t.Parts {
 			part := &t.Parts[i]
 			for bucket, size := range part.Sizes {
@@ -129,40 +137,40 @@ func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*cursor, 
 				}
 				adapt(c)
 				if !t.Ordered {
-					c.number = len(together[0].cursors)
-					together[0].cursors = append(together[0].cursors, c)
+					c.Number = len(unordered)
+					unordered = append(unordered, c)
 					continue
 				}
-				if !yieldAll(newMerger([]*cursor{c}), yield) {
+				if !yieldAll(spill.NewMerger([]*spill.Cursor{c}), yield) {
 					return
 				}
 			}
 		}
 		if !t.Ordered {
-			yieldAll(newMerger(together[0].cursors), yield)
+			yieldAll(spill.NewMerger(unordered), yield)
 		}
 	}
 }
 
-func openBucket(ctx context.Context, store Store, part *Part, bucket int) (*cursor, error) {
+func openBucket(ctx context.Context, store Store, part *Part, bucket int) (*spill.Cursor, error) {
 	at, size := span(part, bucket, bucket+1)
 	file, err := store.Read(ctx, part.Name, at, size)
 	if err != nil {
 		return nil, err
 	}
-	return newCursor(file, *part, 0, bucket), nil
+	return spill.NewCursor(file, spill.Part(*part), 0, bucket), nil
 }
 
 // yieldAll yields the records of the merger's next bucket and closes the merger. It reports whether
 // iteration should continue.
-func yieldAll(m *merger, yield func(*cursor, error) bool) bool {
-	defer m.close()
-	for err := m.nextBucket(); ; err = m.next() {
+func yieldAll(m *spill.Merger, yield func(*spill.Cursor, error) bool) bool {
+	defer m.Close()
+	for err := m.NextBucket(); ; err = m.Next() {
 		if err != nil {
 			yield(nil, err)
 			return false
 		}
-		c := m.first()
+		c := m.First()
 		if c == nil {
 			return true
 		}
@@ -170,6 +178,55 @@ func yieldAll(m *merger, yield func(*cursor, error) bool) bool {
 			return false
 		}
 	}
+}
+
+// Top returns the n rows with the greatest values according to compare, such as cmp.Compare. They
+// are in descending order, with ties in key order. It reads the table once and holds at most 2n
+// rows in memory. A task can use it to turn a table into a small result.
+func (t Table[K, V]) Top(ctx context.Context, n int, compare func(a, b V) int) ([]Row[K, V], error) {
+	top := []Row[K, V]{}
+	if n <= 0 {
+		return top, nil
+	}
+	trim := func() {
+		slices.SortStableFunc(top, func(a, b Row[K, V]) int { return compare(b.Value, a.Value) })
+		top = top[:min(n, len(top))]
+	}
+	// Once full is set, a row must exceed top[n-1] to be kept.
+	full := false
+	for row, err := range t.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if full && compare(row.Value, top[n-1].Value) <= 0 {
+			continue
+		}
+		top = append(top, row)
+		if len(top)/2 >= n {
+			trim()
+			full = true
+		}
+	}
+	trim()
+	return top, nil
+}
+
+// Partial returns the partitions that a running or failed job has finished so far. Each row is
+// final; the keys of unfinished partitions are absent. The table is empty until the map phase is
+// done.
+func (r *Reduction[In, K, V, Out]) Partial(ctx context.Context, c *sdk.Client, job string) (Table[K, Out], error) {
+	t, err := r.program.partial(ctx, c, job)
+	return Table[K, Out]{t}, err
+}
+
+func (p *program) partial(ctx context.Context, c *sdk.Client, job string) (Stored, error) {
+	var doc bytes.Buffer
+	var made []reduceOutput
+	err := c.ReadPartial(ctx, job, "reduce", &doc)
+	if err == nil {
+		err = json.Unmarshal(doc.Bytes(), &made)
+	}
+	return p.table(made), err
 }
 
 // table assembles the table from the results of the reduce tasks.
@@ -182,7 +239,8 @@ func (p *program) table(made []reduceOutput) Stored {
 		t.Counters.Add(r.Mapped)
 		t.Counters.Add(countersOf(r.Stats))
 		t.Store, t.Dir = r.Work.Store, r.Work.Dir
-		if t.Skipped = r.Work.Skipped.Skipped; t.Skipped > 0 {
+		t.Skipped = r.Work.Skipped.Skipped
+		if t.Skipped > 0 {
 			t.SkippedFile = pathIn(t.Store, r.Work.Skipped.File)
 		}
 		_, size := span(&r.Part, 0, len(r.Part.Sizes))

@@ -179,7 +179,8 @@ func (w *watcher) submit(ctx context.Context, fresh []Entry, whole []bool, done 
 		all.Go(func() error {
 			key := w.key(f)
 			job, err := w.start(ctx, newFile(f.Name, f.Size), sdk.Throttle(hex.EncodeToString(key[:]), w.remember))
-			if failed[i] = err; err == nil && !job.Existing() {
+			failed[i] = err
+			if err == nil && !job.Existing() {
 				made.Add(1)
 			}
 			if n := tried.Add(1); n%checkInterval == 0 {
@@ -200,7 +201,8 @@ func summarizeErrors(failed []error) error {
 	n, first := 0, error(nil)
 	for _, err := range failed {
 		if err != nil {
-			if n++; first == nil {
+			n++
+			if first == nil {
 				first = err
 			}
 		}

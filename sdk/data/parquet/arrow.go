@@ -30,7 +30,8 @@ func arrowDurations(encoded string) (units []time.Duration) {
 	var visit func(vector int)
 	visit = func(vector int) {
 		for i := range b.int32(vector) {
-			if budget--; budget < 0 {
+			budget--
+			if budget < 0 {
 				panic("too many fields")
 			}
 			field := b.follow(vector + 4 + 4*i)

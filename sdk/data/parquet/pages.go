@@ -94,8 +94,10 @@ func (p *pages) next(c *cursor) error {
 		encoding = v1.Encoding
 	case meta.DataPageV2:
 		levels := int(v2.RepetitionLevelsByteLength + v2.DefinitionLevelsByteLength)
-		reps, defs, body = p.raw[:v2.RepetitionLevelsByteLength], p.raw[v2.RepetitionLevelsByteLength:levels], p.raw[levels:]
-		if encoding = v2.Encoding; !v2.IsCompressed.Valid || v2.IsCompressed.V {
+		reps, defs = p.raw[:v2.RepetitionLevelsByteLength], p.raw[v2.RepetitionLevelsByteLength:levels]
+		body = p.raw[levels:]
+		encoding = v2.Encoding
+		if !v2.IsCompressed.Valid || v2.IsCompressed.V {
 			body, err = p.decompress(body, size-levels)
 		}
 	default:
@@ -111,7 +113,9 @@ func (p *pages) next(c *cursor) error {
 		return err
 	}
 	p.left -= int64(entries)
-	c.entry, c.end, c.value, c.indexed, c.values = 0, entries, 0, false, values{}
+	c.entry, c.end = 0, entries
+	c.value, c.values = 0, values{}
+	c.indexed = false
 	switch {
 	case entries == 0 || p.leaf.def > 0 && bytes.IndexByte(c.defs, p.leaf.def) < 0:
 	//lint:ignore SA1019 files of older writers use PlainDictionary

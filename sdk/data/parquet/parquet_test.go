@@ -51,7 +51,8 @@ type inner struct {
 const file = "testdata/duckdb.parquet"
 
 func want(i int) row {
-	r := row{Customer: i, Name: fmt.Sprint("name ", i), Total: 1.5 * float64(i), Paid: i%2 == 0, Price: 1.25 * float64(i), List: []int64{int64(i), int64(i + 1)},
+	r := row{Customer: i, Name: fmt.Sprint("name ", i), Total: 1.5 * float64(i), Paid: i%2 == 0,
+		Price: 1.25 * float64(i), List: []int64{int64(i), int64(i + 1)},
 		At:  time.Date(2026, 12, 1, 10, i, 0, 0, time.UTC),
 		Day: time.Date(2026, 12, 1+i%28, 0, 0, 0, 0, time.UTC), Inner: inner{i, "x"}, Small: int16(i), Raw: []byte("blob")}
 	if i%3 != 0 {

@@ -96,7 +96,9 @@ func (r *reader) Next() (bool, error) {
 			return false, err
 		}
 		next := r.groups[0]
-		r.groups, r.current, r.left, r.row = r.groups[1:], next.index, next.rows, next.before
+		r.groups = r.groups[1:]
+		r.current = next.index
+		r.left, r.row = next.rows, next.before
 	}
 	r.left--
 	r.row++
@@ -140,7 +142,8 @@ func (r *reader) startGroup(record reflect.Type) (err error) {
 	chunks := r.file.RowGroups()[r.current].ColumnChunks()
 	for _, c := range r.cursors {
 		chunk := &r.file.Metadata().RowGroups[r.current].Columns[c.leaf.column]
-		c.pages, c.entry, c.end = openPages(r.source, &chunk.MetaData, chunks[c.leaf.column].Type(), c.leaf), 0, 0
+		c.pages = openPages(r.source, &chunk.MetaData, chunks[c.leaf.column].Type(), c.leaf)
+		c.entry, c.end = 0, 0
 	}
 	r.started = true
 	return nil

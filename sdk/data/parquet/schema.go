@@ -179,7 +179,8 @@ func (n *node) classify(e *element) {
 	}
 	integer, bytes := n.kind == kindInt, n.kind == kindBinary
 	annotate := func(k kind, valid bool) {
-		if n.kind = k; !valid {
+		n.kind = k
+		if !valid {
 			n.kind = kindInvalid
 		}
 	}

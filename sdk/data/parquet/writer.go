@@ -56,7 +56,8 @@ func (w *writer) Write(row reflect.Value) error {
 	if err := w.encode(row, levels{}); err != nil {
 		return err
 	}
-	if w.rows++; w.batched < batchBytes {
+	w.rows++
+	if w.batched < batchBytes {
 		return nil
 	}
 	if err := w.flushBatch(); err != nil || w.bytes < rowGroupBytes && w.rows < rowGroupRows {
@@ -90,7 +91,8 @@ func (w *writer) Close() error {
 
 func (w *writer) add(column int, v parquet.Value, at levels) {
 	w.columns[column] = append(w.columns[column], v.Level(at.rep, at.def, column))
-	if w.batched += 8; v.Kind() == parquet.ByteArray {
+	w.batched += 8
+	if v.Kind() == parquet.ByteArray {
 		w.batched += len(v.ByteArray())
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -66,6 +67,8 @@ func TestStore_RetriesWhatBreaksOrStalls(t *testing.T) {
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 	}
+	var cases sync.WaitGroup // run concurrently, because several of them wait for a stall
+	defer cases.Wait()
 	for name, c := range map[string]struct {
 		when  func(*http.Request) bool
 		fault func(*fake, http.ResponseWriter, *http.Request)
@@ -92,23 +95,25 @@ func TestStore_RetriesWhatBreaksOrStalls(t *testing.T) {
 			panic(http.ErrAbortHandler)
 		}},
 	} {
-		t.Run(name, func(t *testing.T) {
-			var happened atomic.Bool
-			s, _ := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
-				if !c.when(r) || happened.Swap(true) {
-					return false
-				}
-				c.fault(f, w, r)
-				return true
-			})
-			s.stall = time.Second
-			must(t, put(t, s, "a", make([]byte, partSize+1)))
-			entries, err := list(t, s, "")
-			must(t, err)
-			content, err := get(t, s, "a", "")
-			if err != nil || len(entries) != 1 || len(content) != partSize+1 || !happened.Load() {
-				t.Errorf("%d objects, %d bytes, %v; fault injected: %v", len(entries), len(content), err, happened.Load())
+		var happened atomic.Bool
+		s, _ := behind(t, func(f *fake, w http.ResponseWriter, r *http.Request) bool {
+			if !c.when(r) || happened.Swap(true) {
+				return false
 			}
+			c.fault(f, w, r)
+			return true
+		})
+		s.stall = time.Second
+		cases.Go(func() {
+			t.Run(name, func(t *testing.T) {
+				must(t, put(t, s, "a", make([]byte, partSize+1)))
+				entries, err := list(t, s, "")
+				must(t, err)
+				content, err := get(t, s, "a", "")
+				if err != nil || len(entries) != 1 || len(content) != partSize+1 || !happened.Load() {
+					t.Errorf("%d objects, %d bytes, %v; fault injected: %v", len(entries), len(content), err, happened.Load())
+				}
+			})
 		})
 	}
 }

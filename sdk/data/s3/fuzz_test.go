@@ -16,7 +16,8 @@ import (
 // FuzzList: whatever a server answers, a listing invents no file and says nothing after an error, and a refusal stays one.
 func FuzzList(f *testing.F) {
 	fuzz.Batch{Mutations: 1000, Seeds: fuzz.Texts(
-		`<?xml version="1.0" encoding="UTF-8"?><ListBucketResult><Contents><Key>p/a&amp;b</Key><Size>12</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>`+
+		`<?xml version="1.0" encoding="UTF-8"?><ListBucketResult>`+
+			`<Contents><Key>p/a&amp;b</Key><Size>12</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>`+
 			`<Contents><Key>p/c</Key></Contents><IsTruncated>true</IsTruncated><NextContinuationToken>a/b=</NextContinuationToken></ListBucketResult>`,
 		`<Error><Code>NoSuchBucket</Code><Message>it is not there</Message></Error>`,
 	)}.Fuzz(f, func(t *testing.T, body []byte) {

@@ -92,7 +92,8 @@ func (r *reader) describe(err error) error {
 func (r *reader) Read(b []byte) (int, error) {
 	for r.err == nil && len(b) > 0 {
 		if r.end >= 0 {
-			if b = b[:min(int64(len(b)), r.end-r.at)]; len(b) == 0 {
+			b = b[:min(int64(len(b)), r.end-r.at)]
+			if len(b) == 0 {
 				r.err = io.EOF
 				break
 			}

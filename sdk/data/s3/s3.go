@@ -83,7 +83,8 @@ func (s *store) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, e
 					return
 				}
 			}
-			if token = next; token == "" {
+			token = next
+			if token == "" {
 				return
 			}
 		}
@@ -104,8 +105,10 @@ func (s *store) listPage(ctx context.Context, prefix, token string) (entries []d
 		if page.IsTruncated == nil && page.Name == nil {
 			return fmt.Errorf("%w: it is not a listing", errNotS3)
 		}
-		if entries, next = nil, ""; aws.ToBool(page.IsTruncated) {
-			if next = aws.ToString(page.NextContinuationToken); next == "" || next == token {
+		entries, next = nil, ""
+		if aws.ToBool(page.IsTruncated) {
+			next = aws.ToString(page.NextContinuationToken)
+			if next == "" || next == token {
 				return fmt.Errorf("%w: the listing is truncated and cannot be continued", errNotS3)
 			}
 		}
@@ -150,7 +153,8 @@ func (s *store) Remove(ctx context.Context, name string) error {
 		case strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r >= '\ufffd' }): // not safe in XML
 			err = s.removeOne(ctx, key)
 		default:
-			if batch = append(batch, types.ObjectIdentifier{Key: &key}); len(batch) == removeBatch {
+			batch = append(batch, types.ObjectIdentifier{Key: &key})
+			if len(batch) == removeBatch {
 				batch, err = nil, s.removeMany(ctx, batch)
 			}
 		}

@@ -45,7 +45,8 @@ func compileCell(t reflect.Type) Cell {
 	return func(d *Decoder, text []byte, _ bool, to unsafe.Pointer) error {
 		// Most cells begin and end with a digit, and need neither trimming nor a look-up.
 		if d.Null != nil || len(text) == 0 || text[0]-'0' > 9 || text[len(text)-1]-'0' > 9 {
-			if text = bytes.TrimSpace(text); d.isNull(view(text), t) {
+			text = bytes.TrimSpace(text)
+			if d.isNull(view(text), t) {
 				return nil
 			}
 		}

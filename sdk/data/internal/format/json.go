@@ -37,7 +37,8 @@ func (d *Decoder) document(doc []byte, decode jsonFunc, to unsafe.Pointer) error
 	d.doc = doc
 	end, err := decode(d, skipSpace(doc, 0), to)
 	d.doc, d.depth = outer, depth
-	if end = skipSpace(doc, end); err == nil && end < len(doc) {
+	end = skipSpace(doc, end)
+	if err == nil && end < len(doc) {
 		return syntaxError(doc, end)
 	}
 	return err

@@ -64,7 +64,8 @@ func scanString(doc []byte, i int) (end int, plain bool, err error) {
 			plain, stop = false, 0
 		case c == '\\':
 			plain = false
-			if i++; at(doc, i) == 'u' && hexAt(doc, i+1) >= 0 {
+			i++
+			if at(doc, i) == 'u' && hexAt(doc, i+1) >= 0 {
 				i += 4
 			} else if escapes[at(doc, i)] == 0 {
 				return 0, false, syntaxError(doc, i)
@@ -106,14 +107,16 @@ func (d *Decoder) unescape(text []byte) ([]byte, error) {
 			continue
 		}
 		r := hexAt(text, 1)
-		if text = text[5:]; utf16.IsSurrogate(r) && bytes.HasPrefix(text, []byte(`\u`)) {
+		text = text[5:]
+		if utf16.IsSurrogate(r) && bytes.HasPrefix(text, []byte(`\u`)) {
 			if pair := utf16.DecodeRune(r, hexAt(text, 2)); pair != utf8.RuneError {
 				r, text = pair, text[6:]
 			}
 		}
 		to = utf8.AppendRune(to, r)
 	}
-	if to = append(to, text...); cap(to) <= MaxCopied {
+	to = append(to, text...)
+	if cap(to) <= MaxCopied {
 		d.scratch = to
 	}
 	return to, nil
@@ -125,7 +128,8 @@ func (d *Decoder) str(i int) (text []byte, end int, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	if text = d.doc[i+1 : end-1]; !plain {
+	text = d.doc[i+1 : end-1]
+	if !plain {
 		text, err = d.unescape(text)
 	}
 	return text, end, err
@@ -147,13 +151,15 @@ func scanNumber(doc []byte, i int) (int, error) {
 		return scanWord(doc, i, "Infinity")
 	}
 	if at(doc, i) == '.' {
-		if i++; at(doc, i)-'0' > 9 {
+		i++
+		if at(doc, i)-'0' > 9 {
 			return 0, syntaxError(doc, i)
 		}
 		i = skipDigits(doc, i)
 	}
 	if at(doc, i)|0x20 == 'e' {
-		if i++; at(doc, i) == '+' || at(doc, i) == '-' {
+		i++
+		if at(doc, i) == '+' || at(doc, i) == '-' {
 			i++
 		}
 		if at(doc, i)-'0' > 9 {
@@ -203,7 +209,8 @@ func (d *Decoder) skip(i int) (end int, err error) {
 // members calls member with the bounds of each name of an object and the position of its value.
 func (d *Decoder) members(i int, member func(from, to int, plain bool, i int) (int, error)) (int, error) {
 	doc := d.doc
-	if d.depth++; d.depth > maxDepth {
+	d.depth++
+	if d.depth > maxDepth {
 		return 0, errDepth
 	}
 	for i = skipSpace(doc, i+1); at(doc, i) != '}'; {
@@ -221,12 +228,14 @@ func (d *Decoder) members(i int, member func(from, to int, plain bool, i int) (i
 		if i, err = member(i+1, end-1, plain, skipSpace(doc, colon+1)); err != nil {
 			return 0, err
 		}
-		if i = skipSpace(doc, i); at(doc, i) == '}' {
+		i = skipSpace(doc, i)
+		if at(doc, i) == '}' {
 			break
 		} else if at(doc, i) != ',' {
 			return 0, syntaxError(doc, i)
 		}
-		if i = skipSpace(doc, i+1); at(doc, i) == '}' {
+		i = skipSpace(doc, i+1)
+		if at(doc, i) == '}' {
 			return 0, syntaxError(doc, i)
 		}
 	}
@@ -237,15 +246,18 @@ func (d *Decoder) members(i int, member func(from, to int, plain bool, i int) (i
 // elements calls element with the position of each element of an array.
 func (d *Decoder) elements(i int, element func(i int) (int, error)) (_ int, err error) {
 	doc := d.doc
-	if d.depth++; d.depth > maxDepth {
+	d.depth++
+	if d.depth > maxDepth {
 		return 0, errDepth
 	}
-	if i = skipSpace(doc, i+1); at(doc, i) != ']' {
+	i = skipSpace(doc, i+1)
+	if at(doc, i) != ']' {
 		for {
 			if i, err = element(i); err != nil {
 				return 0, err
 			}
-			if i = skipSpace(doc, i); at(doc, i) != ',' {
+			i = skipSpace(doc, i)
+			if at(doc, i) != ',' {
 				break
 			}
 			i = skipSpace(doc, i+1)

@@ -92,7 +92,8 @@ func (n *number) describe(text []byte, err error) error {
 // digits parses 1 to 19 digits, which cannot overflow.
 func digits(text []byte) (u uint64, ok bool) {
 	for _, c := range text {
-		if c -= '0'; c > 9 {
+		c -= '0'
+		if c > 9 {
 			return 0, false
 		}
 		u = u*10 + uint64(c)

@@ -32,7 +32,8 @@ func (d *Decoder) time(text []byte) (time.Time, error) {
 		}
 	}
 	if s := (timeScanner{rest: text}); s.number(1, 2) > 0 && s.oneOf("/.-") != 0 && s.number(1, 2) > 0 && s.oneOf("/.-") != 0 {
-		return time.Time{}, fmt.Errorf(`%s does not show which is the day and which the month: set ReadOptions.TimeLayouts, such as "2/1/2006" or "1/2/2006"`, clipped(text))
+		return time.Time{}, fmt.Errorf(`%s does not show which is the day and which the month: `+
+			`set ReadOptions.TimeLayouts, such as "2/1/2006" or "1/2/2006"`, clipped(text))
 	}
 	return time.Time{}, fmt.Errorf("%s is not a date or time such as 2024-03-05 10:30:00: set ReadOptions.TimeLayouts", clipped(text))
 }

@@ -162,7 +162,8 @@ func matchSet(pattern string, r rune) (width int, ok bool) {
 		}
 		low, size := literalRune(pattern[i:])
 		high := low
-		if i += size; i+1 < len(pattern) && pattern[i] == '-' && pattern[i+1] != ']' {
+		i += size
+		if i+1 < len(pattern) && pattern[i] == '-' && pattern[i+1] != ']' {
 			high, size = literalRune(pattern[i+1:])
 			i += 1 + size
 		}

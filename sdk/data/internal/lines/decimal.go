@@ -34,11 +34,13 @@ func ParseSum(text []byte) (d Decimal, ok bool) {
 	}
 	whole := text[:digits(text)]
 	var fraction []byte
-	if text = text[len(whole):]; len(text) > 0 && text[0] == '.' {
+	text = text[len(whole):]
+	if len(text) > 0 && text[0] == '.' {
 		fraction = text[1 : 1+digits(text[1:])]
 		text = text[1+len(fraction):]
 	}
-	if d.scale = len(fraction); len(whole)+len(fraction) == 0 {
+	d.scale = len(fraction)
+	if len(whole)+len(fraction) == 0 {
 		return d, false
 	}
 	if len(text) > 0 {
@@ -49,7 +51,8 @@ func ParseSum(text []byte) (d Decimal, ok bool) {
 		d.scale -= exponent
 	}
 	if len(whole)+len(fraction) > 18 {
-		if d.large, _ = new(big.Int).SetString(string(whole)+string(fraction), 10); negative {
+		d.large, _ = new(big.Int).SetString(string(whole)+string(fraction), 10)
+		if negative {
 			d.large.Neg(d.large)
 		}
 	} else {

@@ -45,12 +45,14 @@ func (o *Order) HasPrefix() bool { return o.numeric != nil }
 func (o *Order) AppendPrefix(to, line []byte) []byte {
 	for _, numeric := range o.numeric {
 		var field []byte
-		if field, line, _ = bytes.Cut(line, []byte{'\t'}); numeric {
+		field, line, _ = bytes.Cut(line, []byte{'\t'})
+		if numeric {
 			to = appendNumber(to, field)
 			continue
 		}
 		for _, c := range field {
-			if to = append(to, c); c == 0 {
+			to = append(to, c)
+			if c == 0 {
 				to = append(to, 0xff)
 			}
 		}
@@ -68,7 +70,8 @@ func appendNumber(to, field []byte) []byte {
 	if rest := field[len(whole):]; len(rest) > 0 && rest[0] == '.' {
 		fraction = bytes.TrimRight(rest[1:1+digits(rest[1:])], "0")
 	}
-	if whole = bytes.TrimLeft(whole, "0"); len(whole)+len(fraction) == 0 {
+	whole = bytes.TrimLeft(whole, "0")
+	if len(whole)+len(fraction) == 0 {
 		return append(to, 0x80)
 	}
 	start := len(to)

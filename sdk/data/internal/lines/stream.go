@@ -47,7 +47,8 @@ func (r *Reader) Read(to []byte) (int, error) {
 func (r *Reader) WriteTo(to io.Writer) (total int64, _ error) {
 	for r.fill() {
 		n, err := to.Write(r.rest)
-		if r.rest, total = r.rest[n:], total+int64(n); err != nil {
+		r.rest, total = r.rest[n:], total+int64(n)
+		if err != nil {
 			return total, err
 		}
 	}
@@ -89,7 +90,8 @@ func (w *Writer) Write(block []byte) (int, error) {
 			line = append(w.partial, line...)
 			w.partial = line[:0]
 		}
-		if rest = rest[end+1:]; len(line) > maxLine {
+		rest = rest[end+1:]
+		if len(line) > maxLine {
 			w.err = errTooLong
 			break
 		}

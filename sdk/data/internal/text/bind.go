@@ -164,7 +164,8 @@ func (b *binding) bindStruct(path string, record reflect.Type) error {
 func (b *binding) find(name string) []int {
 	var exact, folded []int
 	for i, title := range b.names {
-		if title = strings.TrimSpace(title); title == name {
+		title = strings.TrimSpace(title)
+		if title == name {
 			exact = append(exact, i)
 		} else if strings.EqualFold(title, name) {
 			folded = append(folded, i)

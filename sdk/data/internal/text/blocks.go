@@ -46,7 +46,8 @@ func (b *Blocks) Next() (bool, error) {
 			return false, err
 		}
 	}
-	if b.raw = b.data[b.pos:]; len(b.raw) == 0 {
+	b.raw = b.data[b.pos:]
+	if len(b.raw) == 0 {
 		more := b.inLine
 		b.raw, b.inLine = []byte{'\n'}, false
 		return more, nil

@@ -40,7 +40,8 @@ func (b *buffer) offset() int64 { return b.base + int64(b.pos) }
 
 // fill reads more data after what is unread.
 func (b *buffer) fill() (err error) {
-	b.base, b.data, b.pos = b.offset(), b.data[b.pos:], 0
+	b.base = b.offset()
+	b.data, b.pos = b.data[b.pos:], 0
 	if len(b.data) > blockSize/2 {
 		return b.grow()
 	}
@@ -57,7 +58,8 @@ func (b *buffer) readInto(to []byte) ([]byte, error) {
 	for len(to) < cap(to) && !b.eof {
 		n, err := b.from.Read(to[len(to):cap(to)])
 		to = to[:len(to)+n]
-		if b.eof = err == io.EOF; err != nil && !b.eof {
+		b.eof = err == io.EOF
+		if err != nil && !b.eof {
 			return to, err
 		}
 	}
@@ -108,7 +110,8 @@ func (b *buffer) measure(known int) (int, error) {
 		if i := indexEnd(chunk[:n], b.cr); i >= 0 {
 			n, err = i, io.EOF
 		}
-		if size += n; err == io.EOF && size <= lineMax+1 {
+		size += n
+		if err == io.EOF && size <= lineMax+1 {
 			return size - known + 2, nil
 		} else if err != nil && err != io.EOF {
 			return 0, err

@@ -102,7 +102,8 @@ func (c *CSV) scan() (bool, error) {
 	for {
 		rest := c.data[c.pos:]
 		if n := c.row.parse(rest, c.eof); n >= 0 {
-			if c.raw = c.row.text; len(c.raw) > lineMax {
+			c.raw = c.row.text
+			if len(c.raw) > lineMax {
 				return false, errTooLong
 			}
 			c.pos, c.lines = c.pos+n, c.lines+1+c.row.breaks
@@ -159,7 +160,8 @@ func (c *CSV) check(names []string) error {
 	case r.breaks > 0 && c.lenient() && len(names) > 1 && r.equalLines():
 		err = errors.New("this is one row with a quoted line break, or several rows with stray quotes: set ReadOptions.StrictQuotes or NoQuotes")
 	case len(names) > 1 && !c.Decoder.KeepBlankRows && r.blank():
-		err = errors.New("the row is blank, which spreadsheets write for no row and databases for a row of nulls: set ReadOptions.SkipBlankRows or KeepBlankRows")
+		err = errors.New("the row is blank, which spreadsheets write for no row and databases for a row of " +
+			"nulls: set ReadOptions.SkipBlankRows or KeepBlankRows")
 	default:
 		return nil
 	}

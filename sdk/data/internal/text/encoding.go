@@ -33,7 +33,8 @@ func encodingNamed(name string) (encoding.Encoding, error) {
 			return e, nil
 		}
 	}
-	return nil, fmt.Errorf("unknown ReadOptions.Encoding %q: use utf-8, utf-16le, utf-16be, or a single-byte encoding such as windows-1252 or iso-8859-1", name)
+	return nil, fmt.Errorf("unknown ReadOptions.Encoding %q: "+
+		"use utf-8, utf-16le, utf-16be, or a single-byte encoding such as windows-1252 or iso-8859-1", name)
 }
 
 // encodingOf returns the encoding of a file that begins with head, or nil for UTF-8. A byte order

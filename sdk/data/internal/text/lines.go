@@ -50,7 +50,8 @@ func (l *Lines) Next() (bool, error) {
 		rest := l.data[l.pos:]
 		end, next := indexEnd(rest, l.cr), -1
 		if end >= 0 {
-			if next = afterEnd(rest, end, l.eof); end > 0 && rest[end-1] == '\r' {
+			next = afterEnd(rest, end, l.eof)
+			if end > 0 && rest[end-1] == '\r' {
 				end--
 			}
 		} else if l.eof {
@@ -100,11 +101,13 @@ func (j *JSONLines) Next() (bool, error) {
 		if more, err := j.Lines.Next(); !more {
 			return false, err
 		}
-		if j.doc = j.raw; len(j.doc) > 0 && j.doc[0] == '{' {
+		j.doc = j.raw
+		if len(j.doc) > 0 && j.doc[0] == '{' {
 			return true, nil
 		}
 		// Concatenated files have a byte order mark in the middle.
-		if j.doc = bytes.TrimPrefix(j.doc, []byte(utf8BOM)); len(bytes.TrimSpace(j.doc)) > 0 {
+		j.doc = bytes.TrimPrefix(j.doc, []byte(utf8BOM))
+		if len(bytes.TrimSpace(j.doc)) > 0 {
 			return true, nil
 		}
 	}

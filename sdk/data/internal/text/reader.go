@@ -49,7 +49,9 @@ type Position struct {
 
 // open starts at the text of a file, after any compression and byte order mark.
 func (p *Position) open(f File, o format.Options, r Range) error {
-	p.source, p.Decoder.Options, p.first = f, o, 1
+	p.source = f
+	p.Decoder.Options = o
+	p.first = 1
 	p.file, p.end = f, r.To
 	if r.From > 0 {
 		p.end = min(headSize, f.Size())
@@ -133,13 +135,16 @@ func (p *Position) seek(r Range, aligned bool) error {
 		}
 		return nil
 	}
-	if p.end = r.To; r.From <= p.offset() {
+	p.end = r.To
+	if r.From <= p.offset() {
 		return nil
 	}
 	if err := p.Close(); err != nil {
 		return err
 	}
-	p.base, p.data, p.pos, p.eof = r.From, nil, 0, false
+	p.base = r.From
+	p.data, p.pos = nil, 0
+	p.eof = false
 	if !aligned {
 		p.base-- // the byte before tells whether a line begins with the range
 	}
@@ -148,7 +153,8 @@ func (p *Position) seek(r Range, aligned bool) error {
 	if !aligned {
 		err = p.skipLine(r.To)
 	}
-	p.origin, p.first, p.before, p.lines = p.offset(), r.Line, 0, 0
+	p.origin, p.first = p.offset(), r.Line
+	p.before, p.lines = 0, 0
 	p.start = p.origin
 	return err
 }
@@ -178,7 +184,8 @@ func (p *Position) Line(budget int64) (int64, error) {
 			if err := b.fill(); err != nil {
 				return 0, err
 			}
-			if b.pos = len(b.data); !b.eof && b.data[b.pos-1] == '\r' {
+			b.pos = len(b.data)
+			if !b.eof && b.data[b.pos-1] == '\r' {
 				b.pos-- // a line feed may follow
 			}
 			lines += countEnds(b.data[:b.pos], p.cr)

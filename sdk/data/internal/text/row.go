@@ -37,7 +37,8 @@ func (r *row) cells() int { return len(r.bounds) - 1 }
 // parse splits the row that data begins with, and returns its size with its line break. It returns
 // -1 if the row continues after data.
 func (r *row) parse(data []byte, eof bool) int {
-	r.bounds, r.quoted, r.stray, r.breaks = append(r.bounds[:0], -1), r.quoted[:0], 0, 0
+	r.bounds, r.quoted = append(r.bounds[:0], -1), r.quoted[:0]
+	r.stray, r.breaks = 0, 0
 	if r.cr {
 		return r.parseCells(data, eof)
 	}
@@ -84,7 +85,8 @@ func (r *row) parseCells(data []byte, eof bool) int {
 			if !known {
 				return -1
 			}
-			if quoted = end > 0; quoted {
+			quoted = end > 0
+			if quoted {
 				i = end
 			} else if r.stray == 0 {
 				r.stray = len(r.bounds)
@@ -134,7 +136,8 @@ func (d dialect) closing(data []byte, i int, eof bool) (end int, known bool) {
 		if n < 0 {
 			return 0, eof
 		}
-		if i += n + 2; i == len(data) || data[i] != '"' {
+		i += n + 2
+		if i == len(data) || data[i] != '"' {
 			break
 		}
 	}
@@ -173,7 +176,8 @@ func (r *row) unquote(text []byte) []byte {
 	for ; i >= 0; i = bytes.IndexByte(text, '"') {
 		to, text = append(to, text[:i+1]...), text[i+2:]
 	}
-	if to = append(to, text...); cap(to) <= blockSize {
+	to = append(to, text...)
+	if cap(to) <= blockSize {
 		r.room = to
 	}
 	return to

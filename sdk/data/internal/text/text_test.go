@@ -136,7 +136,8 @@ func TestCSV_Options(t *testing.T) {
 	expect[dated](t, "f.csv", "a,b,at\nx,1,2024-03-05 10:30:00.5+02\n", format.Options{}, "2024-03-05 10:30:00.5 +0200")
 	expect[pair](t, "a=x%2Fy/b=7/f.csv", "b\n1\n", format.Options{}, "[{x/y 1}]")
 	expect[pair](t, "a=x/b=7/f.jsonl", `{"a":"own"}`, format.Options{}, "[{own 7}]")
-	expect[pair](t, "f.jsonl", "{\"b\":1}\n\nnull\n{\"b\":\"x\"}", format.Options{}, "line 3: expected an object, found null\nline 4: column B: expected a number")
+	expect[pair](t, "f.jsonl", "{\"b\":1}\n\nnull\n{\"b\":\"x\"}", format.Options{},
+		"line 3: expected an object, found null\nline 4: column B: expected a number")
 	expect[string](t, "f", "a\rb\r\rc", format.Options{}, "[a b  c]")
 	expect[string](t, "f", "a\rb\nc\r\n", format.Options{}, "[a\rb c]")
 }

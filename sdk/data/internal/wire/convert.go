@@ -96,7 +96,8 @@ func appendBase64(to, data []byte) []byte {
 }
 
 func (n *Type) json(to []byte, s *source) []byte {
-	if s.depth++; s.depth > 2*maxDepth || s.err != nil {
+	s.depth++
+	if s.depth > 2*maxDepth || s.err != nil {
 		s.fail(errMalformed)
 		return append(to, "null"...)
 	}

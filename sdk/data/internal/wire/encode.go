@@ -81,7 +81,8 @@ func (n *Type) appendIndirect(to []byte, p unsafe.Pointer, depth int) (_ []byte,
 	if p == nil {
 		return append(to, 0), nil
 	}
-	if to = binary.AppendUvarint(to, uint64(count)+1); n.kind == kindBytes {
+	to = binary.AppendUvarint(to, uint64(count)+1)
+	if n.kind == kindBytes {
 		return append(to, unsafe.Slice((*byte)(p), count)...), nil
 	}
 	for i := 0; i < count && err == nil; i++ {

@@ -65,7 +65,8 @@ func (n *Type) AppendKey(to []byte, p unsafe.Pointer) (_ []byte, err error) {
 		doc, err := n.marshal(p)
 		return appendTerminated(to, doc), err
 	case kindPointer:
-		if p = *(*unsafe.Pointer)(p); p == nil {
+		p = *(*unsafe.Pointer)(p)
+		if p == nil {
 			return append(to, 0), nil
 		}
 		return n.elem.AppendKey(append(to, 1), p)
@@ -81,7 +82,8 @@ func (n *Type) AppendKey(to []byte, p unsafe.Pointer) (_ []byte, err error) {
 
 func appendTerminated[T string | []byte](to []byte, text T) []byte {
 	for i := range len(text) {
-		if to = append(to, text[i]); text[i] == 0 {
+		to = append(to, text[i])
+		if text[i] == 0 {
 			to = append(to, 0xff)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // LargeValues is an [sdk.Codec] that offloads large inputs and results to the store instead of
@@ -114,7 +115,7 @@ func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 		return nil, err
 	}
 	if sum := sha256.Sum256(doc); hex.EncodeToString(sum[:]) != hash {
-		return nil, fmt.Errorf("%w: %s in %s", errDamaged, name, e.Key)
+		return nil, fmt.Errorf("%w: %s in %s", spill.ErrDamaged, name, e.Key)
 	}
 	if l.Codec == nil {
 		return doc, nil

@@ -2,23 +2,28 @@ package data
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/hex"
 	"io"
 	"math"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-)
 
-// old is a file of format 1, with two records in its first bucket and five in its second.
-const old = "2fd40ba10b0000000b000000016101050162047465787491d5acdf2401000054000000a40210084007ffff0102180402017800087f010b20fffffe03020a" +
-	"030800090138c80a7b2279223a747275657d08fff0011310000008400401074c0000046c6f6e67dc01636f6d7072657373656420110b1500c1"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+)
 
 // TestFile_BytesOfFormat1 has every later program read what the first one wrote, and write keys and values as it did. How a block is
 // compressed may change.
 func TestFile_BytesOfFormat1(t *testing.T) {
-	file, err := hex.DecodeString(old)
+	// The file has two records in its first bucket and five in its second.
+	text, err := os.ReadFile("internal/spill/testdata/format1.hex")
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := hex.DecodeString(string(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,12 +32,15 @@ func TestFile_BytesOfFormat1(t *testing.T) {
 		record(t, -1.5, []string{"x", ""}), record(t, int16(-2), []int{5, 3}), record(t, uint8(200), `{"y":true}`),
 		record(t, math.Inf(1), 2.5), record(t, "long", strings.Repeat("compressed ", 20)),
 	}
-	c := newCursor(io.NopCloser(bytes.NewReader(file)), Part{Format: 1, Name: "name", Sizes: []int64{23, 96}, Rows: []int64{2, 5}}, 0, 0)
+	open := func(p spill.Part) *spill.Merger {
+		return spill.NewMerger([]*spill.Cursor{spill.NewCursor(io.NopCloser(bytes.NewReader(file)), p, 0, 0)})
+	}
+	m := open(spill.Part{Format: 1, Name: "name", Sizes: []int64{23, 96}, Rows: []int64{2, 5}})
 	var got []string
 	for range 2 {
-		err := c.nextBucket()
-		for ; err == nil && !c.done; err = c.next() {
-			got = append(got, hex.EncodeToString(c.record))
+		err := m.NextBucket()
+		for ; err == nil && m.First() != nil; err = m.Next() {
+			got = append(got, hex.EncodeToString(m.First().Record))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -41,8 +49,8 @@ func TestFile_BytesOfFormat1(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	c = newCursor(io.NopCloser(bytes.NewReader(file)), Part{Format: 3, Name: "name", Sizes: []int64{23}, Rows: []int64{2}}, 0, 0)
-	if err := c.nextBucket(); err == nil {
+	m = open(spill.Part{Format: 3, Name: "name", Sizes: []int64{23}, Rows: []int64{2}})
+	if err := m.NextBucket(); err == nil {
 		t.Error("a file of a later format is read")
 	}
 }
@@ -57,5 +65,7 @@ func record[K, V any](t *testing.T, k K, v V) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return hex.EncodeToString(appendRecord(nil, key, value))
+	r := append(binary.AppendUvarint(nil, uint64(len(key))), key...)
+	r = append(binary.AppendUvarint(r, uint64(len(value))), value...)
+	return hex.EncodeToString(r)
 }

@@ -1,33 +1,35 @@
-package data
+package spill
 
 import (
 	"bytes"
 	"errors"
 )
 
-// merger is a k-way merge of one bucket of several files, in key order. Records with equal keys
+// Merger is a k-way merge of one bucket of several files, in key order. Records with equal keys
 // come in file order. It is a loser tree: each node holds the loser of its match, so advancing
 // takes one comparison per level.
-type merger struct {
-	cursors []*cursor
+type Merger struct {
+	cursors []*Cursor
 	// losers holds an index into cursors for each node. losers[0] is the overall winner.
 	losers []int
 }
 
-func newMerger(cursors []*cursor) *merger {
-	return &merger{cursors: cursors, losers: make([]int, max(1, len(cursors)))}
+// NewMerger returns a merger over the cursors. Call NextBucket before First.
+func NewMerger(cursors []*Cursor) *Merger {
+	return &Merger{cursors: cursors, losers: make([]int, max(1, len(cursors)))}
 }
 
-func (m *merger) adapt(adapt adapter) *merger {
+// Adapt calls adapt for each cursor, and returns m.
+func (m *Merger) Adapt(adapt func(*Cursor)) *Merger {
 	for _, c := range m.cursors {
 		adapt(c)
 	}
 	return m
 }
 
-// nextBucket advances every file to its next bucket. The files need not be at the same bucket
+// NextBucket advances every file to its next bucket. The files need not be at the same bucket
 // number.
-func (m *merger) nextBucket() error {
+func (m *Merger) NextBucket() error {
 	for _, c := range m.cursors {
 		if err := c.nextBucket(); err != nil {
 			return err
@@ -38,7 +40,7 @@ func (m *merger) nextBucket() error {
 }
 
 // play builds the loser tree from scratch.
-func (m *merger) play() {
+func (m *Merger) play() {
 	k := len(m.cursors)
 	winners := make([]int, 2*k)
 	for i := range k {
@@ -56,8 +58,8 @@ func (m *merger) play() {
 	}
 }
 
-// first returns the cursor with the smallest record, or nil at the end of the bucket.
-func (m *merger) first() *cursor {
+// First returns the cursor with the smallest record, or nil at the end of the bucket.
+func (m *Merger) First() *Cursor {
 	if len(m.cursors) == 0 {
 		return nil
 	}
@@ -67,8 +69,8 @@ func (m *merger) first() *cursor {
 	return nil
 }
 
-// next advances past the smallest record.
-func (m *merger) next() error {
+// Next advances past the smallest record.
+func (m *Merger) Next() error {
 	err := m.cursors[m.losers[0]].next()
 	if err == nil {
 		m.replay()
@@ -76,10 +78,10 @@ func (m *merger) next() error {
 	return err
 }
 
-// nextOf advances past the smallest record, which must have the given key. It returns the cursor of
+// NextOf advances past the smallest record, which must have the given key. It returns the cursor of
 // the next record if that has the same key, and otherwise nil. While the key repeats within one
 // file, that file would win every match again, so the tree is left as it is.
-func (m *merger) nextOf(prefix uint64, key []byte) (*cursor, error) {
+func (m *Merger) NextOf(prefix uint64, key []byte) (*Cursor, error) {
 	c := m.cursors[m.losers[0]]
 	if err := c.next(); err != nil {
 		return nil, err
@@ -88,18 +90,19 @@ func (m *merger) nextOf(prefix uint64, key []byte) (*cursor, error) {
 		return c, nil
 	}
 	m.replay()
-	if c = m.cursors[m.losers[0]]; c.has(prefix, key) {
+	c = m.cursors[m.losers[0]]
+	if c.has(prefix, key) {
 		return c, nil
 	}
 	return nil, nil
 }
 
-func (c *cursor) has(prefix uint64, key []byte) bool {
-	return c.prefix == prefix && !c.done && len(c.key) == len(key) && (len(key) <= 8 || bytes.Equal(c.key, key))
+func (c *Cursor) has(prefix uint64, key []byte) bool {
+	return c.Prefix == prefix && !c.done && len(c.Key) == len(key) && (len(key) <= 8 || bytes.Equal(c.Key, key))
 }
 
 // replay restores the tree after the winner's cursor has advanced.
-func (m *merger) replay() {
+func (m *Merger) replay() {
 	winner := m.losers[0]
 	for node := (len(m.cursors) + winner) / 2; node > 0; node /= 2 {
 		if other := m.losers[node]; m.cursors[other].before(m.cursors[winner]) {
@@ -109,22 +112,22 @@ func (m *merger) replay() {
 	m.losers[0] = winner
 }
 
-func (m *merger) close() (err error) {
+func (m *Merger) Close() (err error) {
 	for _, c := range m.cursors {
 		err = errors.Join(err, c.close())
 	}
 	return err
 }
 
-func (c *cursor) before(other *cursor) bool {
+func (c *Cursor) before(other *Cursor) bool {
 	switch {
 	case c.done || other.done:
 		return !c.done
-	case c.prefix != other.prefix:
-		return c.prefix < other.prefix
+	case c.Prefix != other.Prefix:
+		return c.Prefix < other.Prefix
 	}
-	if order := bytes.Compare(c.key, other.key); order != 0 {
+	if order := bytes.Compare(c.Key, other.Key); order != 0 {
 		return order < 0
 	}
-	return c.number < other.number
+	return c.Number < other.Number
 }

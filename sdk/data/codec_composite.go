@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
@@ -71,40 +72,32 @@ func (c *untypedCodec) converter(schema string) (func(to, value []byte) ([]byte,
 }
 
 // adapter prepares a cursor to yield records in the encoding of its reader.
-type adapter func(*cursor)
+type adapter = func(*spill.Cursor)
 
 // adapterOf returns the adapter for a reader with the given codecs. It converts values of another
 // schema, and marks the cursor invalid if the keys have another type.
 //
 //go:noinline
 func adapterOf(keys, values *untypedCodec) adapter {
-	return func(c *cursor) {
-		switch f := &c.file; {
-		case f.Format == partFormat && f.Keys == "" && f.Values == "":
-			c.invalid = c.damaged("has lost its schema in a program of release 0.2")
+	return func(c *spill.Cursor) {
+		switch f := &c.Part; {
+		case f.Format == spill.NewestFormat && f.Keys == "" && f.Values == "":
+			c.Invalid = c.Damaged("has lost its schema in a program of release 0.2")
 		case f.Keys != keys.schema:
-			c.invalid = cmp.Or(keys.err, sdk.Permanent(fmt.Errorf("%s has keys of another type than %v", f.Name, keys.typ)))
+			c.Invalid = cmp.Or(keys.err, sdk.Permanent(fmt.Errorf("%s has keys of another type than %v", f.Name, keys.typ)))
 		default:
-			c.convert, c.invalid = values.converter(f.Values)
+			convert, err := values.converter(f.Values)
+			c.Invalid = err
+			if convert == nil {
+				return
+			}
+			c.Convert = func(to, value []byte) ([]byte, error) {
+				to, err := convert(to, value)
+				if err != nil {
+					return to, sdk.Permanent(fmt.Errorf("%s has values of another type: %w", f.Name, err))
+				}
+				return to, nil
+			}
 		}
 	}
-}
-
-// describe records the file's key and value schemas. A file without schemas keeps format 1, which
-// all releases can read.
-func (p *Part) describe(keys, values string) {
-	p.Keys, p.Values = keys, values
-	if keys != "" || values != "" {
-		p.Format = partFormat
-	}
-}
-
-// convertRecord re-encodes the current record in the reader's schema.
-func (c *cursor) convertRecord() (err error) {
-	if c.converted, err = c.convert(c.converted[:0], c.value); err != nil {
-		return sdk.Permanent(fmt.Errorf("%s has values of another type: %w", c.file.Name, err))
-	}
-	c.rewritten = appendRecord(c.rewritten[:0], c.key, c.converted)
-	c.value, c.record = c.converted, c.rewritten
-	return nil
 }

@@ -1,10 +1,12 @@
-package data
+package spill
 
 import (
 	"bytes"
 	"cmp"
 	"math/bits"
 	"slices"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // The buffer uses a stable most-significant-digit radix sort on the entries' prefixes. A comparison
@@ -22,9 +24,9 @@ const (
 )
 
 // sort orders the entries by bucket and key. Equal keys stay in insertion order.
-func (b *buffer) sort() {
+func (b *Buffer) sort() {
 	b.scratch = slices.Grow(b.scratch[:0], len(b.entries))[:len(b.entries)]
-	if b.hashed() {
+	if b.Hashed() {
 		b.sortFrom(b.entries, 7)
 	} else {
 		b.sortFrom(b.entries, 8)
@@ -32,7 +34,7 @@ func (b *buffer) sort() {
 }
 
 // sortFrom sorts entries whose prefixes cover their keys up to byte depth.
-func (b *buffer) sortFrom(places []sortEntry, depth uint32) {
+func (b *Buffer) sortFrom(places []sortEntry, depth uint32) {
 	sortByPrefix(places, b.scratch)
 	for len(places) > 1 {
 		first, n := places[0], 1
@@ -48,7 +50,7 @@ func (b *buffer) sortFrom(places []sortEntry, depth uint32) {
 }
 
 // sortTied sorts entries with equal prefixes by the key bytes from depth on.
-func (b *buffer) sortTied(places []sortEntry, depth uint32) {
+func (b *Buffer) sortTied(places []sortEntry, depth uint32) {
 	if depth >= maxRadixDepth {
 		slices.SortFunc(places, func(x, y sortEntry) int {
 			return cmp.Or(bytes.Compare(b.at(x.key, x.keySize), b.at(y.key, y.keySize)), cmp.Compare(x.key, y.key))
@@ -106,4 +108,22 @@ func sortByPrefix(places, room []sortEntry) {
 		}
 		start = end
 	}
+}
+
+// Partitioner assigns keys to buckets, either by hash or by range.
+type Partitioner struct {
+	Buckets int
+	// Bounds holds the buckets-1 range boundaries in ascending order. It is nil for hash
+	// partitioning.
+	Bounds [][]byte
+}
+
+// Hashed reports whether keys are spread over several buckets by hash. If so, the first byte of a
+// sortEntry's prefix is its bucket.
+func (d *Partitioner) Hashed() bool { return d.Bounds == nil && d.Buckets > 1 }
+
+// BucketOf returns the bucket of a key under hash partitioning.
+func (d *Partitioner) BucketOf(key []byte) int {
+	bucket, _ := bits.Mul64(xxhash.Sum64(key), uint64(d.Buckets))
+	return int(bucket)
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 // storedValue is a JSON value that one task passes to another. A small value is inline and travels
@@ -89,7 +91,7 @@ func (k storedValue) readFile(ctx context.Context, store Store, name string) ([]
 	defer file.Close()
 	doc, err := io.ReadAll(file)
 	if err == nil && crc32.Checksum(doc, castagnoli) != k.Check {
-		err = fmt.Errorf("%w: %s", errDamaged, name)
+		err = fmt.Errorf("%w: %s", spill.ErrDamaged, name)
 	}
 	return doc, err
 }

@@ -1,29 +1,13 @@
-package data
+package spill
 
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math/bits"
-	"os"
 	"sync"
 	"unsafe"
-
-	"github.com/cespare/xxhash/v2"
 )
-
-// partitioner assigns keys to buckets, either by hash or by range.
-type partitioner struct {
-	buckets int
-	// bounds holds the buckets-1 range boundaries in ascending order. It is nil for hash
-	// partitioning.
-	bounds [][]byte
-}
-
-// hashed reports whether keys are spread over several buckets by hash. If so, the first byte of a
-// sortEntry's prefix is its bucket.
-func (d *partitioner) hashed() bool { return d.bounds == nil && d.buckets > 1 }
 
 // sortEntry locates a record in the buffer. prefix is what the sort compares first: the bucket,
 // under hash partitioning, followed by the first bytes of the key.
@@ -41,57 +25,60 @@ const (
 	chunkSize = 1 << chunkBits
 )
 
-// buffer is an external sort. It collects records in memory, spills them to sorted temporary files
+// Buffer is an external sort. It collects records in memory, spills them to sorted temporary files
 // when its owner runs out of memory, and merges those files at the end. It grows by chunks, so
 // growing copies no records.
-type buffer struct {
-	partitioner
+type Buffer struct {
+	Partitioner
 	chunks [][]byte
 	// held is the total size of the chunks in bytes.
 	held    int64
 	entries []sortEntry
 	// scratch is working space for the radix sort.
 	scratch []sortEntry
-	spills  []*spill
+	spills  []*File
 	// prefetched keeps the compiler from removing the loads in prefetch.
 	prefetched byte
 }
 
 var (
-	buffers = sync.Pool{New: func() any { return new(buffer) }}
+	buffers = sync.Pool{New: func() any { return new(Buffer) }}
 	chunks  = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 )
 
-func newBuffer(d partitioner) *buffer {
-	b := buffers.Get().(*buffer)
-	b.partitioner = d
+// NewBuffer returns an empty buffer, which the caller must free.
+func NewBuffer(d Partitioner) *Buffer {
+	b := buffers.Get().(*Buffer)
+	b.Partitioner = d
 	return b
 }
 
-// free deletes the spill files and returns the buffer to the pool.
-func (b *buffer) free() {
+// Free deletes the spill files and returns the buffer to the pool.
+func (b *Buffer) Free() {
 	for _, s := range b.spills {
-		s.remove()
+		s.Remove()
 	}
 	b.empty()
-	b.spills, b.partitioner = nil, partitioner{}
+	b.spills, b.Partitioner = nil, Partitioner{}
 	buffers.Put(b)
 }
 
-func (b *buffer) empty() {
+func (b *Buffer) empty() {
 	for _, c := range b.chunks {
 		if cap(c) == chunkSize {
 			chunks.Put((*[chunkSize]byte)(c[:chunkSize]))
 		}
 	}
 	clear(b.chunks)
-	b.chunks, b.entries, b.held = b.chunks[:0], b.entries[:0], 0
+	b.chunks, b.entries = b.chunks[:0], b.entries[:0]
+	b.held = 0
 }
 
-func (b *buffer) size() int64 { return b.held + int64(32*len(b.entries)) }
+// Size returns the buffer's memory use in bytes, including the space needed for sorting.
+func (b *Buffer) Size() int64 { return b.held + int64(32*len(b.entries)) }
 
-// tail returns the free space after the last record, as an empty slice to append to.
-func (b *buffer) tail() []byte {
+// Tail returns the free space after the last record, as an empty slice to append to.
+func (b *Buffer) Tail() []byte {
 	if len(b.chunks) == 0 {
 		b.newChunk()
 	}
@@ -99,25 +86,32 @@ func (b *buffer) tail() []byte {
 	return last[len(last):len(last):cap(last)]
 }
 
-func (b *buffer) newChunk() {
+func (b *Buffer) newChunk() {
 	b.chunks = append(b.chunks, chunks.Get().(*[chunkSize]byte)[:0])
 	b.held += chunkSize
 }
 
 // addRecord adds an encoded record whose bucket depends on its whole key. key is the offset of the
 // key within record.
-func (b *buffer) addRecord(record []byte, key, keySize int) {
+func (b *Buffer) addRecord(record []byte, key, keySize int) {
 	at, bucket := b.store(record)+uint32(key), 0
 	stored := b.at(at, uint32(keySize))
-	if b.hashed() {
-		bucket = b.bucketOf(stored)
+	if b.Hashed() {
+		bucket = b.BucketOf(stored)
 	}
 	b.addEntry(at, stored, bucket)
 }
 
+// AddToBucket adds a record that the caller has encoded by appending to Tail. key is the offset of
+// the key within record. The bucket is ignored unless the buffer is Hashed.
+func (b *Buffer) AddToBucket(bucket int, record []byte, key, keySize int) {
+	at := b.store(record) + uint32(key)
+	b.addEntry(at, b.at(at, uint32(keySize)), bucket)
+}
+
 // store commits a record that was appended to tail, and returns its offset in the buffer. If the
 // record outgrew the tail, append has reallocated it, and it goes into a new chunk.
-func (b *buffer) store(record []byte) uint32 {
+func (b *Buffer) store(record []byte) uint32 {
 	last := len(b.chunks) - 1
 	start := len(b.chunks[last])
 	switch {
@@ -139,7 +133,7 @@ func (b *buffer) store(record []byte) uint32 {
 }
 
 // at returns the size bytes at offset key.
-func (b *buffer) at(key, size uint32) []byte {
+func (b *Buffer) at(key, size uint32) []byte {
 	chunk := b.chunks[key>>chunkBits]
 	start := key & (chunkSize - 1)
 	return chunk[start : start+size]
@@ -148,19 +142,19 @@ func (b *buffer) at(key, size uint32) []byte {
 // encoder appends the encoding of the value that v points to.
 type encoder = func(to []byte, v unsafe.Pointer) ([]byte, error)
 
-// add encodes the key at k and the value at v, and adds them to the buffer as one record.
-func (b *buffer) add(appendKey, appendValue encoder, k, v unsafe.Pointer) error {
-	to, err := appendKey(append(b.tail(), 0), k)
+// Add encodes the key at k and the value at v, and adds them to the buffer as one record.
+func (b *Buffer) Add(appendKey, appendValue encoder, k, v unsafe.Pointer) error {
+	to, err := appendKey(append(b.Tail(), 0), k)
 	if err != nil {
 		return fmt.Errorf("write key: %w", err)
 	}
 	keySize := len(to) - 1
-	to = putLength(to, 0, keySize)
+	to = PutLength(to, 0, keySize)
 	end := len(to)
 	if to, err = appendValue(append(to, 0), v); err != nil {
 		return fmt.Errorf("write value: %w", err)
 	}
-	to = putLength(to, end, len(to)-end-1)
+	to = PutLength(to, end, len(to)-end-1)
 	if len(to) > maxRecord {
 		return fmt.Errorf("a record has %d bytes, more than %d: emit the address of a file in its place", len(to), maxRecord)
 	}
@@ -168,9 +162,9 @@ func (b *buffer) add(appendKey, appendValue encoder, k, v unsafe.Pointer) error 
 	return nil
 }
 
-// putLength writes size as a uvarint at to[start], where the caller has reserved one byte. If the
+// PutLength writes size as a uvarint at to[start], where the caller has reserved one byte. If the
 // uvarint is longer, it shifts the size bytes that follow.
-func putLength(to []byte, start, size int) []byte {
+func PutLength(to []byte, start, size int) []byte {
 	if size < 0x80 {
 		to[start] = byte(size)
 		return to
@@ -184,22 +178,17 @@ func putLength(to []byte, start, size int) []byte {
 	return to
 }
 
-func (d *partitioner) bucketOf(key []byte) int {
-	bucket, _ := bits.Mul64(xxhash.Sum64(key), uint64(d.buckets))
-	return int(bucket)
-}
-
 // addEntry registers a stored key for sorting.
-func (b *buffer) addEntry(at uint32, key []byte, bucket int) {
+func (b *Buffer) addEntry(at uint32, key []byte, bucket int) {
 	p := sortEntry{prefix: prefixOf(key), key: at, keySize: uint32(len(key))}
-	if b.hashed() {
+	if b.Hashed() {
 		p.prefix = uint64(bucket)<<56 | p.prefix>>8
 	}
 	b.entries = append(b.entries, p)
 }
 
 // writeTo sorts the records, writes them bucket by bucket, and empties the buffer.
-func (b *buffer) writeTo(w *fileWriter) error {
+func (b *Buffer) writeTo(w *Writer) error {
 	b.sort()
 	bucket := 0
 	for i, p := range b.entries {
@@ -207,9 +196,9 @@ func (b *buffer) writeTo(w *fileWriter) error {
 			b.prefetch(b.entries[i:min(i+prefetchBatch, len(b.entries))])
 		}
 		key := b.at(p.key, p.keySize)
-		for bucket < b.buckets-1 && b.after(bucket, p.prefix, key) {
+		for bucket < b.Buckets-1 && b.after(bucket, p.prefix, key) {
 			bucket++
-			if err := w.endBucket(); err != nil {
+			if err := w.EndBucket(); err != nil {
 				return err
 			}
 		}
@@ -221,8 +210,8 @@ func (b *buffer) writeTo(w *fileWriter) error {
 			return err
 		}
 	}
-	for ; bucket < b.buckets; bucket++ {
-		if err := w.endBucket(); err != nil {
+	for ; bucket < b.Buckets; bucket++ {
+		if err := w.EndBucket(); err != nil {
 			return err
 		}
 	}
@@ -236,7 +225,7 @@ const prefetchBatch = 64
 // prefetch loads the first bytes of records into the CPU cache. Sorted records are scattered over
 // the buffer, so copying them one by one would stall on each cache miss. This loop overlaps the
 // misses.
-func (b *buffer) prefetch(places []sortEntry) {
+func (b *Buffer) prefetch(places []sortEntry) {
 	const cacheLine = 64
 	var sum byte
 	for _, p := range places {
@@ -247,103 +236,64 @@ func (b *buffer) prefetch(places []sortEntry) {
 }
 
 // after reports whether a key belongs to a later bucket than the given one.
-func (b *buffer) after(bucket int, prefix uint64, key []byte) bool {
-	if b.bounds == nil {
+func (b *Buffer) after(bucket int, prefix uint64, key []byte) bool {
+	if b.Bounds == nil {
 		return int(prefix>>56) > bucket
 	}
-	return bytes.Compare(key, b.bounds[bucket]) >= 0
+	return bytes.Compare(key, b.Bounds[bucket]) >= 0
 }
 
-// spill is a local temporary file of sorted records that did not fit in memory.
-type spill struct {
-	temp *os.File
-	file Part
-}
-
-// newSpill creates a spill file and calls write to fill it.
-func newSpill(write func(*fileWriter) error) (*spill, error) {
-	on, err := os.CreateTemp("", "fanfold-spill-")
-	if err != nil {
-		return nil, err
-	}
-	// Unlink the open file, so that it disappears even if the process is killed. On systems that do
-	// not allow this, remove deletes it.
-	_ = os.Remove(on.Name())
-	w := newFileWriter(on, "spill")
-	if err := write(w); err != nil {
-		return nil, errors.Join(fmt.Errorf("write to the folder for temporary files: %w", err), on.Close())
-	}
-	return &spill{on, w.file}, nil
-}
-
-func (s *spill) remove() {
-	_ = s.temp.Close()
-	_ = os.Remove(s.temp.Name())
-}
-
-// Close does nothing, so that closing a cursor leaves the file open until remove.
-func (s *spill) Close() error { return nil }
-
-func (s *spill) Read(p []byte) (int, error) { return s.temp.Read(p) }
-
-func (s *spill) cursor(number int) (*cursor, error) {
-	if _, err := s.temp.Seek(0, 0); err != nil {
-		return nil, err
-	}
-	return newCursor(s, s.file, number, 0), nil
-}
-
-// spill writes the buffered records to a spill file and empties the buffer.
-func (b *buffer) spill() error {
+// Spill writes the buffered records to a spill file and empties the buffer.
+func (b *Buffer) Spill() error {
 	if len(b.entries) == 0 {
 		return nil
 	}
-	s, err := newSpill(b.writeTo)
+	s, err := NewFile(b.writeTo)
 	if err == nil {
 		b.spills = append(b.spills, s)
 	}
 	return err
 }
 
-// finish writes all added records in sorted order. If the buffer has spilled, finish merges the
+// Finish writes all added records in sorted order. If the buffer has spilled, finish merges the
 // spill files and calls join to write each merged bucket.
-func (b *buffer) finish(w *fileWriter, join func(*merger, *fileWriter) error) error {
+func (b *Buffer) Finish(w *Writer, join func(*Merger, *Writer) error) error {
 	if len(b.spills) == 0 {
 		return b.writeTo(w)
 	}
-	if err := b.spill(); err != nil {
+	if err := b.Spill(); err != nil {
 		return err
 	}
-	var cursors []*cursor
+	var cursors []*Cursor
 	for i, s := range b.spills {
-		c, err := s.cursor(i)
+		c, err := s.Cursor(i)
 		if err != nil {
 			return err
 		}
 		cursors = append(cursors, c)
 	}
-	m := newMerger(cursors)
-	for range b.buckets {
-		if err := m.nextBucket(); err != nil {
+	m := NewMerger(cursors)
+	for range b.Buckets {
+		if err := m.NextBucket(); err != nil {
 			return err
 		}
 		if err := join(m, w); err != nil {
 			return err
 		}
-		if err := w.endBucket(); err != nil {
+		if err := w.EndBucket(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// copyRecords writes the rest of the merger's current bucket unchanged.
-func copyRecords(m *merger, w *fileWriter) error {
-	for c := m.first(); c != nil; c = m.first() {
-		if err := w.addRecord(c.record); err != nil {
+// CopyRecords writes the rest of the merger's current bucket unchanged.
+func CopyRecords(m *Merger, w *Writer) error {
+	for c := m.First(); c != nil; c = m.First() {
+		if err := w.addRecord(c.Record); err != nil {
 			return err
 		}
-		if err := m.next(); err != nil {
+		if err := m.Next(); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package data
+package spill
 
 import (
 	"runtime/debug"
@@ -20,32 +20,33 @@ const (
 // in different synctest bubbles can share it.
 var memoryTaken atomic.Int64
 
-// memoryGrant is the memory that one task has reserved. A task that cannot reserve more spills to
+// Grant is the memory that one task has reserved. A task that cannot reserve more spills to
 // disk.
-type memoryGrant struct{ size int64 }
+type Grant struct{ Size int64 }
 
-// reserve tries to grow the grant to at least size bytes, and reports whether it succeeded.
-func (g *memoryGrant) reserve(size int64) bool {
-	for size > g.size {
+// Reserve tries to grow the grant to at least size bytes, and reports whether it succeeded.
+func (g *Grant) Reserve(size int64) bool {
+	for size > g.Size {
 		// The first step is always granted, so that every task can make progress.
-		if g.size == 0 {
-			g.size = memoryStep
+		if g.Size == 0 {
+			g.Size = memoryStep
 			memoryTaken.Add(memoryStep)
 			continue
 		}
-		if g.size >= memoryTask {
+		if g.Size >= memoryTask {
 			return false
 		}
 		if memoryTaken.Add(memoryStep) > min(memoryTotal, debug.SetMemoryLimit(-1)/3) {
 			memoryTaken.Add(-memoryStep)
 			return false
 		}
-		g.size += memoryStep
+		g.Size += memoryStep
 	}
 	return true
 }
 
-func (g *memoryGrant) release() {
-	memoryTaken.Add(-g.size)
-	g.size = 0
+// Release returns all the reserved memory.
+func (g *Grant) Release() {
+	memoryTaken.Add(-g.Size)
+	g.Size = 0
 }

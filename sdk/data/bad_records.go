@@ -52,7 +52,8 @@ func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) 
 	if !errors.As(cause, &bad) || s.limit == (BadRecords{}) {
 		return r.broken(cause)
 	}
-	if s.Skipped++; s.limit.Max > 0 && s.Skipped > s.limit.Max {
+	s.Skipped++
+	if s.limit.Max > 0 && s.Skipped > s.limit.Max {
 		return fmt.Errorf("more than %d bad records: %w", s.limit.Max, r.broken(cause))
 	}
 	if s.store == nil {
@@ -75,7 +76,8 @@ func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) 
 		if err != nil {
 			return fmt.Errorf("write to the store: %w", err)
 		}
-		s.file, s.to, s.File = file, bufio.NewWriter(file), s.name
+		s.file, s.to = file, bufio.NewWriter(file)
+		s.File = s.name
 	}
 	return json.NewEncoder(s.to).Encode(record)
 }
@@ -100,7 +102,8 @@ func (s *skipper) abort() {
 // limit.
 func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run) (all recordCounts, err error) {
 	for _, r := range runs {
-		all.Records, all.Skipped = all.Records+r.Tally.Records, all.Skipped+r.Tally.Skipped
+		all.Records += r.Tally.Records
+		all.Skipped += r.Tally.Skipped
 	}
 	if all.Skipped == 0 {
 		return recordCounts{}, nil
@@ -125,7 +128,8 @@ func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run) (a
 		return all, err
 	}
 	if limit.Max > 0 && all.Skipped > limit.Max || limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share {
-		return all, sdk.Permanent(fmt.Errorf("%d of %d records are bad, more than SkipBad allows: %s lists them", all.Skipped, all.Records, pathIn(w.Store, all.File)))
+		return all, sdk.Permanent(fmt.Errorf("%d of %d records are bad, more than SkipBad allows: %s lists them",
+			all.Skipped, all.Records, pathIn(w.Store, all.File)))
 	}
 	return all, nil
 }

@@ -1,4 +1,4 @@
-package data
+package spill
 
 import (
 	"bytes"
@@ -21,15 +21,15 @@ func appendString(to []byte, v unsafe.Pointer) ([]byte, error) {
 // TestBuffer_WritesWhatWasAddedInOrder adds records of all sizes, with spills anywhere, and reads the file again.
 func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		d := partitioner{buckets: rapid.IntRange(1, 9).Draw(r, "buckets")}
+		d := Partitioner{Buckets: rapid.IntRange(1, 9).Draw(r, "buckets")}
 		if rapid.Bool().Draw(r, "ranges") {
-			d.bounds = [][]byte{}
-			for i := 1; i < d.buckets; i++ {
-				d.bounds = append(d.bounds, []byte{byte(30 * i)})
+			d.Bounds = [][]byte{}
+			for i := 1; i < d.Buckets; i++ {
+				d.Bounds = append(d.Bounds, []byte{byte(30 * i)})
 			}
 		}
-		b := newBuffer(d)
-		defer b.free()
+		b := NewBuffer(d)
+		defer b.Free()
 		type record struct{ key, value string }
 		var want []record
 		sizes := rapid.SampledFrom([]int{0, 1, 2, 3, 5, 8, 60, 126, 127, 128, 129, 1000, 3000, 16_383, 16_384, 70_000, chunkSize - 3, 2*chunkSize + 1})
@@ -39,29 +39,29 @@ func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 				v.key += strings.Repeat("k", chunkSize)
 			}
 			want = append(want, v)
-			if err := b.add(appendString, appendString, unsafe.Pointer(&v.key), unsafe.Pointer(&v.value)); err != nil {
+			if err := b.Add(appendString, appendString, unsafe.Pointer(&v.key), unsafe.Pointer(&v.value)); err != nil {
 				r.Fatal(err)
 			}
 			if rapid.IntRange(0, 9).Draw(r, "spill") == 0 {
-				if err := b.spill(); err != nil {
+				if err := b.Spill(); err != nil {
 					r.Fatal(err)
 				}
 			}
 		}
 		slices.SortStableFunc(want, func(a, b record) int { return cmp.Compare(a.key, b.key) })
 		var file bytes.Buffer
-		w := newFileWriter(&file, "name")
-		if err := b.finish(w, copyRecords); err != nil {
+		w := NewWriter(&file, "name")
+		if err := b.Finish(w, CopyRecords); err != nil {
 			r.Fatal(err)
 		}
 		var got []record
-		m := newMerger([]*cursor{newCursor(io.NopCloser(&file), w.file, 0, 0)})
-		for range d.buckets {
+		m := NewMerger([]*Cursor{NewCursor(io.NopCloser(&file), w.Part, 0, 0)})
+		for range d.Buckets {
 			before := len(got)
-			err := m.nextBucket()
-			for c := m.first(); err == nil && c != nil; c = m.first() {
-				got = append(got, record{string(c.key), string(c.value)})
-				err = m.next()
+			err := m.NextBucket()
+			for c := m.First(); err == nil && c != nil; c = m.First() {
+				got = append(got, record{string(c.Key), string(c.Value)})
+				err = m.Next()
 			}
 			if err != nil {
 				r.Fatal(err)
@@ -70,7 +70,7 @@ func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 				r.Fatal("a bucket is not in order")
 			}
 		}
-		if d.bounds == nil { // the buckets are in the order of hashes
+		if d.Bounds == nil { // the buckets are in the order of hashes
 			slices.SortStableFunc(got, func(a, b record) int { return cmp.Compare(a.key, b.key) })
 		}
 		if !slices.Equal(want, got) {
@@ -83,32 +83,32 @@ func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 func TestMerger_OfAnyNumberOfFiles(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		var want []string
-		var cursors []*cursor
+		var cursors []*Cursor
 		for i := range rapid.IntRange(0, 20).Draw(r, "files") {
 			list := rapid.SliceOfN(rapid.StringN(0, 12, -1), 0, 30).Draw(r, "keys")
 			slices.Sort(list)
 			want = append(want, list...)
 			var file bytes.Buffer
-			w := newFileWriter(&file, "name")
+			w := NewWriter(&file, "name")
 			for _, k := range list {
-				if err := w.add([]byte(k), nil); err != nil {
+				if err := w.Add([]byte(k), nil); err != nil {
 					r.Fatal(err)
 				}
 			}
-			if err := w.endBucket(); err != nil {
+			if err := w.EndBucket(); err != nil {
 				r.Fatal(err)
 			}
-			cursors = append(cursors, newCursor(io.NopCloser(&file), w.file, i, 0))
+			cursors = append(cursors, NewCursor(io.NopCloser(&file), w.Part, i, 0))
 		}
 		slices.Sort(want)
-		m := newMerger(cursors)
-		if err := m.nextBucket(); err != nil {
+		m := NewMerger(cursors)
+		if err := m.NextBucket(); err != nil {
 			r.Fatal(err)
 		}
 		var got []string
-		for c := m.first(); c != nil; c = m.first() {
-			got = append(got, string(c.key))
-			if err := m.next(); err != nil {
+		for c := m.First(); c != nil; c = m.First() {
+			got = append(got, string(c.Key))
+			if err := m.Next(); err != nil {
 				r.Fatal(err)
 			}
 		}
@@ -122,13 +122,13 @@ func TestMerger_OfAnyNumberOfFiles(t *testing.T) {
 func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, buckets := range []int{1, 3} {
-		b := newBuffer(partitioner{buckets: buckets})
+		b := NewBuffer(Partitioner{Buckets: buckets})
 		for i := range 20_000 {
 			key := strings.Repeat("k", []int{0, 5, 13, maxRadixDepth - 2, 2 * maxRadixDepth}[random.IntN(5)])
 			for range random.IntN(6) {
 				key += []string{"\x00", "\x01", "k", "\xff"}[random.IntN(4)]
 			}
-			if err := b.add(appendString, appendString, unsafe.Pointer(&key), unsafe.Pointer(new(strconv.Itoa(i)))); err != nil {
+			if err := b.Add(appendString, appendString, unsafe.Pointer(&key), unsafe.Pointer(new(strconv.Itoa(i)))); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -139,25 +139,6 @@ func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 		if b.sort(); !slices.Equal(b.entries, want) {
 			t.Errorf("in %d buckets the order is not that of a stable sort", buckets)
 		}
-		b.free()
-	}
-}
-
-// TestSharing_ReadsWhatWasWritten, and leaves it alone when the next is read.
-func TestSharing_ReadsWhatWasWritten(t *testing.T) {
-	c := codec[string]{valueCodec[string]().untyped.withArena()}
-	got := make([]string, 500)
-	want := func(i int) string { return strings.Repeat(strconv.Itoa(i), i%60) }
-	var block []byte
-	for i := range got {
-		block = append(block[:0], want(i)...)
-		if err := c.read(block, &got[i]); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for i := range got {
-		if got[i] != want(i) {
-			t.Fatalf("value %d is %q, want %q", i, got[i], want(i))
-		}
+		b.Free()
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
@@ -75,7 +76,8 @@ func open(ctx context.Context, p *piece) (_ *reader, err error) {
 func (r *reader) openFile(ctx context.Context) (err error) {
 	p, custom := r.piece, formatOf(r.piece.Format)
 	if custom == nil && !isText(p.Format) {
-		return sdk.Permanent(fmt.Errorf("format %q of an input is not known to this worker: import the package that registers it, such as sdk/data/%[1]s", p.Format))
+		return sdk.Permanent(fmt.Errorf("format %q of an input is not known to this worker: "+
+			"import the package that registers it, such as sdk/data/%[1]s", p.Format))
 	}
 	if r.input, err = openInput(ctx, p); err != nil {
 		return err
@@ -84,13 +86,16 @@ func (r *reader) openFile(ctx context.Context) (err error) {
 	switch baseFormat(p.Format) {
 	case "lines":
 		l := new(text.Lines)
-		r.Rows, r.text, err = l, &l.Position, l.Open(r.input, o, part)
+		r.Rows, r.text = l, &l.Position
+		err = l.Open(r.input, o, part)
 	case "jsonl":
 		j := new(text.JSONLines)
-		r.Rows, r.text, err = j, &j.Position, j.Open(r.input, o, part)
+		r.Rows, r.text = j, &j.Position
+		err = j.Open(r.input, o, part)
 	case "csv":
 		c := new(text.CSV)
-		r.Rows, r.text, err = c, &c.Position, c.Open(r.input, o, part)
+		r.Rows, r.text = c, &c.Position
+		err = c.Open(r.input, o, part)
 	default:
 		if r.Rows, err = custom(r.input, r.input.Size(), part.From, part.To); err != nil {
 			r.Rows = new(items)
@@ -181,3 +186,74 @@ func (i *items) Next() (bool, error) {
 
 func (i *items) Read(v any) error { return i.get(i.n-1, v) }
 func (i *items) Close() error     { return nil }
+
+// tableRows reads one bucket of a table as the input of another MapReduce.
+type tableRows struct {
+	from *spill.Merger
+	row  *spill.Cursor
+	set  func(v any, key, value []byte) error
+}
+
+func openRows(ctx context.Context, p *piece) (*tableRows, error) {
+	store, err := openStore(p.Path)
+	if err != nil {
+		return nil, err
+	}
+	c, err := openBucket(ctx, store, p.Part, p.Bucket)
+	if err != nil {
+		return nil, cannotRead(ctx, err)
+	}
+	return &tableRows{from: spill.NewMerger([]*spill.Cursor{c})}, nil
+}
+
+func (r *tableRows) Next() (bool, error) {
+	var err error
+	if r.row == nil {
+		err = r.from.NextBucket()
+	} else {
+		err = r.from.Next()
+	}
+	r.row = r.from.First()
+	return err == nil && r.row != nil, err
+}
+
+func (r *tableRows) Read(v any) error {
+	if r.set == nil {
+		row, ok := v.(interface {
+			reader() (func(v any, key, value []byte) error, adapter)
+		})
+		if !ok {
+			return fmt.Errorf("%w: they go into a data.Row, not into %T", errDecode, v)
+		}
+		// The first row was read before its type was known.
+		var adapt adapter
+		r.set, adapt = row.reader()
+		adapt(r.row)
+		if r.row.Invalid == nil && r.row.Convert != nil {
+			r.row.Invalid = r.row.ConvertRecord()
+		}
+		if r.row.Invalid != nil {
+			return fmt.Errorf("%w: %w", errDecode, r.row.Invalid)
+		}
+	}
+	if err := r.set(v, r.row.Key, r.row.Value); err != nil {
+		return fmt.Errorf("%w: %w", errDecode, err)
+	}
+	return nil
+}
+
+// errDecode marks a row that does not fit its Go type. Retrying cannot help.
+var errDecode = errors.New("cannot decode the rows of the table")
+
+func (r *Row[K, V]) reader() (func(v any, key, value []byte) error, adapter) {
+	keys, values := keyCodec[K](), valueCodec[V]()
+	return func(v any, key, value []byte) error {
+		row := v.(*Row[K, V])
+		if err := keys.read(key, &row.Key); err != nil {
+			return err
+		}
+		return values.read(value, &row.Value)
+	}, adapterOf(keys.untyped, values.untyped)
+}
+
+func (r *tableRows) Close() error { return r.from.Close() }

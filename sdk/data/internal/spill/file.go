@@ -1,0 +1,48 @@
+package spill
+
+import (
+	"errors"
+	"fmt"
+	"os"
+)
+
+// File is a local temporary file of sorted records that did not fit in memory.
+type File struct {
+	temp *os.File
+	file Part
+}
+
+// NewFile creates a spill file and calls write to fill it.
+func NewFile(write func(*Writer) error) (*File, error) {
+	on, err := os.CreateTemp("", "fanfold-spill-")
+	if err != nil {
+		return nil, err
+	}
+	// Unlink the open file, so that it disappears even if the process is killed. On systems that do
+	// not allow this, remove deletes it.
+	_ = os.Remove(on.Name())
+	w := NewWriter(on, "spill")
+	if err := write(w); err != nil {
+		return nil, errors.Join(fmt.Errorf("write to the folder for temporary files: %w", err), on.Close())
+	}
+	return &File{on, w.Part}, nil
+}
+
+// Remove closes and deletes the file.
+func (s *File) Remove() {
+	_ = s.temp.Close()
+	_ = os.Remove(s.temp.Name())
+}
+
+// Close does nothing, so that closing a cursor leaves the file open until remove.
+func (s *File) Close() error { return nil }
+
+func (s *File) Read(p []byte) (int, error) { return s.temp.Read(p) }
+
+// Cursor rewinds the file and returns a cursor with the given number.
+func (s *File) Cursor(number int) (*Cursor, error) {
+	if _, err := s.temp.Seek(0, 0); err != nil {
+		return nil, err
+	}
+	return NewCursor(s, s.file, number, 0), nil
+}

@@ -1,0 +1,243 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"math/bits"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
+)
+
+const (
+	minSplitBytes = 1 << 20
+	maxSplitBytes = 32 << 20
+	minBuckets    = 64
+	// maxSplits is how many files are merged at once. It also limits the number of splits, unless
+	// the user has chosen their size.
+	maxSplits = 256
+	// maxPartitions is the number of buckets that fit in the first byte of a sortEntry's prefix.
+	maxPartitions = 256
+	// pieceWeight is the overhead of opening a file, expressed in bytes, so that a million small
+	// files do not form a single split.
+	pieceWeight = 4 << 10
+)
+
+// maxSampledFiles is how many files of an input, the most recently modified ones, may grow during a
+// job. It is limited because the plan task reads a sample of each while all workers wait.
+const maxSampledFiles = 4096
+
+// stampsOf records the versions of an input's files.
+func stampsOf(in Input, files []Entry) []*stamp {
+	stamps, order := make([]*stamp, len(files)), make([]int, len(files))
+	for i, f := range files {
+		stamps[i], order[i] = stampOf(f), i
+	}
+	if !isText(in.Format) && in.Format != "files" || strings.Contains(in.Pattern, "://") {
+		return stamps
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return files[b].Changed.Compare(files[a].Changed) })
+	for _, i := range order[:min(len(order), maxSampledFiles)] {
+		// If the file cannot be opened, the map task reports the error.
+		if file, err := os.Open(files[i].Name); err == nil {
+			stamps[i].Sample = sampleOf(file, files[i].Size)
+			_ = file.Close()
+		}
+	}
+	return stamps
+}
+
+// cutFile divides a file into ranges of about size bytes. It reads a CSV file to find the row
+// boundaries. If numbered is set, it reads any text file and records line numbers, so that no task
+// has to count the lines before its range.
+func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (ranges []text.Range, err error) {
+	if isText(whole.Format) {
+		r, err := open(ctx, &whole)
+		if err != nil {
+			return nil, err
+		}
+		if r.text.Whole() || numbered || baseFormat(whole.Format) == "csv" {
+			cutter := r.Rows.(interface {
+				Cut(size int64) ([]text.Range, error)
+			})
+			if ranges, err = cutter.Cut(size); err != nil {
+				err = r.broken(err)
+			}
+		}
+		if err = r.finish(err); err != nil || ranges != nil {
+			return ranges, err
+		}
+	}
+	for at := int64(0); at < whole.Size; at += size {
+		ranges = append(ranges, text.Range{From: at, To: min(at+size, whole.Size)})
+	}
+	return ranges, nil
+}
+
+// cuttable reports whether a piece can be read from any offset.
+func cuttable(ctx context.Context, p *piece) bool {
+	if !isText(p.Format) || baseFormat(p.Format) == "csv" {
+		return false
+	}
+	in, err := openInput(ctx, p)
+	if err != nil {
+		return false // reading the piece reports it
+	}
+	defer in.close()
+	ok, _ := text.Splittable(in, p.Options.internal())
+	return ok
+}
+
+// splitSize returns how many bytes one map task reads of an input of total bytes. asked is the
+// user's choice, or 0. A combiner leaves one record per key and split, so it gets splits of twice
+// the size.
+func splitSize(total, asked int64, combined bool) int64 {
+	if asked > 0 {
+		return asked
+	}
+	size := min(maxSplitBytes, total/32)
+	if combined {
+		size *= 2
+	}
+	return max(minSplitBytes, size, total/maxSplits)
+}
+
+// splitter groups the pieces of the input into splits.
+type splitter struct {
+	size int64
+	// stable makes split boundaries depend only on the nearby pieces, as in content-defined
+	// chunking, so that a change to the input invalidates few cached splits.
+	stable   bool
+	combined bool // the job has a combiner
+	numbered bool // the job skips bad records, so many tasks may need line numbers
+	splits   [][]piece
+	room     int64
+	empty    int64 // files that are in no split
+}
+
+func (c *splitter) add(p piece, weight int64) {
+	if c.room <= 0 {
+		c.splits = append(c.splits, nil)
+		c.room = c.size
+		if c.stable {
+			c.room *= 2
+		}
+	}
+	last := len(c.splits) - 1
+	c.splits[last] = append(c.splits[last], p)
+	c.room -= weight
+	// The probability is such that a split has c.size bytes on average.
+	if c.stable && pieceHash(&p) < float64(weight)/float64(c.size) {
+		c.end()
+	}
+}
+
+// pieceHash hashes the identity of a piece to a number in [0, 1).
+func pieceHash(p *piece) float64 {
+	return float64(crc32.Checksum(fmt.Append(nil, p.Path, p.Bucket), castagnoli)) / (1 << 32)
+}
+
+// end makes the next piece start a new split.
+func (c *splitter) end() { c.room = 0 }
+
+// cut lists the inputs and cuts them into splits.
+func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piece, error) {
+	found := make([][]Entry, len(inputs))
+	var total int64
+	for i, in := range inputs {
+		if err := text.Check(in.Options.internal()); err != nil {
+			return nil, sdk.Permanent(err)
+		}
+		if in.Pattern != "" {
+			var err error
+			if found[i], err = Find(ctx, in.Pattern); err != nil {
+				return nil, err
+			}
+		}
+		for _, f := range found[i] {
+			total += f.Size + pieceWeight
+		}
+		if in.Table != nil {
+			total += in.Table.Bytes
+		}
+	}
+	c.size = splitSize(total, asked, c.combined && !c.stable)
+	if c.stable {
+		// Round down to a power of two, so that the size changes only when the input doubles.
+		c.size = 1 << (bits.Len64(uint64(c.size)) - 1)
+	}
+	for i, in := range inputs {
+		var err error
+		switch {
+		case in.Format == "list":
+			c.addItems(in, maxSplits)
+		case in.Table != nil:
+			c.addTable(in)
+		default:
+			for n, stamp := range stampsOf(in, found[i]) {
+				if err = c.addFile(ctx, in, found[i][n], stamp); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	return c.splits, nil
+}
+
+func (c *splitter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) error {
+	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size, Stamp: stamp, Options: in.Options}
+	switch {
+	case f.Size == 0 && in.Format != "files":
+		c.empty++
+		return nil
+	case in.Format == "files", f.Size <= c.size+c.size/2:
+		c.add(whole, f.Size+pieceWeight)
+		return nil
+	}
+	n := (f.Size + c.size - 1) / c.size
+	// Cut the file into ranges of equal size.
+	size := (f.Size + n - 1) / n
+	if c.stable {
+		// With a fixed size, appending to a file changes only its last split.
+		size = c.size
+	}
+	ranges, err := cutFile(ctx, whole, size, c.numbered)
+	c.end()
+	for _, r := range ranges {
+		p := whole
+		p.From, p.Size = r.From, r.To-r.From
+		p.Line = r.Line
+		c.add(p, c.size)
+	}
+	return err
+}
+
+// addItems spreads the items of a list over up to n splits regardless of their size, because a
+// small item may stand for a lot of work.
+func (c *splitter) addItems(in Input, n int) {
+	size := max(1, (len(in.Items.doc)+n-1)/n)
+	if c.stable {
+		size = 1 << bits.Len(uint(size-1))
+	}
+	for rest := in.Items.doc; len(rest) > 0; {
+		some := rest[:min(size, len(rest))]
+		rest = rest[len(some):]
+		c.end()
+		c.add(piece{Format: in.Format, Side: in.Side, Items: some}, c.size)
+	}
+}
+
+func (c *splitter) addTable(in Input) {
+	for i := range in.Table.Parts {
+		part := &in.Table.Parts[i]
+		for bucket, size := range part.Sizes {
+			if size > 0 {
+				c.add(piece{Format: in.Format, Side: in.Side, Part: part, Bucket: bucket, Size: size, Path: in.Table.Store}, size)
+			}
+		}
+	}
+}
