@@ -9,22 +9,22 @@ import (
 	"strings"
 )
 
-// Version is the version of the encoded form. A graph of a later version is refused, not guessed at.
+// Version is the version of the encoded form. Decode rejects any other.
 const Version = 1
 
-// envelope is the stored form: the graph's fields behind the version.
+// envelope is the stored form: the version, followed by the graph's fields.
 type envelope struct {
 	V int `json:"v"`
 	*Graph
 }
 
-// header is as much of the stored form as every version has.
+// header is the part of the stored form that is the same in every version.
 type header struct {
 	V *int `json:"v"`
 }
 
-// Encode returns the one JSON form of a graph: equal graphs give equal bytes. The graph must come
-// from Build, Parse or Decode; of another one with a broken constant it panics.
+// Encode returns the canonical JSON form of a graph: equal graphs give equal bytes. The graph must
+// come from Build, Parse or Decode. Encode panics if a constant is not valid JSON.
 func Encode(g *Graph) []byte {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
@@ -40,13 +40,14 @@ func (g *Graph) Equal(h *Graph) bool {
 	return bytes.Equal(Encode(g), Encode(h))
 }
 
-// Decode reads an encoded graph and checks it as Build does, with all problems in one error. It is
-// strict: unknown, repeated or wrongly cased fields, another version, and steps out of order are
-// refused. It sorts nothing, because the bytes are stored and compared as they came.
+// Decode parses an encoded graph and validates it as Build does, with all problems in one error. It
+// is strict: it rejects unknown, repeated or wrongly cased fields, other versions, and steps that
+// are out of order. It does not sort the steps, because the bytes are stored and compared as
+// submitted.
 func Decode(data []byte) (*Graph, error) { return decode(data, 0, false) }
 
-// decode reads a graph that is so deep in others, as the job of a step. version4 makes it reject
-// what release 0.2 rejects.
+// decode is Decode for a child workflow that is nested depth levels deep. version4 makes it also
+// reject what release 0.2 rejects.
 func decode(data []byte, depth int, version4 bool) (*Graph, error) {
 	if len(data) > MaxEncoded {
 		return nil, sizeError{bytes: len(data)}
@@ -59,7 +60,8 @@ func decode(data []byte, depth int, version4 bool) (*Graph, error) {
 	case version.V == nil:
 		return nil, errors.New(`dag: the encoded graph has no version: it must have "v":1`)
 	case *version.V != Version:
-		return nil, fmt.Errorf("dag: the encoded graph has version %d, and this program reads version %d: use the same release on both sides", *version.V, Version)
+		return nil, fmt.Errorf("dag: the encoded graph has version %d, and this program reads version %d: "+
+			"use the same release on both sides", *version.V, Version)
 	}
 	if err := checkKeys(newWindow(Bytes(data)), data, nil); err != nil {
 		return nil, fmt.Errorf("dag: the encoded graph: %w", err)
@@ -83,9 +85,9 @@ func (g *Graph) finish(depth int, version4 bool) (*Graph, error) {
 	for i := range g.Steps {
 		s := &g.Steps[i]
 		s.Input, s.When = copyExpr(s.Input, &p, s), copyConditions(s.When, &p, s)
-		s.Until = copyMoment(s.Until, &p, s)
+		s.Until = copyUntil(s.Until, &p, s)
 	}
-	g.Output, g.Again = copyExpr(g.Output, &p, output), copyAgain(g.Again, &p)
+	g.Output, g.Again = copyExpr(g.Output, &p, outputPlace), copyAgain(g.Again, &p)
 	if err := p.join(); err != nil {
 		return nil, err
 	}
@@ -98,9 +100,9 @@ func (g *Graph) finish(depth int, version4 bool) (*Graph, error) {
 	return g, nil
 }
 
-// checkKeys refuses what encoding/json would let pass and would not write back: a field given twice,
-// or spelled in other case or with escapes. A constant's own members are the user's and are skipped.
-// w reads data. all, unless it is nil, gets the names.
+// checkKeys rejects field names that encoding/json would accept but not reproduce: duplicates, and
+// names in another case or with escapes. It skips the members of constants, which are user data. w
+// must be a window over data. If all is not nil, checkKeys adds every field name to it.
 func checkKeys(w *window, data []byte, all map[string]bool) error {
 	opened, err := w.scalarOrOpen()
 	if err != nil || opened == 0 {
@@ -131,4 +133,27 @@ func checkKeys(w *window, data []byte, all map[string]bool) error {
 		}
 	}
 	return err
+}
+
+// sizeError reports an encoded graph of more than MaxEncoded bytes.
+type sizeError struct {
+	bytes int
+	steps int // 0 if the graph was not decoded
+}
+
+func (e sizeError) Error() string {
+	steps := ""
+	if e.steps > 0 {
+		steps = fmt.Sprintf(" in %d steps", e.steps)
+	}
+	return fmt.Sprintf("dag: the encoded graph has %d bytes%s, the limit is %d (1 MiB): replace long runs of steps with "+
+		"a map or child workflows, and pass large constants as the job's input", e.bytes, steps, MaxEncoded)
+}
+
+// Version4 returns the text that clusters below version 5 store. It must not change.
+func (e sizeError) Version4() string {
+	if e.steps > 0 {
+		return fmt.Sprintf("dag: the graph takes %d bytes, the limit is %d: pass large constants as the job's input", e.bytes, MaxEncoded)
+	}
+	return fmt.Sprintf("dag: the encoded graph has %d bytes, the limit is %d: pass large constants as the job's input", e.bytes, MaxEncoded)
 }

@@ -43,7 +43,7 @@ func validateFinally(g *Graph, index map[string]StepID, p *problems) {
 		return
 	}
 	count := 0
-	for i, deps := range needs(g) {
+	for i, deps := range dependencies(g) {
 		s := &g.Steps[i]
 		for _, d := range deps {
 			if g.Steps[d].Finally {
@@ -58,9 +58,9 @@ func validateFinally(g *Graph, index map[string]StepID, p *problems) {
 			p.addf(s, "a finally step must be a single task without undo, until and delay_ms")
 		}
 	}
-	g.ends(func(e *Expr) {
+	g.walkFinal(func(e *Expr) {
 		if id, ok := index[e.Step]; ok && e.Op == OpStep && g.Steps[id].Finally {
-			p.addf(output, "reads the finally step %q, whose result is discarded", e.Step)
+			p.addf(outputPlace, "reads the finally step %q, whose result is discarded", e.Step)
 		}
 	})
 	switch {

@@ -34,7 +34,8 @@ func ParseDefaults(data []byte) (Options, error) {
 	if _, err := b.Build(); err != nil {
 		return Options{}, err
 	}
-	if o.JobTimeoutMS = all.JobTimeoutMS; o.JobTimeoutMS < 0 || o.JobTimeoutMS > MaxDurationMS {
+	o.JobTimeoutMS = all.JobTimeoutMS
+	if o.JobTimeoutMS < 0 || o.JobTimeoutMS > MaxDurationMS {
 		return Options{}, fmt.Errorf("job_timeout_ms is not between 0 and %d", int64(MaxDurationMS))
 	}
 	return o, nil
@@ -46,9 +47,9 @@ func EncodeDefaults(o Options) []byte {
 	return data
 }
 
-// WithTaskDefaults returns the encoded graph in which each step has the declared options of its
-// task wherever it sets none itself, or nil if that changes nothing. unset is a subset of
-// OptionalDefaults. Child jobs and compensations are left for when their own jobs are created.
+// WithTaskDefaults fills each step's unset options from the declared defaults of its task, and
+// returns the encoded graph, or nil if nothing changed. unset lists those OptionalDefaults that
+// must stay zero. Child jobs and compensations get their defaults when their own jobs are created.
 func (g *Graph) WithTaskDefaults(declared func(task string) (Options, bool), unset []string) []byte {
 	var filled *Graph
 	for i := range g.Steps {
@@ -122,9 +123,9 @@ func (r Retry) IsZero() bool {
 		r.JitterPercent == 0 && r.DeadlineMS == 0 && r.PermanentOn == nil && r.DiscardOn == nil
 }
 
-// PinQueues writes a queue into every task of an encoded graph that names none, including
-// compensation tasks and child workflows: the declared one, or else the default queue. Later
-// declarations then cannot move them.
+// PinQueues sets the queue of every task in an encoded graph that names none, including
+// compensation tasks and child workflows. It uses the task's declared queue, or else the default
+// queue. Later declarations then cannot move the tasks.
 func PinQueues(encoded []byte, declared func(task string) (Options, bool)) ([]byte, error) {
 	g, err := Decode(encoded)
 	if err != nil {

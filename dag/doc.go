@@ -1,21 +1,26 @@
-// Package dag holds workflows as values: graphs of steps, the lists that flow between them, and the
-// arithmetic of running them. It is the ground floor: pure, without clock, disk or goroutine, and
-// importing only the standard library, so that every replica computes the same from the same bytes.
+// Package dag represents workflows as values: directed acyclic graphs of steps, and the JSON values
+// and lists that flow between them.
 //
-// What it does:
+// The package is part of the replicated state machine, so every replica must compute the same
+// results, including error messages, from the same bytes. It uses no clock, disk or goroutines, and
+// imports only the standard library.
 //
-//   - Builder makes a Graph and reports every problem at once; Encode and Decode are its one stored
-//     form; Parse and String are a form of two lines for tests and documents.
-//   - Graph.Release says which steps may run once another is done, in O(out-degree).
-//   - Tree is the shape of a fold: which node takes which leaves, and who is whose parent.
-//   - List walks the items of a list expression by a small storable Cursor, so that a map of a
-//     million items over a document of 64 MiB is never held in memory; Render writes any expression.
-//   - Retry is a policy of integers, so that a delay is the same on every machine.
+// The main types are:
 //
-// What it does not do: it knows no task's state, no lease and no time. Package fsm holds those and
-// asks here what they mean for the graph.
+//   - [Builder] creates a [Graph] and reports all its problems at once. [Encode] and [Decode]
+//     convert to and from the canonical stored form. [Parse] and [Graph.String] use a two-line text
+//     form for tests and documentation.
+//   - [Graph.Release] finds the steps that become runnable when one is done, in O(out-degree).
+//   - [Tree] is the shape of a fold: the children and parent of each node.
+//   - [List] iterates over a list expression with a small, storable [Cursor], so that a map over a
+//     million items in a 64 MiB document never holds them in memory. [Render] writes the value of
+//     any [Expr].
+//   - [Retry] is a retry policy in integers, so that every machine computes the same delay.
 //
-// A Graph is immutable and may be shared. A List belongs to one goroutine.
+// The package knows nothing of task state, leases or time. Package fsm holds those, and asks this
+// package what they imply for the graph.
+//
+// A Graph is immutable and safe for concurrent use. A List is not safe for concurrent use.
 //
 //	b := dag.NewBuilder("wordcount")
 //	splits := b.Task("plan", dag.Step{Task: "wc.plan", Input: dag.Input()})

@@ -8,38 +8,39 @@ import (
 	"strings"
 )
 
-// Input is the job's input.
+// Input returns the expression for the job's input.
 func Input() Expr { return Expr{Op: OpInput} }
 
-// Result is the result of the named step; of a map step, the list of its results in item order.
+// Result returns the expression for the result of the named step. For a map step, that is the list
+// of its results in item order.
 func Result(step string) Expr { return Expr{Op: OpStep, Step: step} }
 
-// Const is a fixed JSON document, part of the graph.
+// Const returns a constant JSON document, which is stored in the graph.
 func Const(doc []byte) Expr { return Expr{Op: OpConst, Value: doc} }
 
-// Object is a JSON object of the fields, in the order given.
+// Object returns a JSON object with the fields in the given order.
 func Object(fields ...Field) Expr { return Expr{Op: OpObject, Fields: fields} }
 
-// Chunk cuts the list into lists of n items; the last one may be shorter.
+// Chunk divides a list into lists of n items. The last one may be shorter.
 func Chunk(list Expr, n uint32) Expr { return Expr{Op: OpChunk, Of: &list, N: n} }
 
-// Flatten makes one list of a list of lists.
+// Flatten concatenates a list of lists into one list.
 func Flatten(lists Expr) Expr { return Expr{Op: OpFlatten, Of: &lists} }
 
-// Pick is the part of a document to which a JSON pointer leads: /customer/id.
+// Pick returns the part of a value that a JSON pointer such as /customer/id refers to.
 func Pick(of Expr, pointer string) Expr { return Expr{Op: OpPick, Of: &of, At: pointer} }
 
-// First is the first of the values that is there: those of branches that were not taken are not.
+// First returns the first of the values that does not depend on a skipped step.
 func First(values ...Expr) Expr { return Expr{Op: OpFirst, Any: values} }
 
-// StepID is the resolved reference of an OpStep expression of a built graph.
+// StepID returns the step that an OpStep expression of a built graph refers to.
 func (e Expr) StepID() StepID { return e.id }
 
-// maxExprText bounds String, which serves error messages.
+// maxExprText limits the length of Expr.String, which is used in error messages.
 const maxExprText = 200
 
-// String writes the expression for people: input, count, chunk(plan, 3), flatten(plan),
-// {a: x, b: y}, const 7. It is cut at 200 bytes.
+// String formats the expression for messages: input, count, chunk(plan, 3), flatten(plan), {a: x,
+// b: y}, const 7. The text is truncated at 200 bytes.
 func (e Expr) String() string {
 	var b strings.Builder
 	e.write(&b)
@@ -50,8 +51,10 @@ func (e Expr) String() string {
 }
 
 func (e Expr) write(b *strings.Builder) {
+	// String truncates the text anyway. Stopping here also ends the recursion on a cyclic
+	// expression.
 	if b.Len() > maxExprText {
-		return // String cuts it anyway; this also ends an expression that holds itself
+		return
 	}
 	switch e.Op {
 	case OpStep:
@@ -94,7 +97,7 @@ func (e Expr) write(b *strings.Builder) {
 	}
 }
 
-// walk visits the expression and all it is made of, parents first.
+// walk visits the expression and its operands in preorder.
 func (e *Expr) walk(visit func(*Expr)) {
 	visit(e)
 	for i := range e.Fields {
@@ -108,13 +111,14 @@ func (e *Expr) walk(visit func(*Expr)) {
 	}
 }
 
-// copyExpr returns a copy that shares nothing with root. Only here may an expression be too deep, too
-// large, or hold itself: it is reported, and what is returned is finite.
+// copyExpr returns a deep copy of root. It is the only function that accepts an expression that is
+// too deep, too large or cyclic: it reports the problem and returns a truncated copy.
 func copyExpr(root Expr, p *problems, place *Step) Expr {
 	nodes, reported := 0, false
 	var dup func(e Expr, depth int) Expr
 	dup = func(e Expr, depth int) Expr {
-		if nodes++; !reported && (depth > MaxDepth || nodes > maxExprNodes) {
+		nodes++
+		if !reported && (depth > MaxDepth || nodes > maxExprNodes) {
 			reported = true
 			p.addf(place, "the expression %s is nested deeper than %d or has more than %d parts: compute a part of it in a task", root, MaxDepth, maxExprNodes)
 		}
@@ -154,8 +158,8 @@ func copyConditions(all []Condition, p *problems, place *Step) (copied []Conditi
 	return copied
 }
 
-// compacted takes out the space of a document; one that is not JSON is returned as it is, for
-// validate to report.
+// compacted removes insignificant white space from a document. Invalid JSON is returned unchanged,
+// for validate to report.
 func compacted(doc Raw) Raw {
 	var b bytes.Buffer
 	if json.Compact(&b, doc) != nil {
@@ -164,7 +168,7 @@ func compacted(doc Raw) Raw {
 	return b.Bytes()
 }
 
-// MarshalJSON writes the document as it is.
+// MarshalJSON returns the document unchanged, or an error if it is not valid JSON.
 func (r Raw) MarshalJSON() ([]byte, error) {
 	if !json.Valid(r) {
 		return nil, fmt.Errorf("dag: a constant is not JSON: %.40q", []byte(r))
@@ -172,7 +176,7 @@ func (r Raw) MarshalJSON() ([]byte, error) {
 	return r, nil
 }
 
-// UnmarshalJSON keeps the document, without space between its tokens.
+// UnmarshalJSON stores a copy of the document without insignificant white space.
 func (r *Raw) UnmarshalJSON(doc []byte) error {
 	*r = compacted(append([]byte(nil), doc...))
 	return nil

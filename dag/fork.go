@@ -5,17 +5,19 @@ import (
 	"fmt"
 )
 
-// A job that goes on from a step of another has what that has done in its input: {"input": what the other was given, "steps": {"a": the result of a}}.
-// The naive way, to copy records of steps, would name what they did in the world after a job that never did it, and undo it with that.
+// A fork is a new job that continues from a step of another job. It receives the other job's work
+// as its input: {"input": the original input, "steps": {"a": the result of step a}}. Copying the
+// step records instead would attribute their side effects to a job that never caused them, and that
+// job would compensate them.
 
-// ForkInput and ForkSteps are the members of such an input.
+// ForkInput and ForkSteps are the members of a fork's input.
 const (
 	ForkInput = "input"
 	ForkSteps = "steps"
 )
 
-// Fork is the workflow of such a job: g without the steps of which the results are taken over, and without those that are left out. again: g is
-// one itself.
+// Fork returns the graph of a fork of g. It omits the steps whose results are reused (taken) and
+// those that are left out (out). again must be set if g is itself the graph of a fork.
 func (g *Graph) Fork(taken, out func(StepID) bool, again bool) (*Graph, error) {
 	if g.Again != nil {
 		return nil, errors.New("the job starts itself anew when its steps are done, and needs all of them: go on from its beginning")
@@ -55,7 +57,8 @@ func (g *Graph) Fork(taken, out func(StepID) bool, again bool) (*Graph, error) {
 	return f, nil
 }
 
-// forked has the members of the input in place of the job's input and of the results that are taken over.
+// forked rewrites references to the job's input and to reused results into picks from the fork's
+// input.
 func (e Expr) forked(taken func(StepID) bool, again bool) Expr {
 	switch {
 	case e.Op == OpInput && !again:
@@ -80,14 +83,14 @@ func (e Expr) forked(taken func(StepID) bool, again bool) Expr {
 	return e
 }
 
-// Returns reports whether what the job returns refers to a step.
+// Returns reports whether the job's output, or Again, refers to the step.
 func (g *Graph) Returns(id StepID) (yes bool) {
-	g.ends(func(e *Expr) { yes = yes || e.Op == OpStep && e.id == id })
+	g.walkFinal(func(e *Expr) { yes = yes || e.Op == OpStep && e.id == id })
 	return yes
 }
 
 // ReadsForkInput reports whether a step of a forked graph reads the original input, and not only
-// results that were taken over.
+// reused results.
 func (s *Step) ReadsForkInput() (yes bool) {
 	s.walk(func(e *Expr) { yes = yes || e.Op == OpPick && e.Of.Op == OpInput && e.At == Pointer(ForkInput) })
 	return yes

@@ -24,7 +24,9 @@ func FuzzDecode(f *testing.F) {
 		}
 		seeds = append(seeds, Encode(g))
 	}
-	seeds = append(seeds, []byte(`{"v":1,"name":"w","steps":[{"name":"a","kind":"map","task":"t","input":{"op":"chunk","n":2,"of":{"op":"const","value":[ "<" ]}},"options":{"priority":3,"retry":{"jitter_percent":-1}}}],"output":{"op":"object","fields":[{"name":"&","of":{"op":"input"}}]}}`))
+	seeds = append(seeds, []byte(`{"v":1,"name":"w","steps":[{"name":"a","kind":"map","task":"t",`+
+		`"input":{"op":"chunk","n":2,"of":{"op":"const","value":[ "<" ]}},"options":{"priority":3,"retry":{"jitter_percent":-1}}}],`+
+		`"output":{"op":"object","fields":[{"name":"&","of":{"op":"input"}}]}}`))
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, data []byte) {
 		g, err := Decode(data)
 		if err != nil {
@@ -70,7 +72,8 @@ func readBack(t *testing.T, g *Graph) {
 // FuzzScan: Check accepts what encoding/json accepts, whatever the windows; and what it refuses is
 // refused at the byte from which no continuation could be JSON.
 func FuzzScan(f *testing.F) {
-	seeds := fuzz.Texts(`{"a":[1,-2.5e+3,true,null],"\u00e9":"\n"}`, `[[],{},"",0]`, `[1,22,"a","b\\n",0,3.5,"c",4 ,5]`, `[1,2x,3]`, `[1,"a\x01",3]`, `[7,8`, ` 1 `, `[1,]`, `01`, `"\x"`, "\"\x01\"", "[1\x00]", ``, `-`)
+	seeds := fuzz.Texts(`{"a":[1,-2.5e+3,true,null],"\u00e9":"\n"}`, `[[],{},"",0]`, `[1,22,"a","b\\n",0,3.5,"c",4 ,5]`, `[1,2x,3]`,
+		`[1,"a\x01",3]`, `[7,8`, ` 1 `, `[1,]`, `01`, `"\x"`, "\"\x01\"", "[1\x00]", ``, `-`)
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		err := Check(Bytes(doc))
 		if want := json.Valid(doc); (err == nil) != want {

@@ -5,8 +5,8 @@ import "io"
 // Graph is a workflow as a value: steps, the values that flow between them, and the value that the
 // job returns. It is immutable once Build or Decode has returned it, and safe for concurrent use.
 //
-// Invariant: Steps is in topological order (a step refers only to steps before it), names are
-// unique, and every reference names an earlier step. Decode and Build are the only makers.
+// Invariant: Steps is in topological order, names are unique, and every reference names an earlier
+// step. Only Build and Decode create valid graphs.
 type Graph struct {
 	// Name of the workflow, 1-255 bytes of [A-Za-z0-9._/-].
 	Name string `json:"name"`
@@ -14,17 +14,18 @@ type Graph struct {
 	Steps []Step `json:"steps"`
 	// Output is what the job returns.
 	Output Expr `json:"output"`
-	// Again has the job start itself anew in place of ending; nil: it ends.
+	// Again, if set, makes the job continue as new instead of finishing.
 	Again *Again `json:"again,omitempty"`
 
-	chooses    bool       // some step has a condition
+	// The remaining fields are derived by link.
+	chooses    bool       // some step has a condition or is a race
 	listens    bool       // some step waits for a signal
-	undoable   bool       // some step can be undone
-	parental   bool       // some step is a job
-	deciders   []StepID   // whose whole results conditions look at
+	undoable   bool       // some step has a compensation task
+	parental   bool       // some step runs child jobs
+	deciders   []StepID   // see Decides
 	deps       [][]StepID // per step, ascending, without repeats
 	dependents [][]StepID // per step, ascending, without repeats
-	races      []StepID   // per step, RaceOf; nil: there are none
+	races      []StepID   // RaceOf for each step; nil if there are no races
 	selects    selects
 	index      map[string]StepID
 
@@ -36,26 +37,31 @@ type Graph struct {
 // StepID is a step's position in Graph.Steps.
 type StepID uint32
 
-// StepKind says how a step makes tasks. The names are in stored graphs: append only.
+// StepKind is the kind of a step. The names appear in stored graphs, so they must never change.
 type StepKind string
 
 const (
-	// StepTask makes one task.
+	// StepTask runs one task.
 	StepTask StepKind = "task"
-	// StepMap makes one task for each item of its input, which must be a list.
+	// StepMap runs one task for each item of its input, which must be a list.
 	StepMap StepKind = "map"
-	// StepFold makes a tree of tasks that reduces its input, which must be a list, to one value.
+	// StepFold runs a tree of tasks that reduces its input, which must be a list, to one value.
 	StepFold StepKind = "fold"
-	// StepSignal waits, without a worker, for a signal that has the name of its Task. Its result is a Received.
+	// StepSignal waits for the signal named by Task, without occupying a worker. Its result is an
+	// sdk.Received.
 	StepSignal StepKind = "signal"
-	// StepJob has a job of its own done, of the workflow Graph, and waits for its result without a worker. Task is the workflow's name.
+	// StepJob runs the workflow Graph as a child job, and waits for its result without occupying a
+	// worker. Task is the workflow's name.
 	StepJob StepKind = "job"
-	// StepJobs is StepJob for each item of its input, which must be a list.
+	// StepJobs is like StepJob, with one child job for each item of its input, which must be a
+	// list.
 	StepJobs StepKind = "jobs"
-	// StepExpand has a job of its own done whose graph is in its input: {"graph": ..., "input": ...}. So a task can say which steps come next.
+	// StepExpand runs a child job whose graph is in the step's input: {"graph": ..., "input": ...}.
+	// This lets a task plan the following steps at run time.
 	StepExpand StepKind = "expand"
-	// StepSome goes on, without a worker, with the first of its values that are there, Need of them. Its result is {"values": [...], "of":
-	// [...]}: the values, in the order of Input.Any, and where they are there, from 0.
+	// StepSome is a race: it finishes, without a worker, as soon as Need of its values are
+	// available. Its result is {"values": [...], "of": [...]}, which lists those values in the
+	// order of Input.Any, and their zero-based positions in it.
 	StepSome StepKind = "some"
 	// StepCompensate compensates the child jobs whose ids are its input, and waits for that. It
 	// appears only in the compensation jobs that the cluster creates.
@@ -67,25 +73,28 @@ type Step struct {
 	// Name is unique in the graph, 1-255 bytes of [A-Za-z0-9._/-].
 	Name string   `json:"name"`
 	Kind StepKind `json:"kind"`
-	// Task is the name of the task that a worker runs. For a fold: the leaf, which takes a list.
+	// Task is the name of the task that a worker runs. For a fold it is the leaf task, which takes
+	// a list.
 	Task string `json:"task"`
 	// Types is a fingerprint of the task's input and output types ("" = not checked).
 	Types string `json:"types,omitempty"`
 	// Merge is the task of the inner nodes of a fold ("" = the same as Task), MergeTypes its fingerprint.
 	Merge      string `json:"merge,omitempty"`
 	MergeTypes string `json:"merge_types,omitempty"`
-	// Input is the value that the step's task takes, or the list that a map or fold goes over.
+	// Input is the input of the step's task, or the list that a map or fold iterates over.
 	Input Expr `json:"input"`
-	// After lists steps (by name) that must be done first although no value flows from them.
+	// After names steps that must be done first although this step does not read their results.
 	After []string `json:"after,omitempty"`
-	// When are conditions that all have to hold when what the step needs is done: else it is SKIPPED, as is one whose input needs a
-	// step that was skipped. From version 3 of the cluster (ForVersion), as are all the kinds, operators and fields that say so.
+	// When lists conditions that are evaluated once the step's dependencies are done. Unless they
+	// all hold, the step is SKIPPED, as is any step whose input needs a skipped step. Requires
+	// cluster version 3; see ForVersion.
 	When []Condition `json:"when,omitempty"`
-	// Until is a date: the step begins no earlier, by the wall clock, once what it needs is done. null is none. From version 3 too.
+	// Until is a wall-clock time before which the step does not start, even if its dependencies are
+	// done. A null value means no wait. Requires cluster version 3.
 	Until *Expr `json:"until,omitempty"`
-	// Graph is the workflow of a step that is a job, encoded.
+	// Graph is the encoded workflow of a child job.
 	Graph Raw `json:"graph,omitempty"`
-	// Undo is what undoes the step when its job has failed or was canceled.
+	// Undo is the compensation task, which runs if the job fails or is canceled.
 	Undo *Undo `json:"undo,omitempty"`
 	// Finally makes a task run at the end of the job, whether the job succeeds, fails or is
 	// canceled. No step may depend on it. It needs cluster version 5.
@@ -100,107 +109,118 @@ func (s *Step) Waits() bool {
 	return s.Kind != StepTask && s.Kind != StepMap && s.Kind != StepFold
 }
 
-// Single reports whether the step is one task, or waits for one thing: no map and no fold.
+// Single reports whether the step is neither a map nor a fold.
 func (s *Step) Single() bool { return s.Kind != StepMap && s.Kind != StepFold }
 
-// Undo is the task that undoes a step, for a map item by item. Its input is {"in": what the step had, "out": its result, "key": its name in the
-// world}. Without "out" nobody knows whether the step took effect.
+// Undo is the compensation task of a step. For a map it runs once per item. Its input is {"in": the
+// step's input, "out": its result, "key": its idempotency key}. "out" is absent if it is unknown
+// whether the step took effect.
 type Undo struct {
 	Task    string  `json:"task"`
 	Types   string  `json:"types,omitempty"`
 	Options Options `json:"options,omitzero"`
 }
 
-// Options say how a step's tasks are run. The zero value of each field means its default.
+// Options configures how a step's tasks run. The zero value of each field selects its default.
 type Options struct {
-	// Queue the tasks wait in. Default "default".
+	// Queue is the queue of the step's tasks. Default "default".
 	Queue string `json:"queue,omitempty"`
-	// Priority from 1 (first) to 10 (last), one more than the user's 0-9. Default 6 (the user's 5).
+	// Priority ranges from 1 (highest) to 10 (lowest): the user's 0-9, plus 1. Default 6.
 	Priority uint8 `json:"priority,omitempty"`
-	// TimeoutMS bounds one attempt, in milliseconds. Default 0: no bound.
+	// TimeoutMS is the timeout of one attempt, in milliseconds. Default 0: none.
 	TimeoutMS int64 `json:"timeout_ms,omitempty"`
-	// HardTimeoutMS is when an attempt's lease ends whatever its worker does, in milliseconds. Default
-	// TimeoutMS and 20 s, or no bound without a TimeoutMS.
+	// HardTimeoutMS is the time in milliseconds after which an attempt loses its lease even if its
+	// worker does not stop. The default is TimeoutMS plus 20 s, or none if there is no TimeoutMS.
 	HardTimeoutMS int64 `json:"hard_timeout_ms,omitempty"`
-	// HeartbeatMS is how long an attempt may go without a sign of life of its function. Default 0: no bound.
+	// HeartbeatMS is how long an attempt may go without a heartbeat from its handler. Default 0: no
+	// limit.
 	HeartbeatMS int64 `json:"heartbeat_ms,omitempty"`
-	// QueueWaitMS is how long a plain step's task may wait for its first attempt once it is PENDING.
-	// Default 0: no bound.
+	// QueueWaitMS is how long the task of a StepTask may be PENDING before its first attempt.
+	// Default 0: no limit.
 	QueueWaitMS int64 `json:"queue_wait_ms,omitempty"`
-	// DelayMS is how long a step waits after what it needs is done. Default 0.
+	// DelayMS is how long a step waits after its dependencies are done. Default 0.
 	DelayMS int64 `json:"delay_ms,omitempty"`
-	// WithinMS is how long a signal is waited for. Default 0: for ever. Then the result says that it is late, or, with LateFails, the
-	// step fails.
+	// WithinMS is the timeout of a signal step. Default 0: none. On timeout the result reports that
+	// the signal is late or, if LateFails is set, the step fails.
 	WithinMS  int64 `json:"within_ms,omitempty"`
 	LateFails bool  `json:"late_fails,omitempty"`
-	// Detached has the job of a step go on when the job around it ends early. Default: it is canceled.
+	// Detached lets a child job continue when its parent ends early. By default it is canceled.
 	Detached bool `json:"detached,omitempty"`
 	// JobTimeoutMS is the timeout of each child job of the step, in milliseconds. Default 0: none.
 	// Requires cluster version 5.
 	JobTimeoutMS int64 `json:"job_timeout_ms,omitempty"`
-	// PlanQueue is the queue of those planned steps of an expand step that name none. Requires
-	// cluster version 5.
+	// PlanQueue is the default queue for the steps that an expand step runs. Requires cluster
+	// version 5.
 	PlanQueue string `json:"plan_queue,omitempty"`
 	// PlanScope lists the only queues that the plan of an expand step may use, at any depth. The
 	// cluster sets it for a token that is scoped to queues. Requires cluster version 5.
 	PlanScope []string `json:"plan_scope,omitempty"`
-	// Need is how many values a step of the kind some takes. Default 1. LetRun has the steps go on that nobody needs then. Default: they are
-	// canceled. A map that has Need, or NeedMilli, which is a share of its items in thousandths, is done with so many results; the other
-	// items are canceled, and missing in the list. From version 3 of the cluster.
+	// Need is how many values a race waits for. Default 1. When the race finishes, the steps that
+	// only it needed are canceled, unless LetRun is set.
+	//
+	// A map with Need finishes as soon as it has that many results. NeedMilli gives the number as a
+	// fraction of its items, in thousandths. The remaining items are canceled, and are missing from
+	// the result. All three fields require cluster version 3.
 	Need      uint32 `json:"need,omitempty"`
 	NeedMilli uint32 `json:"need_milli,omitempty"`
 	LetRun    bool   `json:"let_run,omitempty"`
-	// Subject is a JSON pointer into the input of a step that waits for a signal: senders who do not know the job name what is there,
-	// for instance the number of an order. Default "": only the job's id leads to it.
+	// Subject is a JSON pointer into the input of a signal step. A sender that does not know the
+	// job's ID can address the signal by the value there, such as an order number. By default only
+	// the job's ID can be used.
 	Subject string `json:"subject,omitempty"`
 	Retry   Retry  `json:"retry,omitzero"`
-	// MaxParallel bounds the live tasks of a map or fold. Default 10,000, which is also the limit.
+	// MaxParallel limits the unfinished tasks of a map or fold. Default and maximum 10,000.
 	MaxParallel uint32 `json:"max_parallel,omitempty"`
-	// Tolerate is how many items of a map may die without failing the job. Default 0.
+	// Tolerate is how many items of a map may fail permanently without failing the job. Default 0.
 	// From cluster version 5 it also applies to the child jobs of a jobs step.
 	Tolerate uint64 `json:"tolerate,omitempty"`
-	// TolerateMilli is that as a share of the items, in thousandths; the greater of the two counts. From version 4 of the cluster.
+	// TolerateMilli is like Tolerate, as a fraction of the items in thousandths. The greater of the
+	// two applies. Requires cluster version 4.
 	TolerateMilli uint32 `json:"tolerate_milli,omitempty"`
-	// Settled makes a map's dead items values: every element is {"value":v} or {"error":{...}}. From version 3 of the cluster on a plain
-	// task may be settled too: when it dies the job goes on. From version 5 so may the kinds job,
-	// expand and jobs, where the error is that of the failed child job.
+	// Settled turns failures into values, so that the job continues: each result of a map is
+	// {"value":v} or {"error":{...}}. From cluster version 3 it also applies to a single task. From
+	// version 5 it applies to the kinds job, expand and jobs, where the error is that of the child
+	// job.
 	Settled bool `json:"settled,omitempty"`
-	// RunAll makes a map run all of its items although some die, and fail then: a retry of the job runs only these again.
-	// From version 2 of the cluster (ForVersion).
+	// RunAll makes a map run all its items even if some fail permanently, and fail only then. A
+	// retry of the job runs only the failed items. Requires cluster version 2.
 	RunAll bool `json:"run_all,omitempty"`
-	// CopySlow has the last items of a map that take much longer than the others run a second time beside the first. From version 3 of the
-	// cluster.
+	// CopySlow enables speculative execution: if the last items of a map take much longer than the
+	// others, each gets a second, concurrent attempt. Requires cluster version 3.
 	CopySlow bool `json:"copy_slow,omitempty"`
 	// FanIn is how many values one node of a fold takes. Default 16, 2 to 1,000.
 	FanIn uint32 `json:"fan_in,omitempty"`
-	// PartitionBy is a JSON pointer into the task's input: the scalar there is the task's partition, by which
-	// fairness and limits per partition work (PartitionOf). Plain tasks only. Default "": the job's partition.
+	// PartitionBy is a JSON pointer into the task's input. The scalar there is the task's partition
+	// (fairness key), to which fair scheduling and per-partition limits apply; see PartitionOf. It
+	// is valid only for a StepTask. The default is the job's partition.
 	PartitionBy string `json:"partition_by,omitempty"`
 }
 
 // Retry is a retry policy in integers, so that every replica computes the same delay.
 type Retry struct {
-	// MaxAttempts counts the first try. Default 25, limit 10,000.
+	// MaxAttempts includes the first attempt. Default 25, maximum 10,000.
 	MaxAttempts uint32 `json:"max_attempts,omitempty"`
 	// CrashLimit is how many times a task may lose its worker. Default 3.
 	CrashLimit uint32 `json:"crash_limit,omitempty"`
-	// FirstMS is the delay after the first failure. Default 0: the curve n^4+15 s of Sidekiq.
+	// FirstMS is the delay after the first failure. The default, 0, selects Sidekiq's curve of
+	// n^4+15 seconds.
 	FirstMS int64 `json:"first_ms,omitempty"`
 	// FactorMilli multiplies the delay with each failure, in thousandths. Default 2,000.
 	FactorMilli uint32 `json:"factor_milli,omitempty"`
-	// CapMS bounds one delay. Default 24 h.
+	// CapMS is the maximum delay. Default 24 h.
 	CapMS int64 `json:"cap_ms,omitempty"`
 	// JitterPercent spreads a delay over [d*(100-j)/100, d]. Default 10; -1 turns it off.
 	JitterPercent int32 `json:"jitter_percent,omitempty"`
-	// DeadlineMS ends the series: no attempt begins later than this after the first one began. Default 0: no bound.
+	// DeadlineMS is the time, from the start of the first attempt, after which no new attempt
+	// starts. Default 0: none.
 	DeadlineMS int64 `json:"deadline_ms,omitempty"`
-	// PermanentOn are types of errors after which no further attempt is made. At most 100.
+	// PermanentOn lists up to 100 error types that are not retried.
 	PermanentOn []string `json:"permanent_on,omitempty"`
-	// DiscardOn are types of errors that say that the task is not wanted any more. At most 100.
+	// DiscardOn lists up to 100 error types that discard the task as no longer needed.
 	DiscardOn []string `json:"discard_on,omitempty"`
 }
 
-// Op is the operator of an Expr. The names are in stored graphs: append only.
+// Op is the operator of an Expr. The names appear in stored graphs, so they must never change.
 type Op string
 
 const (
@@ -208,14 +228,17 @@ const (
 	OpStep    Op = "step"    // the result of Step; of a map: the list of its results in item order
 	OpConst   Op = "const"   // Value
 	OpObject  Op = "object"  // {Fields...}, in the order given
-	OpChunk   Op = "chunk"   // the list Of cut into lists of N items, the last one shorter
+	OpChunk   Op = "chunk"   // the list Of divided into lists of N items
 	OpFlatten Op = "flatten" // the list of lists Of as one list
-	OpPick    Op = "pick"    // the part of Of to which the JSON pointer At leads, null if there is none. From version 3
-	OpFirst   Op = "first"   // the first of Any that needs no skipped step, null if there is none. From version 3
+	// OpPick is the part of Of that the JSON pointer At refers to, or null. Requires cluster
+	// version 3.
+	OpPick Op = "pick"
+	// OpFirst is the first of Any that needs no skipped step, or null. Requires cluster version 3.
+	OpFirst Op = "first"
 )
 
-// Expr is a value computed by the engine from other values: no worker and no copy is needed. All
-// values are JSON documents; a list is a JSON array.
+// Expr is a value that the cluster computes from other values, without a worker and without storing
+// a copy. All values are JSON documents, and a list is a JSON array.
 type Expr struct {
 	Op     Op      `json:"op"`
 	Step   string  `json:"step,omitempty"`   // OpStep
@@ -237,6 +260,6 @@ type Field struct {
 	Of   Expr   `json:"of"`
 }
 
-// Raw is a JSON document. Build and Decode take out the space between its tokens, and keep the rest
-// byte for byte: a number is never read as a float.
+// Raw is a JSON document. Build and Decode remove the white space between its tokens and preserve
+// all other bytes, so numbers are never rounded.
 type Raw []byte

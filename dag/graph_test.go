@@ -226,9 +226,14 @@ func TestEncode_BrokenConstantPanics(t *testing.T) {
 // TestEncode_GoldenBytes: graphs are stored, so these bytes must be read, and written, for ever.
 func TestEncode_GoldenBytes(t *testing.T) {
 	const golden = `{"v":1,"name":"wordcount","steps":[` +
-		`{"name":"plan","kind":"task","task":"wc.plan","types":"s>l","input":{"op":"object","fields":[{"name":"dir","of":{"op":"input"}},{"name":"max","of":{"op":"const","value":7}}]}},` +
-		`{"name":"count","kind":"map","task":"wc.count","input":{"op":"chunk","of":{"op":"flatten","of":{"op":"step","step":"plan"}},"n":3},"options":{"queue":"q","priority":2,"timeout_ms":1000,"retry":{"max_attempts":5,"crash_limit":2,"first_ms":10,"factor_milli":1500,"cap_ms":600,"jitter_percent":-1},"max_parallel":64,"tolerate":2,"settled":true}},` +
-		`{"name":"merge","kind":"fold","task":"wc.leaf","merge":"wc.merge","merge_types":"m","input":{"op":"step","step":"count"},"after":["plan"],"options":{"fan_in":4}}],` +
+		`{"name":"plan","kind":"task","task":"wc.plan","types":"s>l",` +
+		`"input":{"op":"object","fields":[{"name":"dir","of":{"op":"input"}},{"name":"max","of":{"op":"const","value":7}}]}},` +
+		`{"name":"count","kind":"map","task":"wc.count","input":{"op":"chunk","of":{"op":"flatten","of":{"op":"step","step":"plan"}},"n":3},` +
+		`"options":{"queue":"q","priority":2,"timeout_ms":1000,` +
+		`"retry":{"max_attempts":5,"crash_limit":2,"first_ms":10,"factor_milli":1500,"cap_ms":600,"jitter_percent":-1},` +
+		`"max_parallel":64,"tolerate":2,"settled":true}},` +
+		`{"name":"merge","kind":"fold","task":"wc.leaf","merge":"wc.merge","merge_types":"m",` +
+		`"input":{"op":"step","step":"count"},"after":["plan"],"options":{"fan_in":4}}],` +
 		`"output":{"op":"step","step":"merge"}}`
 	g, err := Decode([]byte(golden))
 	if err != nil {

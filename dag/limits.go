@@ -1,7 +1,7 @@
 package dag
 
-// Limits of a graph. They bound what one submitted job can cost every replica, and are part of the
-// stored form: they may grow, never shrink.
+// Limits of a graph. They limit what one job can cost each replica. Stored graphs must remain
+// valid, so the limits may grow but never shrink.
 const (
 	MaxSteps       = 10_000
 	MaxEncoded     = 1 << 20 // bytes of the encoded form
@@ -13,9 +13,9 @@ const (
 	MaxAttempts    = 10_000
 	MaxErrorTypes  = 100 // of permanent_on and discard_on
 	MaxPriority    = 10
-	MaxConditions  = 64                             // of a step: one for each If around it
-	MaxJobDepth    = 8                              // of jobs that are steps of jobs, in one graph
-	MaxCases       = 1_000                          // that a condition compares with
+	MaxConditions  = 64                             // per step: one for each enclosing If
+	MaxJobDepth    = 8                              // nesting of child workflows in one graph
+	MaxCases       = 1_000                          // values that one condition compares with
 	MaxDurationMS  = 10 * 365 * 24 * 60 * 60 * 1000 // ten years
 	MaxFactorMilli = 1_000_000
 

@@ -7,8 +7,8 @@ import (
 	"math"
 )
 
-// Document is a JSON document that is read in windows, for it may have 64 MiB. It must not change
-// while it is read.
+// Document is a JSON document. It is read piecewise, because it may be as large as 64 MiB. It must
+// not change while it is read.
 type Document interface {
 	io.ReaderAt
 	// Size is the length in bytes.
@@ -33,8 +33,9 @@ func (b Bytes) ReadAt(p []byte, off int64) (int, error) {
 // Size is the length in bytes.
 func (b Bytes) Size() int64 { return int64(len(b)) }
 
-// Elements are a map's results in item order. Absent elements are dead items that the map tolerated:
-// lists and renderings leave them out. They must not change while they are read.
+// Elements are the results of a map step, in item order. An element is absent if its item failed
+// and the map tolerated that; List and Render skip it. The elements must not change while they are
+// read.
 type Elements interface {
 	// Len is the number of elements, absent ones included.
 	Len() uint64
@@ -55,8 +56,8 @@ type WindowedElements interface {
 	Document(i uint64) (doc Document, present bool, err error)
 }
 
-// Resolver finds the values that expressions refer to. Each expression it is asked about is an
-// OpInput, OpConst or OpStep of a built graph.
+// Resolver supplies the values that expressions refer to. Its methods are called only with an
+// OpInput, OpConst or OpStep expression of a built graph.
 type Resolver interface {
 	// Document returns the job's input, a constant, or the result of a task or fold step.
 	Document(e *Expr) (Document, error)
@@ -66,33 +67,34 @@ type Resolver interface {
 	IsList(e *Expr) bool
 }
 
-// ErrNotList is the error, by errors.Is, of reading a value as a list that is none.
+// ErrNotList is wrapped by the error for reading a value as a list when it is not one.
 var ErrNotList = errors.New("not a list")
 
-// Cursor is a position in a list expression: one or two numbers, small enough to be stored with every
-// item. Nil is the start. Its meaning depends on the expression and on nothing else: any List of the same expression
-// over the same values can go on from it, on any machine.
+// Cursor is a position in a list expression. It has one or two numbers, so it is small enough to
+// store with every item. Nil is the start. Any List of the same expression over the same values can
+// resume from it, on any machine.
 type Cursor []uint64
 
-// List goes over the items of a list expression. The value null is the empty list, as that is what
-// encoding/json makes of a nil slice.
+// List iterates over the items of a list expression. null counts as an empty list, because
+// encoding/json encodes a nil slice that way.
 //
-// The naive way parses the document and keeps its items, which for a map over 64 MiB costs a
-// gigabyte on every replica. Skipping to the i-th item from the start costs no memory, and time in
-// the square of the length. A List scans the bytes once, in windows of up to 64 KiB, and its cursor
-// is an offset in them, so that a List made afresh for every item costs no more than that item and
-// one small window. The price is that malformed JSON far in a document is found only when the scan
-// comes to it; who stores documents checks them first (Check).
+// Parsing the document and keeping its items would cost every replica a gigabyte for a map over 64
+// MiB. Skipping from the start to each item would need no memory, but quadratic time. Instead, a
+// List scans the bytes once, in windows of up to 64 KiB, and its cursor is a byte offset. Even a
+// new List for every item then reads only that item and one small window. The drawback is that
+// malformed JSON is found only when the scan reaches it, so callers validate documents with Check
+// before storing them.
 //
-// A List belongs to one goroutine.
+// A List is not safe for concurrent use.
 type List struct {
 	src   source
 	width int
 }
 
-// NewList prepares to read a list expression. It opens the values and reads nothing of them.
+// NewList returns a List for the expression. It opens the underlying values, but does not scan the
+// list.
 func NewList(e *Expr, r Resolver) (*List, error) {
-	e, err := settle(e, r)
+	e, err := simplify(e, r)
 	if err != nil {
 		return nil, err
 	}
@@ -103,21 +105,22 @@ func NewList(e *Expr, r Resolver) (*List, error) {
 	return &List{src: src, width: src.width()}, nil
 }
 
-// Next returns the item at the cursor, and the cursor of the item after it. At the end ok is false;
-// it stays false when asked again with the cursor returned. The item is a JSON value that the caller may keep.
-// Next costs what the item has in bytes when the cursor is the one that it returned last.
+// Next returns the item at the cursor, and the cursor of the following item. At the end ok is
+// false, and remains false for the returned cursor. The item is a JSON value that the caller may
+// keep. If c is the cursor that Next last returned, the cost is proportional to the item's size.
 func (l *List) Next(c Cursor) (item []byte, next Cursor, ok bool, err error) {
 	return l.Pass(c, math.MaxInt, 0)
 }
 
-// ErrTooLarge is the error, by errors.Is, of a chunk that is larger than it may be.
+// ErrTooLarge is wrapped by the error for a chunk that exceeds its size limit.
 var ErrTooLarge = errors.New("too large")
 
-// Pass is Next for who wants no large items: one of more than most bytes is nil, and costs no memory. chunk is the most that a list
-// made by Chunk may have, 0 for any size: no document bounds these.
+// Pass is like Next, but skips over an item of more than most bytes: it returns nil for that item
+// and does not hold it in memory. chunk limits the size in bytes of an item made by Chunk, which no
+// document's size limits. 0 means no limit.
 func (l *List) Pass(c Cursor, most int, chunk uint64) (item []byte, next Cursor, ok bool, err error) {
 	for s, ok := l.src.(*chunkSource); ok; s, ok = s.of.(*chunkSource) {
-		s.most = chunk
+		s.maxBytes = chunk
 	}
 	if err := l.seek(c); err != nil {
 		return nil, nil, false, err
@@ -129,8 +132,9 @@ func (l *List) Pass(c Cursor, most int, chunk uint64) (item []byte, next Cursor,
 	return item, l.src.position(make(Cursor, 0, l.width)), ok, nil
 }
 
-// Taken is what it cost to take the last item: its size in bytes, and 1 KiB for each of a map's results that was looked up.
-// It depends on the cursor alone, not on what this List has read before.
+// Taken returns the cost of reading the last item: its size in bytes, plus 1 KiB for each map
+// result that was looked up. The cost depends only on the cursor, not on what this List has read
+// before.
 func (l *List) Taken() uint64 {
 	of := l.src
 	for s, ok := of.(*chunkSource); ok; s, ok = of.(*chunkSource) {
@@ -142,13 +146,14 @@ func (l *List) Taken() uint64 {
 	return l.src.taken()
 }
 
-// WriteItem writes the item at the cursor. It holds no chunk in memory, only one of the items that this is made of.
+// WriteItem writes the item at the cursor to w. If the item is a chunk, only one of its elements is
+// in memory at a time.
 func (l *List) WriteItem(w io.Writer, c Cursor) (ok bool, err error) {
 	if err := l.seek(c); err != nil {
 		return false, err
 	}
 	b := buffered(w)
-	defer release(b)
+	defer releaseWriter(b)
 	if ok, err = writeItem(b, l.src, "", new([]byte)); err != nil {
 		return false, err
 	}
@@ -165,6 +170,54 @@ func (l *List) seek(c Cursor) error {
 	return l.src.seek(c)
 }
 
-// Count is the number of items that Next would return. It scans documents once; it looks at each
-// element of a map only when the elements are not CountedElements.
+// Count returns the number of items in the list. It scans each document once. It visits the
+// elements of a map one by one only if they are not CountedElements or are flattened.
 func (l *List) Count() (uint64, error) { return l.src.count() }
+
+// Counts caches the lengths of lists, so that a value that many steps iterate over is scanned only
+// once. It is valid for the values of one job, and must be discarded when they change.
+type Counts map[listKey]uint64
+
+// listKey identifies a list by the value that contains it and the number of flattens applied.
+type listKey struct {
+	op       Op
+	step     StepID
+	flattens int
+}
+
+// Count returns what List.Count would return for the expression, and the number of bytes read to
+// find out, which is 0 on a cache hit.
+func (c Counts) Count(e *Expr, r Resolver) (n, read uint64, err error) {
+	if e, err = simplify(e, r); err != nil {
+		return 0, 0, err
+	}
+	at, chunk, flattens := decompose(e)
+	if chunk > 0 {
+		n, read, err = c.Count(at, r)
+		return divideUp(n, chunk), read, err
+	}
+	key := listKey{at.Op, at.id, flattens}
+	if n, ok := c[key]; ok {
+		return n, 0, nil
+	}
+	src, err := newSource(e, r)
+	if err != nil {
+		return 0, 0, err
+	}
+	n, err = src.count()
+	// Constants are not cached, because they would all have the same key.
+	if err == nil && at.Op != OpConst {
+		c[key] = n
+	}
+	return n, src.size(), err
+}
+
+// Has reports whether the length of the list is cached.
+func (c Counts) Has(e *Expr) bool {
+	at, chunk, flattens := decompose(e)
+	if chunk > 0 {
+		return c.Has(at)
+	}
+	_, ok := c[listKey{at.Op, at.id, flattens}]
+	return ok
+}

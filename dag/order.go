@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// sortSteps orders steps 0..len(needs)-1 so that each comes after those it needs, and otherwise the
-// one with the smallest number first: the order depends on nothing but the graph. When there is no
-// order, it returns a cycle instead: each step of it needs the next, and the last needs the first.
+// sortSteps sorts the steps 0..len(needs)-1 topologically, with ties in ascending order, so that
+// the result depends only on the graph. If there is no such order, it returns a cycle instead, in
+// which each step needs the next and the last needs the first.
 func sortSteps(needs [][]StepID) (order, cycle []StepID) {
 	left := make([]int, len(needs))
 	wanted := make([][]StepID, len(needs))
@@ -27,7 +27,8 @@ func sortSteps(needs [][]StepID) (order, cycle []StepID) {
 		next := heap.Pop(&ready).(StepID)
 		order = append(order, next)
 		for _, w := range wanted[next] {
-			if left[w]--; left[w] == 0 {
+			left[w]--
+			if left[w] == 0 {
 				heap.Push(&ready, w)
 			}
 		}
@@ -38,8 +39,8 @@ func sortSteps(needs [][]StepID) (order, cycle []StepID) {
 	return nil, findCycle(needs, left)
 }
 
-// findCycle walks from the first step that is still waiting to a step it waits for, and so on. Every
-// waiting step waits for another waiting one, so the walk must come back to a step it has seen.
+// findCycle follows dependencies from the first step that is still waiting. Every waiting step
+// depends on another waiting step, so the walk must return to a step that it has visited.
 func findCycle(needs [][]StepID, left []int) []StepID {
 	at := StepID(slices.IndexFunc(left, func(n int) bool { return n > 0 }))
 	seen := map[StepID]int{}
@@ -55,7 +56,7 @@ func findCycle(needs [][]StepID, left []int) []StepID {
 	}
 }
 
-// maxCycleNames bounds the names in an error about a cycle.
+// maxCycleNames limits the number of names in an error about a cycle.
 const maxCycleNames = 20
 
 func cycleText(g *Graph, cycle []StepID) string {
@@ -71,10 +72,10 @@ func cycleText(g *Graph, cycle []StepID) string {
 	return b.String()
 }
 
-// needs lists, per step, the steps that its expressions and After name: ascending, without repeats.
-// Names that do not exist are left out; validate reports them. Of two steps of one name, the first
-// is meant.
-func needs(g *Graph) [][]StepID {
+// dependencies lists, for each step, the steps that its expressions and After refer to, in
+// ascending order and without duplicates. It omits unknown names, which validate reports. A
+// duplicate name refers to the first step with that name.
+func dependencies(g *Graph) [][]StepID {
 	index := indexSteps(g)
 	all := make([][]StepID, len(g.Steps))
 	for i := range g.Steps {
@@ -110,7 +111,7 @@ func (s *Step) walk(visit func(*Expr)) {
 	}
 }
 
-// Reads reports whether an expression of the step has an operator.
+// Reads reports whether any expression of the step uses the operator.
 func (s *Step) Reads(op Op) (yes bool) {
 	s.walk(func(e *Expr) { yes = yes || e.Op == op })
 	return yes
@@ -128,7 +129,7 @@ func indexSteps(g *Graph) map[string]StepID {
 
 // checkOrder reports a cycle, or else every step that comes before one it needs.
 func checkOrder(g *Graph, p *problems) {
-	all := needs(g)
+	all := dependencies(g)
 	if _, cycle := sortSteps(all); cycle != nil {
 		p.addf(nil, "%s", cycleText(g, cycle))
 		return
@@ -140,10 +141,11 @@ func checkOrder(g *Graph, p *problems) {
 	}
 }
 
-// link fills what is derived from Steps and Output. Precondition: the graph is valid and in order.
+// link computes the graph's derived fields. Precondition: the graph is valid and topologically
+// sorted.
 func (g *Graph) link() {
 	g.index = indexSteps(g)
-	g.deps = needs(g)
+	g.deps = dependencies(g)
 	g.dependents = make([][]StepID, len(g.Steps))
 	resolve := func(e *Expr) {
 		if e.Op == OpStep {
@@ -175,7 +177,7 @@ func (g *Graph) link() {
 			g.dependents[d] = append(g.dependents[d], StepID(i))
 		}
 	}
-	g.ends(resolve)
+	g.walkFinal(resolve)
 	if g.Again != nil {
 		for i := range g.Again.When {
 			decides(&g.Again.When[i].Of)
@@ -186,7 +188,7 @@ func (g *Graph) link() {
 	g.linkSelects()
 }
 
-// idHeap is a heap with the smallest id on top.
+// idHeap is a min-heap of step IDs.
 type idHeap []StepID
 
 func (h idHeap) Len() int           { return len(h) }
@@ -198,4 +200,62 @@ func (h *idHeap) Pop() any {
 	x := (*h)[last]
 	*h = (*h)[:last]
 	return x
+}
+
+// Len returns the number of steps.
+func (g *Graph) Len() int { return len(g.Steps) }
+
+// Step returns the step with the given ID, which the caller must not modify. It panics if the ID is
+// out of range.
+func (g *Graph) Step(id StepID) *Step { return &g.Steps[id] }
+
+// Lookup finds a step by its name.
+func (g *Graph) Lookup(name string) (StepID, bool) {
+	id, ok := g.index[name]
+	return id, ok
+}
+
+// Dependencies are the steps that must be done before this one, ascending, each once. The caller
+// must not change the slice.
+func (g *Graph) Dependencies(id StepID) []StepID { return g.deps[id] }
+
+// Dependents are the steps that wait for this one, ascending, each once. The caller must not change
+// the slice.
+func (g *Graph) Dependents(id StepID) []StepID { return g.dependents[id] }
+
+// Streams reports whether a step is a fold that can consume a map's results as they arrive, while
+// the map is still running. The fold must read the map directly and have no delay, date or
+// condition, and the map must not be able to finish early.
+func (g *Graph) Streams(id StepID) bool {
+	s := &g.Steps[id]
+	if s.Kind != StepFold || s.Options.DelayMS != 0 || s.Until != nil || len(s.When) > 0 || s.Input.Op != OpStep {
+		return false
+	}
+	of := &g.Steps[s.Input.id]
+	return of.Kind == StepMap && !of.Options.Partial()
+}
+
+// Release calls ready, in ascending order, for each step that becomes runnable now that the step
+// done has finished.
+//
+// Checking every dependency of every waiting step would traverse the whole graph on each
+// completion. Instead, the caller keeps a count of unfinished dependencies for each step, which
+// starts at len(Dependencies(id)). waiting must decrement that count and return it. A completion
+// then costs the step's out-degree, and a job visits each edge once.
+//
+// The caller must release each step only once. Release panics if a count becomes negative.
+func (g *Graph) Release(done StepID, waiting func(StepID) (left int), ready func(StepID)) {
+	for _, d := range g.dependents[done] {
+		switch left := waiting(d); {
+		case left == 0:
+			ready(d)
+		case left < 0:
+			panic(fmt.Sprintf("dag: step %q was released by %q more often than it has dependencies", g.Steps[d].Name, g.Steps[done].Name))
+		}
+	}
+}
+
+// ResultOf returns the expression for the result of one of the graph's steps.
+func (g *Graph) ResultOf(id StepID) *Expr {
+	return &Expr{Op: OpStep, Step: g.Steps[id].Name, id: id}
 }

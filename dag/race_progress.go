@@ -1,6 +1,6 @@
 package dag
 
-// StepProgress is what decisions about races need to know of one step of a running job.
+// StepProgress is the state of one step of a running job, as far as decisions about races need it.
 type StepProgress struct {
 	Ended     bool // in any way
 	Done      bool // succeeded, skipped or compensated, so that its dependents may continue
@@ -10,7 +10,8 @@ type StepProgress struct {
 	Chosen bool
 	// LeftRunning is set for a step that an inner race with LetRun protects from outer races.
 	LeftRunning bool
-	// Spared is set for a skipped step that had failed, and that its race could do without.
+	// Spared is set for a step that failed but was marked as skipped, because its race did not need
+	// it.
 	Spared bool
 }
 
@@ -20,7 +21,8 @@ type Progress func(StepID) StepProgress
 func (p Progress) done(i StepID) bool    { return p(i).Done }
 func (p Progress) skipped(i StepID) bool { return p(i).Skipped }
 
-// RaceValues returns the positions of the values that a race has, and how many more may arrive.
+// RaceValues returns the positions of the race's values that have arrived, and how many more still
+// can.
 func (g *Graph) RaceValues(race StepID, p Progress) (arrived []int, open int) {
 	values := g.Step(race).Input.Any
 	for n := range values {
@@ -35,7 +37,7 @@ func (g *Graph) RaceValues(race StepID, p Progress) (arrived []int, open int) {
 	return arrived, open - g.excessCases(race, p, p.skipped)
 }
 
-// Needless reports whether a step serves only races that are over without it.
+// Needless reports whether a step is needed only by a race that has already finished without it.
 func (g *Graph) Needless(i StepID, p Progress) bool {
 	if p(i).LeftRunning {
 		return false
@@ -48,8 +50,8 @@ func (g *Graph) Needless(i StepID, p Progress) bool {
 	return false
 }
 
-// CanSpare reports whether a job can continue although a step has failed, because a race that it
-// serves is over or can still get enough values from other branches.
+// CanSpare reports whether a job can continue although a step has failed. It can if a race that the
+// step leads to has finished, or can still get enough values from other branches.
 func (g *Graph) CanSpare(failed StepID, p Progress) bool {
 	doomed := map[StepID]bool{failed: true}
 	lost := func(d StepID) bool { return doomed[d] || p.skipped(d) }
@@ -77,8 +79,8 @@ func (g *Graph) CanSpare(failed StepID, p Progress) bool {
 	return false
 }
 
-// HasSpared reports whether a step is a race one of whose branches has failed. If such a race gets
-// no value it fails, while one whose branches were all not taken is skipped.
+// HasSpared reports whether a step is a race with a failed branch. If such a race gets no value, it
+// fails. A race whose branches were all skipped by their conditions is skipped instead.
 func (g *Graph) HasSpared(race StepID, p Progress) bool {
 	if g.Step(race).Kind != StepSome {
 		return false

@@ -2,17 +2,19 @@ package dag
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 )
 
 const renderBuffer = 32 << 10
 
-// buffers are reused, because most of what is rendered is far smaller than a buffer.
+// buffers pools the writers, because most rendered values are much smaller than a buffer.
 var buffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, renderBuffer) }}
 
 func buffered(w io.Writer) *bufio.Writer {
@@ -21,21 +23,21 @@ func buffered(w io.Writer) *bufio.Writer {
 	return b
 }
 
-func release(b *bufio.Writer) {
+func releaseWriter(b *bufio.Writer) {
 	b.Reset(nil)
 	buffers.Put(b)
 }
 
-// Render writes the value of an expression as JSON. Documents are copied as they are and lists are
-// written item by item, so it holds no more than one item in memory. After an error, what has been
-// written is not JSON.
+// Render writes the value of an expression as JSON. It copies documents verbatim and writes lists
+// item by item, so it holds at most one item in memory. After an error, the output is not valid
+// JSON.
 func Render(w io.Writer, e *Expr, r Resolver) error {
-	e, err := settle(e, r)
+	e, err := simplify(e, r)
 	if err != nil {
 		return err
 	}
 	b := buffered(w)
-	defer release(b)
+	defer releaseWriter(b)
 	if err := render(b, e, r); err != nil {
 		return err
 	}
@@ -101,7 +103,8 @@ func renderList(w *bufio.Writer, e *Expr, r Resolver) error {
 	}
 }
 
-// writeItem writes the next item of a source, behind a text that goes before it, if there is one. room is for items that are read.
+// writeItem writes the text before and then the source's next item. At the end of the list it
+// writes nothing and returns false. room is a reusable buffer for items.
 func writeItem(w *bufio.Writer, s source, before string, room *[]byte) (ok bool, err error) {
 	chunk, ok := s.(*chunkSource)
 	if !ok {
@@ -128,7 +131,7 @@ func writeItem(w *bufio.Writer, s source, before string, room *[]byte) (ok bool,
 	return true, w.WriteByte(']')
 }
 
-// memberName is the JSON of an object member's name, with the colon.
+// memberName returns an object member's name as JSON, followed by a colon.
 func memberName(name string) []byte {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)
@@ -137,4 +140,66 @@ func memberName(name string) []byte {
 		panic("dag: a string that is not JSON: " + err.Error()) // json encodes every string
 	}
 	return []byte(strings.TrimSuffix(b.String(), "\n") + ":")
+}
+
+// simplify returns the expression with its run-dependent parts replaced: OpFirst by its first
+// available value, OpPick by the picked constant, and the result of a skipped step by null. The
+// code that renders values and reads lists accepts only simplified expressions.
+func simplify(e *Expr, r Resolver) (*Expr, error) {
+	skipped := func(StepID) bool { return false }
+	if c, ok := r.(Chooser); ok {
+		skipped = c.Skipped
+	}
+	needed := false
+	e.walk(func(x *Expr) {
+		needed = needed || x.Op == OpFirst || x.Op == OpPick || x.Op == OpStep && skipped(x.id)
+	})
+	if !needed {
+		return e, nil
+	}
+	var rewrite func(e *Expr) (Expr, error)
+	rewrite = func(e *Expr) (out Expr, err error) {
+		switch {
+		case e.Op == OpStep && skipped(e.id):
+			return Const([]byte("null")), nil
+		case e.Op == OpFirst:
+			for i := range e.Any {
+				if !e.Any[i].Lacks(skipped) {
+					return rewrite(&e.Any[i])
+				}
+			}
+			return Const([]byte("null")), nil
+		case e.Op == OpPick:
+			if part, ok := pickIndexed(e, r, skipped); ok {
+				return part, nil
+			}
+			of, err := rewrite(e.Of)
+			if err != nil {
+				return out, err
+			}
+			var doc bytes.Buffer
+			if err := Render(&doc, &of, r); err != nil {
+				return out, err
+			}
+			// Copy the part, so that a List does not keep all of doc alive.
+			return Const(bytes.Clone(Part(doc.Bytes(), e.At))), nil
+		}
+		out = *e
+		out.Fields = slices.Clone(e.Fields)
+		for i := range out.Fields {
+			if out.Fields[i].Of, err = rewrite(&e.Fields[i].Of); err != nil {
+				return out, err
+			}
+		}
+		if e.Of != nil {
+			of, err := rewrite(e.Of)
+			if err != nil {
+				return out, err
+			}
+			out.Of = &of
+		}
+		return out, nil
+	}
+	out, err := rewrite(e)
+	return &out, err
 }

@@ -2,7 +2,7 @@ package dag
 
 // StepHistory is what happened to a step in the earlier runs of a job.
 type StepHistory struct {
-	// Began reports that the step was started, whatever came of it.
+	// Began reports that the step was started, regardless of the outcome.
 	Began bool
 	// Succeeded reports that the step produced its result.
 	Succeeded bool
@@ -118,8 +118,8 @@ func (g *Graph) stale(history []StepHistory, lostTo []StepID) []bool {
 	return stale
 }
 
-// omitPassedOver leaves out the steps without a result that a later step has continued without,
-// if that step keeps its work. Running them now would change the past of a result that stands.
+// omitPassedOver omits each step without a result that a later step has continued without, if that
+// later step keeps its work. Running it now would be inconsistent with the work that is kept.
 func (g *Graph) omitPassedOver(history []StepHistory, actions []RerunAction) {
 	passedOver := make([]bool, len(g.Steps))
 	for i := len(g.Steps) - 1; i >= 0; i-- {
@@ -157,8 +157,8 @@ func (g *Graph) omitNotTaken(history []StepHistory, actions []RerunAction) {
 	}
 }
 
-// repeatFinally runs the finally steps again if anything else runs: they belong to the end of
-// every run.
+// repeatFinally repeats the finally steps if any other step runs, because they must follow every
+// run.
 func (g *Graph) repeatFinally(history []StepHistory, actions []RerunAction) {
 	others := false
 	for i := range g.Steps {

@@ -28,8 +28,8 @@ func (o Options) WithDefaults() Options {
 	return o
 }
 
-// WithDefaults returns the policy with every zero field filled, except FirstMS, where 0 chooses the
-// curve.
+// WithDefaults returns the policy with every zero field filled, except FirstMS, where 0 selects the
+// default curve.
 func (r Retry) WithDefaults() Retry {
 	fill(&r.MaxAttempts, DefaultMaxAttempts)
 	fill(&r.CrashLimit, DefaultCrashLimit)
@@ -46,16 +46,16 @@ func fill[T comparable](field *T, value T) {
 	}
 }
 
-// DelayMS is how long a task waits before its next attempt after it has failed so many times, in
-// milliseconds. It counts failures from 1 (0 is taken as 1). Unfilled fields have their defaults.
+// DelayMS returns how many milliseconds a task waits for its next attempt after the given number of
+// failures. 0 failures are treated as 1. Zero fields take their defaults.
 //
-// Without FirstMS the delay is Sidekiq's curve n^4+15 seconds, where n counts the earlier failures:
-// 15 s, 16 s, 31 s, 96 s ... With it the delay grows by FactorMilli with every failure. CapMS bounds
-// both, and jitter takes up to JitterPercent away.
+// Without FirstMS the delay is Sidekiq's curve of n^4+15 seconds, where n counts the earlier
+// failures: 15 s, 16 s, 31 s, 96 s and so on. With FirstMS the delay grows by FactorMilli with
+// every failure. CapMS limits both, and jitter subtracts up to JitterPercent.
 //
-// It is integers only: math.Pow may differ in its last bit between processors, and then replicas
-// would disagree. The jitter is a hash of the seed, which the caller derives from ids, and of
-// failures, so that it needs no source of randomness.
+// The computation uses only integers, because math.Pow may differ in its last bit between
+// processors, and replicas would disagree. The jitter is a hash of failures and seed, which the
+// caller derives from IDs, so no random source is needed.
 func (r Retry) DelayMS(failures uint32, seed uint64) int64 {
 	r = r.WithDefaults()
 	failures = max(failures, 1)
@@ -75,7 +75,7 @@ func (r Retry) DelayMS(failures uint32, seed uint64) int64 {
 	return int64(delay - splitmix64(seed+uint64(failures)*goldenGamma)%(spread+1))
 }
 
-// curveMS is n^4+15 seconds, or the largest number when that is more.
+// curveMS returns n^4+15 seconds in milliseconds, or math.MaxInt64 if n is very large.
 func curveMS(n uint64) uint64 {
 	if n > 10_000 { // 10,000^4 s is 300 million years
 		return math.MaxInt64
@@ -83,8 +83,8 @@ func curveMS(n uint64) uint64 {
 	return (n*n*n*n + 15) * 1000
 }
 
-// growMS is first * (factor/1000)^(failures-1), or limit when that is less. Every step rounds down, but
-// adds 1 ms at least, so that a small delay grows too.
+// growMS returns first * (factorMilli/1000)^(failures-1), capped at limit. Each multiplication
+// rounds down but adds at least 1 ms, so that small delays grow too.
 func growMS(first, factorMilli uint64, failures uint32, limit uint64) uint64 {
 	delay := first
 	if factorMilli <= 1000 {
@@ -104,7 +104,7 @@ func growMS(first, factorMilli uint64, failures uint32, limit uint64) uint64 {
 // goldenGamma is the step of Steele, Lea and Flood's splitmix64.
 const goldenGamma = 0x9e3779b97f4a7c15
 
-// splitmix64 turns a number into one that looks random (Vigna's mixing of the generator's state).
+// splitmix64 is the mixing function of the SplitMix64 generator, in Vigna's version.
 func splitmix64(x uint64) uint64 {
 	x += goldenGamma
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

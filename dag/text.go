@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// Parse makes a graph of its text form; errors of all steps and edges are reported together.
+// Parse creates a graph from its text form. It reports the errors of all steps and edges together.
 //
-// The text form is two lines, for tests and documents:
+// The text form has two lines, and is meant for tests and documentation:
 //
 //	wordcount: plan:task:wc.plan count:map merge:fold
 //	plan < count < merge, plan << merge
 //
-// The first line has the workflow's name and the steps, each as name:kind, :task when the task has
-// another name than the step, and :merge after it for a fold with one. In the second line a < b means
-// that b takes the value of a, and a << b that b only comes after a; a < b < c is a < b, b < c. The
-// line may be left out when there are no edges.
+// The first line has the workflow's name and its steps. A step is name:kind, followed by :task if
+// the task's name differs from the step's, and then by :merge for a fold with a merge task. In the
+// second line, a < b means that b reads the result of a, and a << b that b only runs after a. a < b
+// < c is short for a < b, b < c. The line may be omitted if there are no edges.
 //
-// What edges cannot say is filled in: a step without a < takes the job's input, a step with one takes
-// that result, a step with several takes an object of them, named as the steps. The job returns the
-// results of the steps that no other takes, by the same rule. Options and other expressions have no
-// text; String shows which steps they refer to.
+// A step that reads no result gets the job's input. A step that reads one gets that result, and a
+// step that reads several gets an object with one member per step. By the same rule, the job
+// returns the results that no step reads. The text form cannot express options or other
+// expressions; String shows only which steps they refer to.
 func Parse(text string) (*Graph, error) {
 	first, second, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	name, list, ok := strings.Cut(first, ":")
@@ -108,8 +108,8 @@ func resultsOf(steps []string) Expr {
 	return all
 }
 
-// String is the text form of the graph's structure. Parse reads it back: the names, kinds, tasks and
-// edges are the same.
+// String returns the text form of the graph's structure. Parse turns it into a graph with the same
+// names, kinds, tasks and edges.
 func (g *Graph) String() string {
 	var b strings.Builder
 	b.WriteString(g.Name + ":")
@@ -129,8 +129,8 @@ func (g *Graph) String() string {
 	return b.String()
 }
 
-// edges are the edges in the order of the step they lead to; an edge goes on the chain that ends
-// with its start, when that is the last one.
+// edges formats the edges as chains, ordered by their target step. An edge extends the last chain
+// if that chain ends at the edge's source.
 func (g *Graph) edges() []string {
 	var chains []string
 	end := ""

@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// Moment reads the date until which a step waits, in unix milliseconds; 0: there is none. An error says that its value is no date.
+// Moment evaluates the step's Until, and returns the time in Unix milliseconds, or 0 for null. It
+// returns an error if the value is not an RFC 3339 time.
 func (s *Step) Moment(r Resolver) (int64, error) {
-	w := &short{}
+	w := &limitedBuffer{}
 	if err := Render(w, s.Until, r); err != nil {
 		return 0, fmt.Errorf("the value of %s: %w", s.Until, err)
 	}
@@ -43,7 +44,7 @@ func (c *checker) until(s *Step) {
 	}
 }
 
-func copyMoment(e *Expr, p *problems, place *Step) *Expr {
+func copyUntil(e *Expr, p *problems, place *Step) *Expr {
 	if e == nil {
 		return nil
 	}

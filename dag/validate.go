@@ -2,10 +2,13 @@ package dag
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"unicode/utf8"
 )
 
-// validate adds every problem of g but the order of its steps. Expressions have been through copyExpr.
+// validate reports every problem of g except for the order of its steps. Precondition: all
+// expressions have been copied by copyExpr, so they are finite.
 func validate(g *Graph, p *problems, depth int) {
 	if !ValidName(g.Name) {
 		p.addf(nil, "the workflow's name is %.80q: %s", g.Name, nameRule)
@@ -28,10 +31,10 @@ func validate(g *Graph, p *problems, depth int) {
 	}
 	validateFinally(g, index, p)
 	if g.Again != nil {
-		c := checker{problems: p, place: again, index: index}
+		c := checker{problems: p, place: againPlace, index: index}
 		c.again(g.Again)
 	}
-	c := checker{problems: p, place: output, index: index}
+	c := checker{problems: p, place: outputPlace, index: index}
 	if g.Output.Op == "" {
 		c.addf("is not set: say what the job returns, for example the last step's result")
 		return
@@ -40,13 +43,13 @@ func validate(g *Graph, p *problems, depth int) {
 	c.refs()
 }
 
-// checker checks one step, or the output.
+// checker validates one step, the output, or Again.
 type checker struct {
 	*problems
 	place *Step
 	index map[string]StepID
 	named map[string]bool // steps referred to
-	depth int             // of jobs in jobs
+	depth int             // nesting of this graph as a child workflow
 }
 
 func (c *checker) addf(format string, args ...any) { c.problems.addf(c.place, format, args...) }
@@ -75,7 +78,8 @@ func (c *checker) step(s *Step) {
 	case StepMap, StepFold, StepJobs:
 		c.list(&s.Input, "a "+string(s.Kind))
 	default:
-		c.addf("the kind is %.80q: use %s, %s, %s, %s, %s, %s, %s or %s", s.Kind, StepTask, StepMap, StepFold, StepSignal, StepJob, StepJobs, StepExpand, StepSome)
+		c.addf("the kind is %.80q: use %s, %s, %s, %s, %s, %s, %s or %s",
+			s.Kind, StepTask, StepMap, StepFold, StepSignal, StepJob, StepJobs, StepExpand, StepSome)
 	}
 	if s.Kind != StepFold && (s.Merge != "" || s.MergeTypes != "") {
 		c.addf("has a merge task: only a fold has one")
@@ -115,7 +119,7 @@ func (c *checker) undo(s *Step) {
 	}
 }
 
-// job checks the workflow of a step that is a job.
+// job checks the workflow of a step that runs child jobs.
 func (c *checker) job(s *Step) {
 	static := s.Kind == StepJob || s.Kind == StepJobs
 	if static != (s.Graph != nil) || s.Options.Detached && !static && s.Kind != StepExpand {
@@ -175,8 +179,8 @@ func (c *checker) refs() {
 	}
 }
 
-// expr checks an expression whose operator is set. Each operator has exactly its own operands, so
-// that there is one way to write an expression.
+// expr checks an expression whose operator is set. An operator must have exactly its own operands,
+// so that each expression has only one encoding.
 func (c *checker) expr(e *Expr) {
 	has := [...]bool{e.Step != "", e.Value != nil, e.Fields != nil, e.Of != nil, e.N != 0, e.At != "", e.Any != nil}
 	var want [7]bool
@@ -254,7 +258,7 @@ func operandRule(op Op) string {
 	return "it takes none"
 }
 
-// list reports what can be seen not to be a list without running anything.
+// list reports an expression that is statically known not to be a list.
 func (c *checker) list(e *Expr, who string) {
 	switch {
 	case e.Op == OpObject:
@@ -264,92 +268,37 @@ func (c *checker) list(e *Expr, who string) {
 	}
 }
 
-func (c *checker) options(s *Step) {
-	o := &s.Options
-	if o.Queue != "" && !ValidName(o.Queue) {
-		c.addf("the queue's name is %.80q: %s", o.Queue, nameRule)
-	}
-	c.within("priority", int64(o.Priority), 0, MaxPriority)
-	c.within("timeout_ms", o.TimeoutMS, 0, MaxDurationMS)
-	c.timeLimits(s)
-	c.within("max_parallel", int64(o.MaxParallel), 0, MaxParallel)
-	if o.MaxParallel != 0 && s.Kind == StepTask {
-		c.addf("max_parallel is for a map or fold: leave it out")
-	}
-	c.within("tolerate_milli", int64(o.TolerateMilli), 0, 1000)
-	c.childOptions(s)
-	child := s.Child() && !c.version4
-	each := s.Kind == StepMap || child && s.Kind == StepJobs
-	if o.Tolerant() && !each || o.Settled && !each && !child && s.Kind != StepTask {
-		// The text predates child jobs. It cannot change: a rejected plan stores it in the state.
-		c.addf("tolerate is for a map, and settled for a map or a task: leave them out")
-	}
-	if o.RunAll && (s.Kind != StepMap || o.Tolerant() || o.Settled) {
-		c.addf("run_all is for a map without tolerate and settled, which have a dead item pass: leave one of them out")
-	}
-	if o.CopySlow && s.Kind != StepMap {
-		c.addf("copy_slow is for a map: leave it out")
-	}
-	if o.FanIn != 0 {
-		c.within("fan_in", int64(o.FanIn), 2, MaxFanIn)
-		if s.Kind != StepFold {
-			c.addf("fan_in is for a fold: leave it out")
-		}
-	}
-	if !ValidPointer(o.PartitionBy) {
-		c.addf("partition_by is %.80q, which is no JSON pointer: write a slash before each name, for instance /customer/id", o.PartitionBy)
-	}
-	if o.PartitionBy != "" && s.Kind != StepTask {
-		c.addf("partition_by is for a plain task: give the job a partition, or put the item's work into a workflow of its own")
-	}
-	r := &o.Retry
-	c.within("max_attempts", int64(r.MaxAttempts), 0, MaxAttempts)
-	c.within("crash_limit", int64(r.CrashLimit), 0, MaxAttempts)
-	c.within("first_ms", r.FirstMS, 0, MaxDurationMS)
-	c.within("cap_ms", r.CapMS, 0, MaxDurationMS)
-	c.within("jitter_percent", int64(r.JitterPercent), -1, 100)
-	c.within("deadline_ms", r.DeadlineMS, 0, MaxDurationMS)
-	c.errorTypes("permanent_on", r.PermanentOn)
-	c.errorTypes("discard_on", r.DiscardOn)
-	if r.FactorMilli != 0 {
-		c.within("factor_milli", int64(r.FactorMilli), 1_000, MaxFactorMilli)
-	}
+// problems collects the validation errors of a graph, so that they are reported together.
+type problems struct {
+	errs []error
+	more int
+
+	version4 bool // also report what release 0.2 rejects; see Version4Error
 }
 
-func (c *checker) timeLimits(s *Step) {
-	o := &s.Options
-	c.within("hard_timeout_ms", o.HardTimeoutMS, 0, MaxDurationMS)
-	c.within("heartbeat_ms", o.HeartbeatMS, 0, MaxDurationMS)
-	c.within("queue_wait_ms", o.QueueWaitMS, 0, MaxDurationMS)
-	c.within("delay_ms", o.DelayMS, 0, MaxDurationMS)
-	c.within("within_ms", o.WithinMS, 0, MaxDurationMS)
-	if (o.WithinMS != 0 || o.LateFails || o.Subject != "") && s.Kind != StepSignal {
-		c.addf("within_ms, late_fails and subject are for a step that waits for a signal: leave them out")
+// outputPlace stands for Graph.Output in problem reports, which take a *Step.
+var outputPlace = &Step{Name: "output"}
+
+// addf records a problem. place is a step, outputPlace, againPlace, or nil for the whole graph.
+func (p *problems) addf(place *Step, format string, args ...any) {
+	if len(p.errs) >= maxProblems {
+		p.more++
+		return
 	}
-	if !ValidPointer(o.Subject) {
-		c.addf("subject is %.80q, which is no JSON pointer: write a slash before each name, for instance /order/id", o.Subject)
+	text := fmt.Sprintf(format, args...)
+	switch place {
+	case nil:
+	case outputPlace:
+		text = "output: " + text
+	default:
+		text = fmt.Sprintf("step %.80q: %s", place.Name, text)
 	}
-	if o.HardTimeoutMS != 0 && o.HardTimeoutMS < o.TimeoutMS {
-		c.addf("hard_timeout_ms is %d and timeout_ms %d: the hard limit comes after the soft one", o.HardTimeoutMS, o.TimeoutMS)
-	}
-	if o.QueueWaitMS != 0 && s.Kind != StepTask {
-		c.addf("queue_wait_ms is for a plain step, whose one task waits: leave it out, or give the whole job a time to start by")
-	}
+	p.errs = append(p.errs, errors.New("dag: "+text))
 }
 
-func (c *checker) errorTypes(field string, types []string) {
-	if len(types) > MaxErrorTypes {
-		c.addf("%s has %d types, the limit is %d", field, len(types), MaxErrorTypes)
+func (p *problems) join() error {
+	if p.more > 0 {
+		return errors.Join(append(p.errs, fmt.Errorf("dag: and %d more problems", p.more))...)
 	}
-	for _, t := range types {
-		if t == "" || len(t) > MaxName || !utf8.ValidString(t) {
-			c.addf("%s has the type %.80q: give the name of an error's type, 1 to %d bytes", field, t, MaxName)
-		}
-	}
-}
-
-func (c *checker) within(field string, n, low, high int64) {
-	if n < low || n > high {
-		c.addf("%s is %d: give it a value from %d to %d", field, n, low, high)
-	}
+	return errors.Join(p.errs...)
 }

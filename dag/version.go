@@ -1,12 +1,15 @@
 package dag
 
 import (
+	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 )
 
-// ForVersion reports why a cluster at a version refuses the graph, which was decoded from data; nil: it takes it. Its programs may not know
-// what came later, and all replicas have to answer a submission alike.
+// ForVersion returns an error if the graph, which was decoded from data, uses features that a
+// cluster at the given version lacks. Some of that cluster's nodes may run an older release, and
+// all replicas must answer a submission identically.
 func (g *Graph) ForVersion(version uint32, data []byte) error {
 	const maxRefs = 1_000 // at version 1
 	var p problems
@@ -20,11 +23,13 @@ func (g *Graph) ForVersion(version uint32, data []byte) error {
 			needs(2, place, "refers to %d steps, and more than %d need", n, maxRefs)
 		}
 	}
-	spelled := make(map[string]bool) // a field that they do not know is refused whatever its value, false and null too
-	if err := checkKeys(newWindow(Bytes(data)), data, spelled); err != nil {
+	// Check the field names, because an older release rejects an unknown field even if it is false
+	// or null.
+	fields := make(map[string]bool)
+	if err := checkKeys(newWindow(Bytes(data)), data, fields); err != nil {
 		return err
 	}
-	for _, field := range slices.Sorted(maps.Keys(spelled)) {
+	for _, field := range slices.Sorted(maps.Keys(fields)) {
 		needs(fieldsSince[field], nil, "%s needs", field)
 	}
 	for i := range g.Steps {
@@ -46,22 +51,83 @@ func (g *Graph) ForVersion(version uint32, data []byte) error {
 			named[e.Step] = true
 		}
 	})
-	refs(output, len(named))
+	refs(outputPlace, len(named))
 	return p.join()
 }
 
 // ForVersion1 is ForVersion(1, data).
 func (g *Graph) ForVersion1(data []byte) error { return g.ForVersion(1, data) }
 
-// fieldsSince are the fields of the stored form that came after version 1, and the version from which programs know them. The operators
-// that came later have fields of their own.
+// fieldsSince maps each field that was added to the stored form after version 1 to the cluster
+// version that introduced it. Later operators need no entries, because each has a field of its own.
 var fieldsSince = map[string]uint32{
 	"run_all": 2,
-	"again":   3,
-	"any":     3, "at": 3, "copy_slow": 3, "delay_ms": 3, "detached": 3, "graph": 3, "is": 3, "late_fails": 3, "let_run": 3, "need": 3, "need_milli": 3, "not": 3, "subject": 3, "undo": 3, "until": 3, "when": 3, "within_ms": 3,
+
+	"again": 3, "any": 3, "at": 3, "copy_slow": 3, "delay_ms": 3, "detached": 3, "graph": 3,
+	"is": 3, "late_fails": 3, "let_run": 3, "need": 3, "need_milli": 3, "not": 3,
+	"subject": 3, "undo": 3, "until": 3, "when": 3, "within_ms": 3,
+
 	"tolerate_milli": 4,
-	"finally":        5,
-	"job_timeout_ms": 5, "plan_queue": 5, "plan_scope": 5,
+
+	"finally": 5, "job_timeout_ms": 5, "plan_queue": 5, "plan_scope": 5,
 }
 
 const upgradeRule = "when all nodes run this release, say `fanfold cluster upgrade finish`"
+
+// Version4Error returns the error with which release 0.2 rejects an encoded graph, or nil if that
+// release can decode it. A job stores the error of a rejected plan in the replicated state, so
+// until the cluster is at version 5, every replica must produce the text of that release.
+func Version4Error(data []byte) error {
+	_, err := decode(data, 0, true)
+	return err
+}
+
+// rejectLaterField fails as encoding/json does on the first field that release 0.2 does not know.
+// It reads one value, which must be valid JSON. Child graphs are checked when they are decoded.
+func rejectLaterField(dec *json.Decoder) error {
+	open, err := dec.Token()
+	if _, nested := open.(json.Delim); err != nil || !nested {
+		return err
+	}
+	for dec.More() {
+		var field string
+		if open == json.Delim('{') {
+			key, err := dec.Token()
+			if err != nil {
+				return err
+			}
+			field, _ = key.(string)
+		}
+		switch {
+		case fieldsSince[field] > 4:
+			return fmt.Errorf("json: unknown field %q", field)
+		case field == "graph" || field == "value" || field == "is":
+			err = dec.Decode(new(json.RawMessage))
+		default:
+			err = rejectLaterField(dec)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err = dec.Token()
+	return err
+}
+
+// catchesChildFailure reports whether the step, or a step of its child workflow at any depth,
+// continues after a child job has failed.
+func (s *Step) catchesChildFailure() bool {
+	if s.Child() && (s.Options.Settled || s.Options.Tolerant()) {
+		return true
+	}
+	if s.Graph == nil {
+		return false
+	}
+	child, err := Decode(s.Graph)
+	for i := 0; err == nil && i < len(child.Steps); i++ {
+		if child.Steps[i].catchesChildFailure() {
+			return true
+		}
+	}
+	return false
+}

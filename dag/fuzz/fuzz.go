@@ -1,7 +1,9 @@
-// Package fuzz is for tests: it makes a fuzz target try damaged inputs in a plain `go test`, where package testing runs the seeds alone.
-// `go test -fuzz` finds more, but compiles everything anew, takes one target at a time, and never does the same twice.
+// Package fuzz makes fuzz targets try mutated inputs in a plain `go test`, where package testing
+// runs only the seeds. `go test -fuzz` finds more, but it recompiles everything, runs one target at
+// a time, and is not reproducible.
 //
-// FANFOLD_FUZZ_TIMES multiplies the size of every batch, and FANFOLD_FUZZ_SEED chooses other mutations.
+// FANFOLD_FUZZ_TIMES multiplies the number of mutations, and FANFOLD_FUZZ_SEED selects different
+// ones.
 package fuzz
 
 import (
@@ -17,14 +19,18 @@ import (
 	"testing"
 )
 
-// Batch says what a decoder is tried with.
+// Batch describes the inputs with which a decoder is tested.
 type Batch struct {
-	Seeds     [][]byte // inputs as the decoder really meets them; at least one
-	Mutations int      // of all seeds together; default 2,000
-	Memory    int      // bytes that a check may allocate, beside 1,000 for each byte of its input; default 4 MiB
+	// Seeds are realistic inputs. There must be at least one.
+	Seeds [][]byte
+	// Mutations is the total over all seeds. Default 2,000.
+	Mutations int
+	// Memory is how many bytes a check may allocate, in addition to 1,000 for each byte of its
+	// input. Default 4 MiB.
+	Memory int
 }
 
-// Texts makes seeds of texts.
+// Texts converts strings to seeds.
 func Texts(texts ...string) (seeds [][]byte) {
 	for _, text := range texts {
 		seeds = append(seeds, []byte(text))
@@ -32,7 +38,8 @@ func Texts(texts ...string) (seeds [][]byte) {
 	return seeds
 }
 
-// Fuzz is f.Fuzz. A check fails by t, by a panic, or by allocating too much. It may change its input.
+// Fuzz is like f.Fuzz, but also tries mutations of the seeds in a plain test run. A check fails if
+// it fails t, panics, or allocates too much. It may modify its input.
 func (b Batch) Fuzz(f *testing.F, check func(t *testing.T, input []byte)) {
 	if len(b.Seeds) == 0 {
 		f.Fatal("there are no seeds")
@@ -50,14 +57,14 @@ func (b Batch) Fuzz(f *testing.F, check func(t *testing.T, input []byte)) {
 	})
 }
 
-// Test runs the batch within a test that is not parallel.
+// Test runs the batch within an ordinary test, which must not be parallel.
 func (b Batch) Test(t *testing.T, check func(t *testing.T, input []byte)) {
 	for _, seed := range b.Seeds {
 		b.around(t, seed, check)
 	}
 }
 
-// around tries a seed, and its share of the mutations.
+// around checks a seed and its share of the mutations.
 func (b Batch) around(t *testing.T, seed []byte, check func(*testing.T, []byte)) {
 	r := rand.New(rand.NewPCG(uint64(setting(t, "FANFOLD_FUZZ_SEED")), uint64(crc32.ChecksumIEEE(seed))))
 	b.try(t, seed, check)
@@ -79,10 +86,12 @@ func (b Batch) try(t *testing.T, input []byte, check func(*testing.T, []byte)) {
 	}()
 	cost := func() uint64 {
 		before := allocated()
-		check(t, slices.Clip(bytes.Clone(input))) // clipped: to read behind its end panics
+		// Clip the input, so that slicing past its end panics.
+		check(t, slices.Clip(bytes.Clone(input)))
 		return allocated() - before
 	}
-	// The count is that of the process, with what is done once and what other goroutines do. What the input costs, it costs each time.
+	// The allocation count is process-wide, so it includes one-time setup and other goroutines.
+	// Repeat the measurement before failing: what the input causes recurs every time.
 	if most := uint64(cmp.Or(b.Memory, 4<<20) + 1000*len(input)); cost() > most {
 		if n := min(cost(), cost()); n > most {
 			t.Errorf("%d bytes were allocated, and %d may be", n, most)
@@ -97,7 +106,7 @@ func allocated() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// setting is a number of the environment; 1 where it has none.
+// setting returns the integer in an environment variable, or 1 if it is unset.
 func setting(t *testing.T, variable string) int {
 	n, err := strconv.Atoi(cmp.Or(os.Getenv(variable), "1"))
 	if err != nil {
@@ -106,7 +115,8 @@ func setting(t *testing.T, variable string) int {
 	return n
 }
 
-// WriteFile is for decoders that take a path. It makes a new file: ext4 waits for the disk when one is emptied and written again.
+// WriteFile writes an input for a decoder that takes a path. It replaces the file, because ext4
+// flushes to disk when a file is truncated and rewritten.
 func WriteFile(t *testing.T, path string, content []byte) {
 	if err := cmp.Or(os.RemoveAll(path), os.WriteFile(path, content, 0o600)); err != nil {
 		t.Fatal(err)

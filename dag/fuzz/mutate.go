@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// edges are what decoders stumble over: sizes at their limits, as varints, as fixed numbers and as text, and the signs that give a text its form.
+// edges are byte strings that tend to break decoders: extreme sizes as varints, fixed-width
+// integers and text, and the punctuation of text formats.
 var edges = Texts(
 	"\x00", "\x01", "\x7f", "\x80", "\xff", "\xff\xff", "\x00\x00\x00\x00", "\xff\xff\xff\xff", "\x00\x00\x00\x10", "\x10\x00\x00\x00",
 	"\x00\x00\x00\x00\x00\x00\x00\x00", "\xff\xff\xff\xff\xff\xff\xff\xff", "\xff\xff\xff\x07", "\xff\xff\xff\x7f", "\xff\xff\xff\xff\x0f",
@@ -15,7 +16,7 @@ var edges = Texts(
 	`"`, `\`, ",", ":", "[", "]", "{", "}", "<", "/", ".", "*", "&", "=", " ", "\n", "\r\n",
 )
 
-// mutate changes b in one place. It may take a part of other for that.
+// mutate makes one random change to b, which may splice in a part of other.
 func mutate(r *rand.Rand, b, other []byte) []byte {
 	with := edges[r.IntN(len(edges))]
 	if r.IntN(3) == 0 {
@@ -49,13 +50,15 @@ func mutate(r *rand.Rand, b, other []byte) []byte {
 	return b
 }
 
-// span is a part of b, mostly a short one. It prefers to begin where something is written: files of pages are zeros for the most part.
+// span returns a random, usually short range of b. It prefers to start near nonzero bytes, because
+// paged files are mostly zeros.
 func span(r *rand.Rand, b []byte) (from, to int) {
 	if len(b) == 0 {
 		return 0, 0
 	}
 	for range 100 {
-		if from = r.IntN(len(b)); slices.Max(b[max(0, from-8):min(len(b), from+8)]) > 0 {
+		from = r.IntN(len(b))
+		if slices.Max(b[max(0, from-8):min(len(b), from+8)]) > 0 {
 			break
 		}
 	}

@@ -1,5 +1,5 @@
-// Package inputkey makes the unique key of a job out of its input. Equal values have one key, however they are
-// spelled: the order of members, white space, escapes in strings and the spelling of numbers do not count.
+// Package inputkey derives a job's uniqueness key from its JSON input. Equal values have the same
+// key regardless of member order, white space, string escapes and number notation.
 package inputkey
 
 import (
@@ -12,14 +12,14 @@ import (
 	"slices"
 )
 
-// OfBytes is the key of a document as it is spelled. Jobs of before have it.
+// OfBytes returns the key of a document's exact bytes. Older jobs have keys of this kind.
 func OfBytes(doc []byte) string {
 	sum := sha256.Sum256(doc)
 	return hex.EncodeToString(sum[:])
 }
 
-// OfValue is the key of a document's value: that of its canonical spelling. It is stored, so that the spelling can never
-// change. "": doc is no JSON.
+// OfValue returns the key of a document's canonical form, or "" if doc is not valid JSON. Keys are
+// stored, so the canonical form must never change.
 func OfValue(doc []byte) string {
 	text, err := canonical(doc)
 	if err != nil {
@@ -28,8 +28,9 @@ func OfValue(doc []byte) string {
 	return OfBytes(text)
 }
 
-// canonical spells a document as encoding/json writes a map: without spaces, members by name, <, > and & escaped. So the keys
-// of most inputs are what they were when the bytes decided. Of members of one name the last counts, as in decoding.
+// canonical formats a document as encoding/json formats a map: without spaces, with sorted members,
+// and with <, > and & escaped. OfValue therefore equals OfBytes for most inputs. Of members with
+// the same name, the last wins.
 func canonical(doc []byte) ([]byte, error) {
 	d := json.NewDecoder(bytes.NewReader(doc))
 	d.UseNumber()
@@ -77,7 +78,8 @@ func appendValue(b []byte, v any) []byte {
 	return append(b, "null"...)
 }
 
-// appendString has its own rules: those of encoding/json have changed before.
+// appendString appends s as a JSON string. It does not use encoding/json, whose escaping has
+// changed between Go releases.
 func appendString(b []byte, s string) []byte {
 	const digits = "0123456789abcdef"
 	b = append(b, '"')

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// appendNumber spells a number by its value and all its digits, as encoding/json does a float64: with an exponent below
-// 1e-6 and from 1e21 on.
+// appendNumber appends the canonical form of a JSON number without losing digits. As encoding/json
+// does for a float64, it uses an exponent for magnitudes below 1e-6 and from 1e21.
 func appendNumber(b []byte, text string) []byte {
 	text, negative := strings.CutPrefix(text, "-")
 	mantissa, power := text, ""
@@ -22,11 +22,13 @@ func appendNumber(b []byte, text string) []byte {
 	if negative {
 		b = append(b, '-')
 	}
-	exponent := int64(0) // of the first digit
+	// exponent becomes the power of ten of the first significant digit.
+	exponent := int64(0)
 	if power != "" {
 		var err error
 		if exponent, err = strconv.ParseInt(power, 10, 64); err != nil || exponent > 1<<60 || exponent < -1<<60 {
-			return append(append(append(b, mantissa...), 'e'), power...) // a number that nobody can read: it is its text
+			// The exponent is too large to compute with, so keep the number's text.
+			return append(append(append(b, mantissa...), 'e'), power...)
 		}
 	}
 	exponent += int64(len(digits) - len(fraction) - 1)

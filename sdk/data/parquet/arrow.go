@@ -26,7 +26,9 @@ func arrowDurations(encoded string) (units []time.Duration) {
 	b = b[4:]
 	// Field numbers and the type code are those of Arrow's Message.fbs and Schema.fbs.
 	const header, fields, typeCode, typeTable, children, duration = 2, 1, 2, 3, 5, 18
-	budget := len(b) // offsets may share tables, so a small message could describe a huge tree
+	// Limit the fields visited: offsets may share tables, so a small message could describe a huge
+	// tree.
+	budget := len(b)
 	var visit func(vector int)
 	visit = func(vector int) {
 		for i := range b.int32(vector) {

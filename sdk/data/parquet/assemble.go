@@ -7,8 +7,8 @@ import (
 	"unsafe"
 )
 
-// decoder consumes one value of a node from its cursors and stores it at an address that holds the
-// zero value of the type for which it was compiled.
+// decoder consumes one value of a node from its cursors and stores it at to, which must point to a
+// zero value of the type that the decoder was compiled for.
 type decoder func(to unsafe.Pointer)
 
 var anyType = reflect.TypeFor[any]()
@@ -48,7 +48,8 @@ func (r *reader) newCursor(leaf *node) *cursor {
 	return c
 }
 
-// skipper passes over one value of a node, using its first column.
+// skipper returns a decoder that discards one value of a node. It reads only the node's first
+// column.
 func (r *reader) skipper(n *node) decoder {
 	leaf := n
 	for leaf.nested() {
@@ -100,7 +101,8 @@ func (r *reader) compilePresent(n *node, t reflect.Type, tag tag) (decoder, erro
 	return nil, mismatch(n, t)
 }
 
-// elements returns a function that calls each once per element of a list, which each must consume.
+// elements returns a function that iterates over one list value. It calls each once per element,
+// and each must consume that element.
 func (r *reader) elements(list *node, first int) func(each func()) {
 	cursors := r.cursorsSince(first)
 	lead := cursors[0]
@@ -144,7 +146,8 @@ func (r *reader) compileList(n *node, t reflect.Type, tag tag) (decoder, error) 
 	}
 	return func(to unsafe.Pointer) {
 		list = reflect.New(sliceType).Elem()
-		if elements(add); list.Len() != t.Len() {
+		elements(add)
+		if list.Len() != t.Len() {
 			r.reject(n, fmt.Errorf("a list of %d elements does not fit into %v", list.Len(), t))
 		}
 		reflect.Copy(reflect.NewAt(t, to).Elem(), list)

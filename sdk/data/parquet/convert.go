@@ -29,9 +29,9 @@ var naturalTypes = map[kind]reflect.Type{
 	kindStruct: reflect.TypeFor[map[string]any](), kindMap: reflect.TypeFor[map[string]any](),
 }
 
-// converter is the table of conversions from a leaf to Go types. Its methods return nil for a pair
-// of types without a conversion. The functions that they return consume one value, and reject the
-// row if that value does not fit.
+// converter builds the conversions from a leaf column to Go types. Its methods return nil if there
+// is no such conversion. Each function that they return consumes one value, and rejects the row if
+// the value does not fit.
 type converter struct {
 	r   *reader
 	n   *node
@@ -108,7 +108,7 @@ func (v converter) unmarshal(t reflect.Type, text func() string, unmarshal func(
 	return func(to unsafe.Pointer) { v.check(unmarshal([]byte(text()), reflect.NewAt(t, to).Interface())) }
 }
 
-// toScanner serves sql.NullInt64 and the like.
+// toScanner converts to a type that implements sql.Scanner, such as sql.NullInt64.
 func (v converter) toScanner(t reflect.Type) decoder {
 	natural := naturalTypes[v.n.kind]
 	if natural == numberType {

@@ -14,7 +14,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 )
 
-// compile returns the schema and encoder of a type. What can be nil is optional.
+// compile returns the schema and encoder of a type. A type that can be nil becomes an optional
+// node.
 func (w *writer) compile(t reflect.Type, tag tag) (parquet.Node, encoder, error) {
 	first := len(w.columns)
 	n, encode, err := w.compilePresent(t, tag)
@@ -110,7 +111,7 @@ func (w *writer) compileMap(t reflect.Type) (parquet.Node, encoder, error) {
 		for key, value := range v.Seq2() {
 			entries = append(entries, entry{fmt.Sprint(key), key, value})
 		}
-		// A repeated attempt must write the same file.
+		// Sort the entries, so that a retried task writes the same file.
 		slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.order, b.order) })
 		return repeat(len(entries), at, absent, func(i int, at levels) error {
 			return cmp.Or(encodeKey(entries[i].key, at), encodeValue(entries[i].value, at))
@@ -120,7 +121,7 @@ func (w *writer) compileMap(t reflect.Type) (parquet.Node, encoder, error) {
 
 type valueFunc func(reflect.Value) (parquet.Value, error)
 
-// leafOf is the table of conversions from Go types to columns. It returns nil for other types.
+// leafOf returns the column type and value conversion for a scalar Go type, or nil for other types.
 func leafOf(t reflect.Type, tag tag) (parquet.Node, valueFunc) {
 	plain := func(of func(reflect.Value) parquet.Value) valueFunc {
 		return func(v reflect.Value) (parquet.Value, error) { return of(v), nil }
@@ -179,7 +180,8 @@ func pointerTo(v reflect.Value) any {
 	return p.Interface()
 }
 
-// stringValue rejects what would make other readers reject the whole file.
+// stringValue converts s. It rejects invalid UTF-8, which would make other readers reject the whole
+// file.
 func stringValue(s string) (_ parquet.Value, err error) {
 	if !utf8.ValidString(s) {
 		err = errors.New("a Parquet string must be valid UTF-8: use []byte for other data")

@@ -46,7 +46,8 @@ func tagOf(f format.Field) tag {
 	return t
 }
 
-// fieldsOf follows encoding/json, except that a parquet tag overrides the JSON tag.
+// fieldsOf returns a struct's fields by the rules of encoding/json, except that a parquet tag
+// overrides the JSON tag.
 func fieldsOf(t reflect.Type) []format.Field {
 	fields := format.Fields(t)
 	for i := range t.NumField() {
@@ -124,7 +125,8 @@ func (r *reader) compileStruct(n *node, t reflect.Type) (decoder, error) {
 		}
 		return nil, fmt.Errorf("%s; the file has %s", strings.Join(missing, ", "), strings.Join(names, ", "))
 	}
-	if n != r.root && len(r.cursors) == first { // nulls and list lengths need some column
+	// No column was selected, but one must be read to track nulls and list lengths.
+	if n != r.root && len(r.cursors) == first {
 		return r.skipper(n), nil
 	}
 	return func(to unsafe.Pointer) {
@@ -134,7 +136,8 @@ func (r *reader) compileStruct(n *node, t reflect.Type) (decoder, error) {
 	}, nil
 }
 
-// compileField returns nil if neither a column nor a directory has the field's name.
+// compileField returns the decoder for a field, or nil if neither a column nor a Hive-style
+// directory has its name.
 func (r *reader) compileField(group *node, t reflect.Type, tag tag) (decoder, error) {
 	column, err := group.child(tag.name)
 	switch {
@@ -166,7 +169,7 @@ func offsetIn(t reflect.Type, index []int) (offset uintptr, direct bool) {
 	return offset, true
 }
 
-// compileColumns reads all columns of a group into a map.
+// compileColumns returns a decoder that reads all columns of a group into a map.
 func (r *reader) compileColumns(n *node, t reflect.Type) (decoder, error) {
 	var names []string
 	for _, c := range n.children {

@@ -106,7 +106,8 @@ func (v converter) integers(t reflect.Type) func() integer {
 	return nil
 }
 
-// floats rounds fractions to the nearest value, but rejects integers that would change.
+// floats returns a reader of floats with size bits. It rounds fractions to the nearest value, but
+// rejects integers that a float cannot represent exactly.
 func (v converter) floats(size int) func() float64 {
 	target, mantissa := fmt.Sprint("float", size), 53
 	if size == 32 {
@@ -150,7 +151,7 @@ func (v converter) floats(size int) func() float64 {
 	return nil
 }
 
-// decimal is an unscaled decimal: large, or small if that is nil.
+// decimal is the unscaled value of a decimal. It is in large, or in small if large is nil.
 type decimal struct {
 	small int64
 	large *big.Int
@@ -196,7 +197,8 @@ func (d decimal) text(scale int) string {
 	return sign + digits[:len(digits)-scale] + "." + digits[len(digits)-scale:]
 }
 
-// decimalIntegers reads whole numbers, or whole units of the scale in the field's tag.
+// decimalIntegers returns a reader of decimals as integers, in units of the scale in the field's
+// tag if it has one. It rejects a value that leaves a fraction.
 func (v converter) decimalIntegers(t reflect.Type) func() integer {
 	shift := -v.n.scale
 	if v.tag.decimal {
@@ -209,7 +211,8 @@ func (v converter) decimalIntegers(t reflect.Type) func() integer {
 		if d.large == nil && shift == 0 {
 			return signed(d.small)
 		}
-		if whole.SetInt64(d.small); d.large != nil {
+		whole.SetInt64(d.small)
+		if d.large != nil {
 			whole.Set(d.large)
 		}
 		if shift >= 0 {

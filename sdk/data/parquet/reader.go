@@ -13,8 +13,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// reader assembles records from the columns that they need. The library decodes values. Types and
-// nesting are resolved here, because the library's conversions lose values without an error.
+// reader assembles records from only the columns that they need. The Parquet library decodes the
+// values, but types and nesting are resolved here, because the library's conversions silently lose
+// values.
 type reader struct {
 	source    io.ReaderAt
 	file      *parquet.File
@@ -36,10 +37,11 @@ type rowGroup struct {
 	before, rows int64
 }
 
-// failure is the panic by which a cursor abandons a row of a file that it cannot read.
+// failure is the panic value with which a cursor aborts reading a damaged file.
 type failure struct{ error }
 
-// recoverFailure also covers the library, which panics on some damaged files.
+// recoverFailure turns a panic into *err. Besides failure, it handles the library's panics on some
+// damaged files.
 func recoverFailure(err *error) {
 	switch cause := recover().(type) {
 	case nil:
@@ -76,7 +78,7 @@ func open(file io.ReaderAt, size, from, end int64) (_ data.Rows, err error) {
 	return r, nil
 }
 
-// offsetOf returns where a row group starts, which assigns it to a split.
+// offsetOf returns the offset where a row group starts, which determines its split.
 func offsetOf(group *meta.RowGroup) int64 {
 	if len(group.Columns) == 0 {
 		return 0
@@ -149,7 +151,7 @@ func (r *reader) startGroup(record reflect.Type) (err error) {
 	return nil
 }
 
-// reject records a bad value. The row is still read to its end, to keep the columns in step.
+// reject records a bad value. The rest of the row is still read, so that the columns stay aligned.
 func (r *reader) reject(n *node, err error) {
 	if r.bad == nil {
 		r.bad = &format.BadRecord{Column: n.path, Err: err}

@@ -45,7 +45,8 @@ type node struct {
 	rep        byte // number of lists around it
 	children   []*node
 
-	column   int // of a leaf, like the remaining fields
+	// column is the index of a leaf's column. It and the following fields are set only for leaves.
+	column   int
 	physical meta.Type
 	width    int // in bytes; 0 for byte arrays of any length
 	scale    int
@@ -92,10 +93,10 @@ func schemaOf(f *parquet.File) *node {
 	return root
 }
 
-// elementOf returns the position of a list's elements.
+// elementOf returns a node with the path and levels of a list's elements.
 func elementOf(list node) node { return node{path: list.path, def: list.def + 1, rep: list.rep + 1} }
 
-// field builds e at a position, given as a node that has only a name, a path and levels.
+// field builds the node for e. n supplies only its name, path and levels.
 func (b *schemaBuilder) field(e *element, n node) *node {
 	switch {
 	case e.repeated(): // without an annotation, a list that cannot be null
@@ -215,14 +216,16 @@ func (n *node) classify(e *element) {
 		n.scale = int(t.Scale)
 		annotate(kindDecimal, (integer || bytes) && 0 <= n.scale && n.scale <= maxDecimalDigits)
 	case *meta.TimeType:
-		if annotate(kindTime, integer && t.Unit.Value != nil); n.kind == kindTime {
+		annotate(kindTime, integer && t.Unit.Value != nil)
+		if n.kind == kindTime {
 			n.unit = t.Unit.Value.Duration()
 		}
 	case *meta.TimestampType:
 		if n.physical == meta.Int96 {
 			break
 		}
-		if annotate(kindTimestamp, integer && t.Unit.Value != nil); n.kind == kindTimestamp {
+		annotate(kindTimestamp, integer && t.Unit.Value != nil)
+		if n.kind == kindTimestamp {
 			n.unit = t.Unit.Value.Duration()
 		}
 	}

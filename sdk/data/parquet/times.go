@@ -84,7 +84,8 @@ func (v converter) interval() time.Duration {
 	return time.Duration(millis) * time.Millisecond
 }
 
-// ticks counts a timestamp or duration in the unit of the field's tag, dropping finer digits.
+// ticks returns a reader of timestamps or durations as integers in the unit of the field's tag. It
+// truncates finer precision.
 func (v converter) ticks(target reflect.Type) func() integer {
 	unit := v.tag.unit
 	if v.n.kind != kindTimestamp {
@@ -101,7 +102,7 @@ func (v converter) ticks(target reflect.Type) func() integer {
 	}
 }
 
-// texts returns the canonical text of any leaf.
+// texts returns a reader of the canonical text of any leaf.
 func (v converter) texts() func() string {
 	c := v.c
 	switch v.n.kind {

@@ -40,8 +40,9 @@ type reader struct {
 	key, etag string
 	at, end   int64 // end is -1 while the object's size is not known
 	body      io.ReadCloser
-	breaks    int // since the last progress
-	err       error
+	// breaks counts the stream failures since data was last read.
+	breaks int
+	err    error
 }
 
 func (r *reader) open() error {
@@ -101,7 +102,8 @@ func (r *reader) Read(b []byte) (int, error) {
 		n, err := r.body.Read(b)
 		r.at += int64(n)
 		switch {
-		case n > 0: // an error comes again
+		// If there was also an error, the next Read returns it again.
+		case n > 0:
 			r.breaks = 0
 			return n, nil
 		case err == nil:
@@ -110,7 +112,8 @@ func (r *reader) Read(b []byte) (int, error) {
 		case err == io.EOF && r.end < 0:
 			r.err = io.EOF
 		case r.breaks >= r.store.session.client.Load().attempts:
-			// Not wrapped, so that nobody takes io.ErrUnexpectedEOF for a truncated object.
+			// Do not wrap err, so that callers do not mistake io.ErrUnexpectedEOF for a truncated
+			// object.
 			r.err = r.describe(&requestError{err: fmt.Errorf("the download keeps breaking off: %v", err), temporary: true})
 		default:
 			r.breaks++

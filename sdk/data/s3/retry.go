@@ -27,7 +27,7 @@ const (
 
 type option = func(*s3.Options)
 
-// requestError is a failed attempt.
+// requestError describes a failed attempt at a request.
 type requestError struct {
 	err       error
 	status    int // 0 without an error response
@@ -43,7 +43,8 @@ func (e *requestError) Unwrap() error { return errors.Unwrap(e.err) }
 // Temporary reports whether the same request may succeed later.
 func (e *requestError) Temporary() bool { return e.temporary }
 
-// Is does not take a missing bucket for a missing file.
+// Is maps S3 errors to fs.ErrNotExist, fs.ErrPermission and data.ErrChanged. A missing bucket does
+// not count as a missing file.
 func (e *requestError) Is(target error) bool {
 	switch target {
 	case fs.ErrNotExist:
@@ -78,7 +79,8 @@ func classify(err error) *requestError {
 	switch e.code {
 	case "RequestTimeout", "RequestTimeTooSkewed", "BadDigest", "IncompleteBody", "OperationAborted":
 		e.denied, e.temporary = false, true
-	case "ExpiredToken", "TokenRefreshRequired": // whatever rotates them may be late
+	// Retry, because the process that rotates the credentials may be late.
+	case "ExpiredToken", "TokenRefreshRequired":
 		e.denied, e.temporary = true, true
 	case "InvalidToken":
 		e.denied = true
@@ -86,7 +88,8 @@ func classify(err error) *requestError {
 	return e
 }
 
-// authenticate fetches credentials apart from the request, so that their errors can be told apart.
+// authenticate fetches credentials before the request, so that their errors can be distinguished
+// from the request's.
 func (c *client) authenticate(ctx context.Context) *requestError {
 	if c.credentials == nil {
 		return nil

@@ -197,7 +197,8 @@ func (s *store) removeMany(ctx context.Context, objects []types.ObjectIdentifier
 	return err
 }
 
-// addContentMD5 adds the checksum that compatible servers require. The SDK sends only a CRC.
+// addContentMD5 adds the Content-MD5 header that S3-compatible servers require. The AWS SDK sends
+// only a CRC.
 func addContentMD5(stack *middleware.Stack) error {
 	return smithyhttp.AddContentChecksumMiddleware(stack)
 }

@@ -24,12 +24,13 @@ const (
 	defaultAttempts = 6
 	// refreshEarly is how long before their expiry credentials are replaced.
 	refreshEarly = 2 * time.Minute
-	// reloadInterval spaces out reloads after rejected credentials, to spare their provider.
+	// reloadInterval is the minimum time between reloads after rejected credentials, to limit the
+	// load on their provider.
 	reloadInterval = 10 * time.Second
 )
 
-// session holds what all stores share. Tasks open a store for every file, and must not fetch
-// credentials or dial each time.
+// session holds the client that all stores share. Tasks open a store for every file, and should not
+// fetch credentials or connect each time.
 type session struct {
 	environment []string
 	regions     sync.Map // bucket → region, learned from redirects
@@ -39,7 +40,7 @@ type session struct {
 	reloaded time.Time
 }
 
-// client is the AWS configuration as it was loaded at one time.
+// client is one loaded version of the AWS configuration, with its API client.
 type client struct {
 	api         *s3.Client
 	http        aws.HTTPClient
@@ -56,7 +57,8 @@ var (
 	latest    *session
 )
 
-// currentSession returns the same session as long as the environment stays the same.
+// currentSession returns the shared session. It creates a new one if the AWS_ environment variables
+// have changed.
 func currentSession() (*session, error) {
 	environment := slices.DeleteFunc(os.Environ(), func(v string) bool { return !strings.HasPrefix(v, "AWS_") })
 	sessionMu.Lock()

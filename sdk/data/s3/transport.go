@@ -21,7 +21,8 @@ const maxResponse = 64 << 20
 
 func newHTTPClient(transport *http.Transport) *http.Client {
 	transport.MaxIdleConnsPerHost = 64
-	transport.DisableCompression = true // what is stored is what is read
+	// Read objects exactly as stored, even if they have a Content-Encoding.
+	transport.DisableCompression = true
 	return &http.Client{
 		Transport: transport,
 		// A redirected PUT becomes a GET, whose success says nothing about the upload.
@@ -29,7 +30,8 @@ func newHTTPClient(transport *http.Transport) *http.Client {
 	}
 }
 
-// guard cancels a request that makes no progress, and rejects web pages posing as responses.
+// guard is an HTTP client that cancels a request that makes no progress, and rejects a response
+// that is a web page, such as a proxy's sign-in page.
 type guard struct {
 	client aws.HTTPClient
 	stall  time.Duration
@@ -68,7 +70,8 @@ func checkResponse(request *http.Request, response *http.Response) error {
 		}
 		return nil
 	}
-	// Reading it whole here keeps the SDK from taking a truncated document for a short one.
+	// Read the whole body here, so that the AWS SDK does not mistake a truncated document for a
+	// complete one.
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponse+1))
 	if err != nil {
 		return err
@@ -83,7 +86,7 @@ func checkResponse(request *http.Request, response *http.Response) error {
 	return err
 }
 
-// upload counts it as progress whenever the transport asks for more.
+// upload is a request body that resets the stall watchdog whenever the transport reads from it.
 type upload struct {
 	io.ReadCloser
 	watchdog *time.Timer
@@ -95,7 +98,8 @@ func (u upload) Read(b []byte) (int, error) {
 	return u.ReadCloser.Read(b)
 }
 
-// download runs the watchdog only while it waits, so a slow consumer is no stall.
+// download is a response body that runs the stall watchdog only during Read, so that a slow
+// consumer does not count as a stall.
 type download struct {
 	body     io.ReadCloser
 	ctx      context.Context

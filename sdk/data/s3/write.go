@@ -38,8 +38,9 @@ type writer struct {
 	upload *string // nil while everything is in buf
 	token  string
 	parts  []types.CompletedPart
-	err    error // of a part, without which the object must not be committed
-	done   bool
+	// err is the error of a failed part. It prevents Commit.
+	err  error
+	done bool
 }
 
 func (w *writer) Write(b []byte) (n int, _ error) {
@@ -112,7 +113,7 @@ func (w *writer) Commit(bool) error {
 		request = w.put
 	}
 	err := w.do(request)
-	// The upload is gone if an attempt succeeded and its response was lost.
+	// If an earlier attempt succeeded but its response was lost, the upload no longer exists.
 	if failed, ok := errors.AsType[*requestError](err); ok && failed.code == "NoSuchUpload" && w.completed() {
 		err = nil
 	}
@@ -135,12 +136,14 @@ func (w *writer) complete(c *s3.Client, options option) error {
 		Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload,
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: w.parts},
 	}, options)
-	if err == nil && out.ETag == nil && out.Key == nil { // S3 sends the status first and the outcome later
+	// S3 sends the status 200 before it knows the outcome, so check the body.
+	if err == nil && out.ETag == nil && out.Key == nil {
 		return errors.New("the response does not confirm that the upload is complete")
 	}
 	return err
 }
 
+// completed reports whether the object in the bucket is the one from this writer's upload.
 func (w *writer) completed() (ours bool) {
 	err := w.do(func(c *s3.Client, options option) error {
 		out, err := c.HeadObject(w.ctx, &s3.HeadObjectInput{Bucket: &w.store.bucket, Key: &w.key}, options)
@@ -158,7 +161,8 @@ func (w *writer) Abort() {
 	w.done = true
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), 10*time.Second)
 	defer cancel()
-	_ = w.store.do(ctx, "abort", w.key, func(c *s3.Client, options option) error { // else the lifecycle rule does it
+	// If this fails, the bucket's lifecycle rule aborts the upload later.
+	_ = w.store.do(ctx, "abort", w.key, func(c *s3.Client, options option) error {
 		_, err := c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload}, options)
 		return err
 	})

@@ -14,11 +14,11 @@ import (
 	"unsafe"
 )
 
-// Cell stores the text of a cell in a zeroed value, which null leaves as it is. A quoted cell is
-// never a null string.
+// Cell decodes the text of a CSV cell into the zeroed value at to. A null cell leaves the value
+// unchanged. For a string type, a quoted cell is never null.
 type Cell func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error
 
-// setter stores text that is not null.
+// setter decodes text that is known not to be null.
 type setter func(d *Decoder, text []byte, to unsafe.Pointer) error
 
 var cells sync.Map // reflect.Type to Cell
@@ -54,7 +54,7 @@ func compileCell(t reflect.Type) Cell {
 	}
 }
 
-// isNull is for types other than strings.
+// isNull reports whether text means null for t, which is not a string type.
 func (d *Decoder) isNull(text string, t reflect.Type) bool {
 	if text == "" || d.Null != nil {
 		return text == "" || slices.Contains(d.Null, text)
@@ -152,8 +152,8 @@ func (n *number) setCell(d *Decoder, text []byte, to unsafe.Pointer) error {
 	return n.describe(text, err)
 }
 
-// customSetter is for types that decode themselves. UnmarshalJSON goes first, because a type that
-// defines it may also have the UnmarshalText of an embedded field.
+// customSetter returns the setter for a type with its own unmarshaler. It tries UnmarshalJSON
+// first, because a type that defines it may also inherit UnmarshalText from an embedded field.
 func customSetter(t reflect.Type) setter {
 	return func(_ *Decoder, text []byte, to unsafe.Pointer) (err error) {
 		value := reflect.NewAt(t, to).Interface()
@@ -175,8 +175,8 @@ func customSetter(t reflect.Type) setter {
 	}
 }
 
-// jsonSetter is for lists, maps and structs, which a cell holds as JSON. Text that is not JSON is
-// offered as a JSON string, which any and []byte accept.
+// jsonSetter returns the setter for lists, maps and structs, which a cell holds as JSON. Text that
+// is not valid JSON is decoded as a JSON string, which any and []byte accept.
 func jsonSetter(t reflect.Type) setter {
 	decode := jsonOf(t)
 	return func(d *Decoder, text []byte, to unsafe.Pointer) error {

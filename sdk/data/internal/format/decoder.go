@@ -9,7 +9,8 @@ import (
 	"unsafe"
 )
 
-// Options is data.ReadOptions, which documents the fields.
+// Options mirrors data.ReadOptions, which documents the fields. Its type name and fields are part
+// of the cache keys of data.Reduction.Reuse.
 type Options struct {
 	Encoding      string
 	SkipLines     int
@@ -36,7 +37,7 @@ type Decoder struct {
 	Semicolons bool
 	// RawStrings makes JSON strings keep bytes that are not UTF-8, which are otherwise an error.
 	RawStrings bool
-	// SawInvalidUTF8 reports that a cell's bytes were passed on although they are not UTF-8.
+	// SawInvalidUTF8 is set once a cell that is not valid UTF-8 has been stored in a string.
 	SawInvalidUTF8 bool
 
 	arena   []byte // room for the next strings
@@ -53,11 +54,12 @@ type Decoder struct {
 const (
 	// MaxCopied is the size above which a string shares the memory of the input.
 	MaxCopied = 256 << 10
-	// arenaSize is how much memory short strings share. One that a mapper keeps retains all of it.
+	// arenaSize is the size of an allocation that short strings share. A mapper that retains one of
+	// the strings keeps the whole allocation alive.
 	arenaSize = 1 << 10
 )
 
-// Text returns b as a string, with one allocation for many short ones.
+// Text converts b to a string. Short strings share allocations.
 func (d *Decoder) Text(b []byte) string {
 	switch {
 	case len(b) > MaxCopied:
@@ -87,7 +89,7 @@ func unmarshals(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(jsonUnmarshaler) || reflect.PointerTo(t).Implements(textUnmarshaler)
 }
 
-// clipped shortens user data for a message.
+// clipped quotes user data for an error message, truncating it if it is long.
 func clipped(text []byte) string {
 	const maxShown = 80
 	if len(text) > maxShown {

@@ -19,8 +19,10 @@ type Field struct {
 	Optional bool // omitempty or omitzero: a file may lack the column
 	Quoted   bool // has the JSON option "string"
 	tagged   bool
-	record   reflect.Type // set if an embedded pointer is on the way to the field
-	offset   uintptr      // otherwise
+	// record is set if the path to the field passes through an embedded pointer. Otherwise offset
+	// is the field's offset in the record.
+	record reflect.Type
+	offset uintptr
 }
 
 // In returns the address of the field in a record. f must come from Fields.

@@ -1,5 +1,5 @@
-// Package format is the contract between sdk/data and the readers and writers of file formats. It
-// also converts text to Go values for them; see [Decoder].
+// Package format defines the interfaces between sdk/data and the readers and writers of file
+// formats. It also converts their text to Go values; see [Decoder].
 package format
 
 import (
@@ -24,7 +24,7 @@ func (e *BadRecord) Error() string {
 
 func (e *BadRecord) Unwrap() error { return e.Err }
 
-// Numbered is implemented by a data.Rows that knows where it is.
+// Numbered is implemented by a data.Rows that tracks its row number.
 type Numbered interface {
 	// Row returns the number of the current row in its file, counted from 1.
 	Row() int64
@@ -44,7 +44,7 @@ type Writer interface {
 	Close() error
 }
 
-// Output starts a file. The Index of each column leads to its cell in a row.
+// Output starts writing a file. Each column's Index is the path to its field in a data.Row.
 type Output func(to io.Writer, columns []Field) (Writer, error)
 
 var outputs sync.Map

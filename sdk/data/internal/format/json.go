@@ -44,7 +44,7 @@ func (d *Decoder) document(doc []byte, decode jsonFunc, to unsafe.Pointer) error
 	return err
 }
 
-// within adds the name of a member to the path in an error.
+// within returns err as a *BadRecord, with the member name prepended to its column path.
 func within(name string, err error) error {
 	const maxPath = 200
 	bad, ok := err.(*BadRecord)
@@ -70,7 +70,7 @@ func jsonOf(t reflect.Type) jsonFunc {
 	return decode.(jsonFunc)
 }
 
-// jsonCompiler holds the types that are being compiled, so that a type can contain itself.
+// jsonCompiler maps the types being compiled to their decoders, which allows recursive types.
 type jsonCompiler map[reflect.Type]*jsonFunc
 
 func (c jsonCompiler) of(t reflect.Type) jsonFunc {
@@ -120,8 +120,9 @@ func (c jsonCompiler) compile(t reflect.Type) jsonFunc {
 	}
 }
 
-// other handles a value of an unexpected kind: null changes nothing, and the rest is an error.
-func (d *Decoder) other(i int, want string) (int, error) {
+// unexpected handles a value of the wrong JSON type. It skips null, and returns an error for
+// anything else.
+func (d *Decoder) unexpected(i int, want string) (int, error) {
 	end, err := d.skip(i)
 	if err != nil || d.doc[i] == 'n' {
 		return end, err
@@ -129,7 +130,7 @@ func (d *Decoder) other(i int, want string) (int, error) {
 	return 0, fmt.Errorf("expected %s, found %.80s", want, printable(d.doc[i:min(end, i+320)]))
 }
 
-// printable is for JSON in a message, whose quotes should not be escaped.
+// printable replaces unprintable characters, so that JSON can appear in a message without quoting.
 func printable(text []byte) []byte {
 	return bytes.Map(func(r rune) rune {
 		if strconv.IsPrint(r) {
@@ -141,7 +142,7 @@ func printable(text []byte) []byte {
 
 func (n *number) decode(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 	if c := at(d.doc, i); c-'0' > 9 && c != '-' && c != 'N' && c != 'I' {
-		return d.other(i, "a number")
+		return d.unexpected(i, "a number")
 	}
 	end, err := scanNumber(d.doc, i)
 	if err != nil {
@@ -155,7 +156,7 @@ func (n *number) decode(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 
 func jsonString(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 	if at(d.doc, i) != '"' {
-		return d.other(i, "a string")
+		return d.unexpected(i, "a string")
 	}
 	text, end, err := d.str(i)
 	*(*string)(to) = d.Text(text)
@@ -167,12 +168,12 @@ func jsonBool(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 		*(*bool)(to) = c == 't'
 		return d.skip(i)
 	}
-	return d.other(i, "true or false")
+	return d.unexpected(i, "true or false")
 }
 
 func jsonTime(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 	if at(d.doc, i) != '"' {
-		return d.other(i, "a date or time in a string")
+		return d.unexpected(i, "a date or time in a string")
 	}
 	text, end, err := d.str(i)
 	if err == nil {
@@ -181,7 +182,7 @@ func jsonTime(d *Decoder, i int, to unsafe.Pointer) (int, error) {
 	return end, err
 }
 
-// any decodes a value whose type the document decides.
+// any decodes a value into the Go type that corresponds to its JSON type.
 func (d *Decoder) any(i int) (v any, end int, err error) {
 	switch c := at(d.doc, i); c {
 	case '"':
@@ -209,7 +210,7 @@ func (d *Decoder) any(i int) (v any, end int, err error) {
 				return 0, err
 			}
 			if object[name], end, err = d.any(i); err != nil {
-				return 0, within(shown(name), err)
+				return 0, within(displayName(name), err)
 			}
 			return end, nil
 		})
@@ -245,5 +246,5 @@ func (d *Decoder) name(from, to int, plain bool) (_ string, err error) {
 	return d.Text(text), err
 }
 
-// shown is a name from a file as a message shows it.
-func shown(name string) string { return string(printable([]byte(name[:min(len(name), 80)]))) }
+// displayName truncates and sanitizes a name from a file for use in a message.
+func displayName(name string) string { return string(printable([]byte(name[:min(len(name), 80)]))) }

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 )
 
-// The functions of this file take the position of a token in the document and return the position
-// after it. They validate what they pass, so a skipped member cannot hide a damaged line.
+// The scanning functions take the position of a token in the document and return the position after
+// it. They validate everything that they skip, so an unread member cannot hide a damaged line.
 
 // maxDepth is the nesting limit of encoding/json.
 const maxDepth = 10_000
@@ -41,13 +41,15 @@ func syntaxError(doc []byte, i int) error {
 	return fmt.Errorf("invalid JSON: unexpected %q at byte %d of the line", doc[i:i+1], i+1)
 }
 
-// scanString passes a string. plain reports that it is ASCII without escapes.
+// scanString scans a string. plain reports that it is ASCII without escapes.
 func scanString(doc []byte, i int) (end int, plain bool, err error) {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	plain = true
-	stop := uint64(highs) // at bytes above ASCII, until the first has been seen
+	// stop makes the fast loop stop at non-ASCII bytes, until the first one has been seen.
+	stop := uint64(highs)
 	for i++; ; i++ {
-		for ; i+8 <= len(doc); i += 8 { // eight bytes at a time, to a quote, backslash or control
+		// Skip eight bytes at a time, up to a quote, backslash or control character.
+		for ; i+8 <= len(doc); i += 8 {
 			w := binary.LittleEndian.Uint64(doc[i:])
 			found := (((w^('"'*ones))-ones)|((w^('\\'*ones))-ones)|(w-' '*ones))&^w&highs | w&stop
 			if found != 0 {
@@ -135,7 +137,7 @@ func (d *Decoder) str(i int) (text []byte, end int, err error) {
 	return text, end, err
 }
 
-// scanNumber passes a number. It accepts NaN and Infinity, which Python and DuckDB write.
+// scanNumber scans a number. It accepts NaN and Infinity, which Python and DuckDB write.
 func scanNumber(doc []byte, i int) (int, error) {
 	if at(doc, i) == '-' {
 		i++
@@ -186,7 +188,7 @@ func scanWord(doc []byte, i int, word string) (int, error) {
 	return i + len(word), nil
 }
 
-// skip passes any value.
+// skip validates and skips any value.
 func (d *Decoder) skip(i int) (end int, err error) {
 	switch at(d.doc, i) {
 	case '"':
@@ -206,7 +208,8 @@ func (d *Decoder) skip(i int) (end int, err error) {
 	return scanNumber(d.doc, i)
 }
 
-// members calls member with the bounds of each name of an object and the position of its value.
+// members scans an object. For each member it calls member with the byte range of the name and the
+// position of the value.
 func (d *Decoder) members(i int, member func(from, to int, plain bool, i int) (int, error)) (int, error) {
 	doc := d.doc
 	d.depth++

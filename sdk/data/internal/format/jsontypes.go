@@ -12,7 +12,9 @@ import (
 type jsonField struct {
 	Field
 	decode jsonFunc
-	bit    uint64 // in the set of fields whose exact name was seen; 0 after the 64th field
+	// bit marks the field in the set of those whose exact name was seen. It is 0 after the 64th
+	// field.
+	bit uint64
 }
 
 // jsonStruct finds fields by the length of their names, which is faster than hashing each name of
@@ -38,7 +40,7 @@ func (c jsonCompiler) structOf(t reflect.Type) jsonFunc {
 
 func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, error) {
 	if at(d.doc, i) != '{' {
-		return d.other(i, "an object")
+		return d.unexpected(i, "an object")
 	}
 	var seen uint64
 	return d.members(i, func(from, to int, plain bool, i int) (end int, err error) {
@@ -117,7 +119,7 @@ func (c jsonCompiler) pointerOf(t reflect.Type) jsonFunc {
 	}
 }
 
-// listOf is for slices and arrays.
+// listOf returns the decoder for a slice or array type.
 func (c jsonCompiler) listOf(t reflect.Type) jsonFunc {
 	decode, slice := c.of(t.Elem()), t.Kind() == reflect.Slice
 	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
@@ -126,7 +128,7 @@ func (c jsonCompiler) listOf(t reflect.Type) jsonFunc {
 			list.SetZero()
 		}
 		if at(d.doc, i) != '[' {
-			return d.other(i, "an array")
+			return d.unexpected(i, "an array")
 		}
 		n := 0
 		end, err := d.elements(i, func(i int) (int, error) {
@@ -152,7 +154,7 @@ func (c jsonCompiler) mapOf(t reflect.Type) jsonFunc {
 		m := reflect.NewAt(t, to).Elem()
 		if at(d.doc, i) != '{' {
 			m.SetZero()
-			return d.other(i, "an object")
+			return d.unexpected(i, "an object")
 		}
 		if m.IsNil() {
 			m.Set(reflect.MakeMap(t))
@@ -169,7 +171,7 @@ func (c jsonCompiler) mapOf(t reflect.Type) jsonFunc {
 				end, err = decode(d, i, value.UnsafePointer())
 			}
 			if err != nil {
-				return 0, within(shown(name), err)
+				return 0, within(displayName(name), err)
 			}
 			m.SetMapIndex(key.Elem(), value.Elem())
 			return end, nil

@@ -10,7 +10,7 @@ import (
 	"unsafe"
 )
 
-// number stores decimal text in an integer or floating-point type.
+// number parses decimal text into one integer or floating-point type.
 type number struct {
 	typ           reflect.Type
 	size          uintptr
@@ -18,7 +18,7 @@ type number struct {
 	largest       uint64 // of an integer type
 }
 
-// numberOf returns nil if t is not a numeric type.
+// numberOf returns the parser for t, or nil if t is not a numeric type.
 func numberOf(t reflect.Type) *number {
 	n := &number{typ: t, size: t.Size()}
 	switch kind := t.Kind(); {
@@ -40,7 +40,8 @@ var (
 	errRange    = errors.New("is out of range")
 )
 
-// set returns one of the errors above, which describe completes.
+// set parses text and stores the result at to. It returns errSyntax, errFraction or errRange, which
+// describe turns into a full message.
 func (n *number) set(text []byte, to unsafe.Pointer) error {
 	if n.float {
 		return n.setFloat(text, to)

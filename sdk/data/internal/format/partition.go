@@ -81,7 +81,7 @@ func (dir *Directory) Store(d *Decoder, cell Cell, to unsafe.Pointer) error {
 		return nil
 	}
 	if err := cell(d, unsafe.Slice(unsafe.StringData(dir.Value), len(dir.Value)), true, to); err != nil {
-		return fmt.Errorf("directory of column %s: %w", shown(dir.Name), err)
+		return fmt.Errorf("directory of column %s: %w", displayName(dir.Name), err)
 	}
 	return nil
 }

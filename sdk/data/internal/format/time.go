@@ -17,7 +17,8 @@ func (d *Decoder) time(text []byte) (time.Time, error) {
 			return t, nil
 		}
 	}
-	// A layout that begins with the year may put the day next, so ISO 8601 is no fallback for it.
+	// Do not fall back to ISO 8601 if a layout begins with the year, because it may have the day
+	// second.
 	if !slices.ContainsFunc(d.TimeLayouts, func(layout string) bool { return strings.HasPrefix(layout, "2006") }) {
 		if t, ok := d.isoTime(text); ok {
 			return t, nil
@@ -38,7 +39,7 @@ func (d *Decoder) time(text []byte) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%s is not a date or time such as 2024-03-05 10:30:00: set ReadOptions.TimeLayouts", clipped(text))
 }
 
-// isoTime parses ISO 8601 as databases and spreadsheets vary it.
+// isoTime parses ISO 8601 and the variants of it that databases and spreadsheets write.
 func (d *Decoder) isoTime(text []byte) (time.Time, bool) {
 	s := timeScanner{rest: text}
 	var month, day, hour, minute, second, nanosecond int

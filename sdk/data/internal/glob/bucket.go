@@ -34,8 +34,8 @@ func (b Bucket[E]) Find(pattern string) ([]E, error) {
 	}
 }
 
-// named returns the object with a key, or else those below it. An empty object with others below
-// it is how some tools mark a directory.
+// named returns the object with the given key, or else the objects below that key. An empty object
+// that has others below it is ignored, because some tools mark directories that way.
 func (b Bucket[E]) named(name string) (exact []E, _ error) {
 	for e, err := range b.List(name) {
 		if err != nil {
@@ -55,8 +55,8 @@ func (b Bucket[E]) named(name string) (exact []E, _ error) {
 	return exact, nil
 }
 
-// match lists what a pattern selects below root. It stops if it finds a file or directory with the
-// literal name, which thus costs no request of its own.
+// match lists the objects below root that match a pattern. It stops and sets isLiteral if it finds
+// a file or directory named literal, which saves a separate request for that name.
 func (b Bucket[E]) match(root, pattern, literal string) (found []E, isLiteral bool, _ error) {
 	alternatives, err := expand(pattern)
 	if err != nil {

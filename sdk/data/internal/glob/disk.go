@@ -11,9 +11,9 @@ import (
 	"syscall"
 )
 
-// Disk returns the sorted paths that match a pattern. The caller must check what they are: they
-// may be directories, dangling links or missing. It fails with fs.ErrNotExist if the directory in
-// which the pattern starts is missing.
+// Disk returns the sorted paths that match a pattern. The caller must stat them: they may be
+// directories, dangling links or missing. Disk fails with fs.ErrNotExist if the directory in which
+// the pattern starts is missing.
 func Disk(ctx context.Context, pattern string) ([]string, error) {
 	root, rest := "", filepath.ToSlash(pattern)
 	for rest != "" {

@@ -16,14 +16,15 @@ const special = `*?[\{`
 
 func isPattern(name string) bool { return strings.ContainsAny(name, special) }
 
-// Hadoop, Spark and Hive leave these beside their output. Other names with an underscore, such as
-// __init__.py, are ordinary files.
+// Hadoop, Spark and Hive write marker files with these names next to their output. Other names that
+// start with an underscore, such as __init__.py, are ordinary files.
 var (
 	markers        = []string{"_SUCCESS", "_temporary", "_metadata", "_common_metadata", "_spark_metadata", "_impala_insert_staging"}
 	markerPrefixes = []string{"_committed_", "_started_", "__magic", "_tmp.", "_task_tmp."}
 )
 
-// hidden reports whether a wildcard element passes over a name.
+// hidden reports whether a pattern element must skip name, because it is a dot file or a marker
+// that the element does not ask for explicitly.
 func hidden(pattern, name string) bool {
 	pattern = strings.TrimPrefix(pattern, `\`)
 	switch {
@@ -38,7 +39,8 @@ func hidden(pattern, name string) bool {
 	return false
 }
 
-// elementsOf splits a pattern without braces. A final slash or ** selects all files below.
+// elementsOf splits a brace-free pattern into path elements. A final slash or ** selects all files
+// below.
 func elementsOf(pattern string) []string {
 	elements := strings.Split(pattern, "/")
 	switch last := len(elements) - 1; elements[last] {
@@ -97,7 +99,8 @@ func matchName(pattern, name string) bool {
 	return strings.Trim(pattern[p:], "*") == ""
 }
 
-// nextRune keeps invalid bytes distinct from each other.
+// nextRune decodes the first rune of s. It maps each invalid byte to a distinct value above
+// unicode.MaxRune.
 func nextRune(s string) (rune, int) {
 	r, size := utf8.DecodeRuneInString(s)
 	if r == utf8.RuneError && size == 1 {

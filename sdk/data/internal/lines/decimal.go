@@ -18,7 +18,7 @@ type Decimal struct {
 // maxDigits limits a number's text and its exponent. It covers every float64.
 const maxDigits = 400
 
-// ParseDecimal reads a number such as -12, 0.5 or 1e+06, which spaces may surround.
+// ParseDecimal parses a number such as -12, 0.5 or 1e+06. It ignores surrounding spaces.
 func ParseDecimal(text []byte) (Decimal, bool) {
 	if len(text) > maxDigits {
 		return Decimal{}, false
@@ -26,7 +26,8 @@ func ParseDecimal(text []byte) (Decimal, bool) {
 	return ParseSum(bytes.Trim(text, " \r"))
 }
 
-// ParseSum reads what Append has written, which may be longer than the numbers that were added.
+// ParseSum parses the output of Append. It has no length limit, because a sum may be longer than
+// its terms.
 func ParseSum(text []byte) (d Decimal, ok bool) {
 	negative := len(text) > 0 && text[0] == '-'
 	if negative || len(text) > 0 && text[0] == '+' {

@@ -41,7 +41,7 @@ func (o *Order) Key(line []byte) []byte {
 func (o *Order) HasPrefix() bool { return o.numeric != nil }
 
 // AppendPrefix appends bytes that compare as the line's fields do under `LC_ALL=C sort -t TAB`,
-// with -kN,N for a text field and -kN,Nn for a numeric one. No prefix begins another.
+// with -kN,N for a text field and -kN,Nn for a numeric one. The encoding is prefix-free.
 func (o *Order) AppendPrefix(to, line []byte) []byte {
 	for _, numeric := range o.numeric {
 		var field []byte
@@ -61,8 +61,9 @@ func (o *Order) AppendPrefix(to, line []byte) []byte {
 	return to
 }
 
-// appendNumber encodes the number that a field begins with, or zero: its sign, the length of its
-// integer part, and its digits. Unlike a float64, that keeps long identifiers apart.
+// appendNumber encodes the number at the start of a field, or zero if there is none, as its sign,
+// the length of its integer part, and its digits. Unlike a float64, this distinguishes long numeric
+// IDs.
 func appendNumber(to, field []byte) []byte {
 	field, negative := bytes.CutPrefix(bytes.TrimLeft(field, " "), []byte{'-'})
 	whole := field[:digits(field)]

@@ -1,5 +1,5 @@
-// Package lines has the parts of a streaming map-reduce that know only lines: their streams, their
-// order and their sums.
+// Package lines provides the line-oriented parts of a streaming map-reduce: [Reader] and [Writer]
+// connect filters, [Order] extracts and orders keys, and [Decimal] computes exact sums.
 package lines
 
 import (
@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// maxLine limits a line that a mapper, combiner or reducer writes, which is held in memory.
+// maxLine limits a line that a mapper, combiner or reducer writes, because each line is held in
+// memory.
 const maxLine = 64 << 20
 
 var errTooLong = sdk.Permanent(fmt.Errorf("an output line is longer than %d MiB", maxLine>>20))
@@ -43,7 +44,7 @@ func (r *Reader) Read(to []byte) (int, error) {
 	return n, nil
 }
 
-// WriteTo saves io.Copy a copy.
+// WriteTo implements io.WriterTo, so that io.Copy needs no intermediate buffer.
 func (r *Reader) WriteTo(to io.Writer) (total int64, _ error) {
 	for r.fill() {
 		n, err := to.Write(r.rest)
@@ -55,7 +56,7 @@ func (r *Reader) WriteTo(to io.Writer) (total int64, _ error) {
 	return total, r.Err()
 }
 
-// Err returns the error that has ended the blocks early.
+// Err returns the error, other than io.EOF, that ended the input.
 func (r *Reader) Err() error {
 	if r.err == io.EOF {
 		return nil
@@ -101,7 +102,7 @@ func (w *Writer) Write(block []byte) (int, error) {
 	return 0, w.err
 }
 
-// Flush ends a last line that has no line feed.
+// Flush passes on a final line that has no line feed.
 func (w *Writer) Flush() error {
 	if len(w.partial) > 0 {
 		_, _ = w.Write([]byte{'\n'})

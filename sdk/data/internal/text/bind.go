@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// binding connects the columns of a file with a record type.
+// binding maps the columns of a file to the fields of a record type.
 type binding struct {
 	names       []string
 	columns     []column // those that are read
@@ -77,7 +77,8 @@ func (c *CSV) readMap(record unsafe.Pointer) error {
 	return nil
 }
 
-// HeaderError is a mismatch between a file's header and the record type. It concerns no one row.
+// HeaderError is a mismatch between a file's header and the record type. It applies to the whole
+// file, not to one row.
 type HeaderError struct{ error }
 
 func (c *CSV) bind(record reflect.Type) (_ *binding, err error) {

@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// Blocks reads the lines of a range in bulk, for a consumer that finds their ends itself. As for
-// Unix tools, only a line feed ends a line. One is added to a last line that has none.
+// Blocks reads the lines of a range in bulk, for a consumer that splits them itself. As in Unix
+// tools, only a line feed ends a line. Blocks adds one if the last line has none.
 type Blocks struct {
 	Position
 	inLine bool // the last block has ended within a line
@@ -52,7 +52,8 @@ func (b *Blocks) Next() (bool, error) {
 		b.raw, b.inLine = []byte{'\n'}, false
 		return more, nil
 	}
-	if last := max(room-1, 0); last < int64(len(b.raw)) { // the line that has this byte is the last
+	// The last line is the one that contains the range's last byte.
+	if last := max(room-1, 0); last < int64(len(b.raw)) {
 		if end := bytes.IndexByte(b.raw[last:], '\n'); end >= 0 {
 			b.raw = b.raw[:int(last)+end+1]
 		}

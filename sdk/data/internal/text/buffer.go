@@ -14,15 +14,15 @@ const (
 	// blockSize is how much is read at once. Only buffers of this size or less are overwritten, so
 	// the strings that a format.Decoder does not copy stay valid.
 	blockSize = format.MaxCopied
-	// lineMax limits a line or a CSV row, which is held in memory.
-	lineMax = 256 << 20
-	// measureFrom is the length from which a line is measured before it is read.
+	// maxLine limits a line or a CSV row, because each is held in memory.
+	maxLine = 256 << 20
+	// measureFrom is the length from which grow finds the end of a line before it allocates.
 	measureFrom = 4 << 20
 )
 
-var errTooLong = fmt.Errorf("the line is longer than %d MiB: use data.Files to read whole files", lineMax>>20)
+var errTooLong = fmt.Errorf("the line is longer than %d MiB: use data.Files to read whole files", maxLine>>20)
 
-// buffer is a window on a stream.
+// buffer is a sliding window over a stream.
 type buffer struct {
 	from  io.Reader
 	file  File   // nil if the stream is decompressed or decoded, so that offsets are not the file's
@@ -53,7 +53,8 @@ func (b *buffer) fill() (err error) {
 	return err
 }
 
-// readInto fills the capacity of to. io.ReadFull would hide that a compressed file is truncated.
+// readInto reads until to is full or the stream ends. It avoids io.ReadFull, whose
+// io.ErrUnexpectedEOF could not be told from that of a truncated compressed file.
 func (b *buffer) readInto(to []byte) ([]byte, error) {
 	for len(to) < cap(to) && !b.eof {
 		n, err := b.from.Read(to[len(to):cap(to)])
@@ -66,16 +67,17 @@ func (b *buffer) readInto(to []byte) ([]byte, error) {
 	return to, nil
 }
 
-// grow makes room for a long record. Doubling alone would cost several times its size, so grow
-// finds the end of the line first. It still at least doubles, for a CSV row of many lines.
+// grow enlarges the buffer for a long record. Repeated doubling would allocate several times the
+// record's size, so grow finds the end of the line first. It still at least doubles, for the sake
+// of CSV rows with many lines.
 func (b *buffer) grow() (err error) {
-	if len(b.data) > lineMax+1 {
+	if len(b.data) > maxLine+1 {
 		return errTooLong
 	}
 	chunks, size, unread := [][]byte{b.data}, len(b.data), 0
-	least := min(2*size, lineMax+2)
+	least := min(2*size, maxLine+2)
 	for found := false; !b.eof && (!found || size < least); {
-		if !found && size > lineMax+1 {
+		if !found && size > maxLine+1 {
 			return errTooLong
 		}
 		if !found && size >= measureFrom && b.file != nil {
@@ -100,18 +102,19 @@ func (b *buffer) grow() (err error) {
 	return err
 }
 
-// measure returns how many more bytes complete a line of which some are known. It keeps none.
+// measure returns how many more bytes must be read to complete a line whose first known bytes are
+// buffered. It discards what it reads.
 func (b *buffer) measure(known int) (int, error) {
 	stream := b.file.Stream(b.base+int64(known), b.file.Size())
 	defer stream.Close()
 	chunk := make([]byte, blockSize)
-	for size := known; size <= lineMax+1; {
+	for size := known; size <= maxLine+1; {
 		n, err := stream.Read(chunk)
 		if i := indexEnd(chunk[:n], b.cr); i >= 0 {
 			n, err = i, io.EOF
 		}
 		size += n
-		if err == io.EOF && size <= lineMax+1 {
+		if err == io.EOF && size <= maxLine+1 {
 			return size - known + 2, nil
 		} else if err != nil && err != io.EOF {
 			return 0, err
@@ -164,7 +167,7 @@ func countEnds(data []byte, cr bool) int64 {
 	return int64(n)
 }
 
-// skipLine passes the rest of a line without keeping it. It gives up at the offset limit.
+// skipLine discards the rest of the current line. It stops early at the offset limit.
 func (b *buffer) skipLine(limit int64) error {
 	defer func(keep bool) { b.keep = keep }(b.keep)
 	b.keep = false // no record has been handed out yet

@@ -16,7 +16,7 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// magicSize is how much of a file identifies its format.
+// magicSize is how many leading bytes of a file are examined to identify its format.
 const magicSize = 512
 
 // A decompressor wraps a compressed stream.
@@ -38,8 +38,8 @@ func compressionOf(head []byte) decompressor {
 	return nil
 }
 
-// foreign are the formats that are recognized and rejected.
-var foreign = []struct {
+// unsupported lists the magic numbers of formats that are recognized and rejected.
+var unsupported = []struct {
 	at          int
 	magic, name string
 }{
@@ -61,7 +61,7 @@ var unmarked = []string{".br", ".deflate", ".zz", ".snappy", ".lz4", ".lzo", ".l
 // checkText returns an error if a file that begins with head is in a known binary format.
 func checkText(name string, head []byte) error {
 	const advice = "convert it to text, plain or compressed with gzip, zstd, bzip2 or xz"
-	for _, f := range foreign {
+	for _, f := range unsupported {
 		if len(head) > f.at && bytes.HasPrefix(head[f.at:], []byte(f.magic)) {
 			return fmt.Errorf("the file is %s: %s", f.name, advice)
 		}
@@ -118,7 +118,8 @@ func (m *members) Read(to []byte) (int, error) {
 	}
 }
 
-// unxz checks the footer itself, because the library takes some truncated streams for complete.
+// unxz decompresses an xz stream. It checks the footer itself, because the library accepts some
+// truncated streams as complete.
 func unxz(from io.Reader) (io.ReadCloser, error) {
 	x := &xzStream{tail: tail{from: from}}
 	var err error

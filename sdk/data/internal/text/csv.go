@@ -58,7 +58,7 @@ func (c *CSV) detect() error {
 	return err
 }
 
-// readHeader takes the names and the line break from the first row that is not blank.
+// readHeader reads the column names and the line ending from the first row that is not blank.
 func (c *CSV) readHeader() error {
 	o, end := &c.Decoder.Options, c.end
 	c.names, c.end = o.Columns, endless
@@ -77,8 +77,8 @@ func (c *CSV) readHeader() error {
 	case o.NoHeader:
 		c.pos, c.lines = int(c.start-c.base), c.before
 		return nil
-	case n > columnsMax:
-		return fmt.Errorf("the header has more than %d columns", columnsMax)
+	case n > maxColumns:
+		return fmt.Errorf("the header has more than %d columns", maxColumns)
 	case c.row.stray > 0 && !c.lenient():
 		return fmt.Errorf("header, column %d: %w", c.row.stray, errStrayQuote)
 	case len(o.Columns) > 0 && len(o.Columns) != n:
@@ -103,21 +103,22 @@ func (c *CSV) scan() (bool, error) {
 		rest := c.data[c.pos:]
 		if n := c.row.parse(rest, c.eof); n >= 0 {
 			c.raw = c.row.text
-			if len(c.raw) > lineMax {
+			if len(c.raw) > maxLine {
 				return false, errTooLong
 			}
 			c.pos, c.lines = c.pos+n, c.lines+1+c.row.breaks
 			return n > 0, nil
 		}
 		if err := c.fill(); err == errTooLong && indexEnd(c.data, c.cr) >= 0 {
-			return false, fmt.Errorf("a quote is not closed within %d MiB: set ReadOptions.NoQuotes if quotes are text", lineMax>>20)
+			return false, fmt.Errorf("a quote is not closed within %d MiB: set ReadOptions.NoQuotes if quotes are text", maxLine>>20)
 		} else if err != nil {
 			return false, err
 		}
 	}
 }
 
-// Next advances to the next row. It passes empty lines and the headers of concatenated files.
+// Next advances to the next row. It skips empty lines and the repeated headers of concatenated
+// files.
 func (c *CSV) Next() (bool, error) {
 	for {
 		if more, err := c.scan(); !more {
@@ -137,10 +138,11 @@ func (c *CSV) Next() (bool, error) {
 // inside quotes depends on everything before it, so Cut reads the file.
 func (c *CSV) Cut(size int64) ([]Range, error) { return c.cut(size, c.row.quotes, c.scan) }
 
-// Dialect describes what the reader has taken from the start of the file.
+// Dialect returns the settings and column names detected at the start of the file, for use in a
+// cache key.
 func (c *CSV) Dialect() string { return fmt.Sprintf("%v %v %q", c.row.dialect, c.row.spaced, c.names) }
 
-// lenient reports whether a quote that does not close is text, as most TSV files mean it.
+// lenient reports whether an unclosed quote is ordinary text, as it is in most TSV files.
 func (c *CSV) lenient() bool { return c.row.delimiter == '\t' && !c.Decoder.StrictQuotes }
 
 var errStrayQuote = errors.New("the quoted cell is not closed, or has a quote that is not doubled: set ReadOptions.NoQuotes if quotes are text")
@@ -168,7 +170,7 @@ func (c *CSV) check(names []string) error {
 	return &format.BadRecord{Err: err}
 }
 
-// columnName is for messages.
+// columnName returns the name of column i for a message, or its number if it has no name.
 func columnName(names []string, i int) string {
 	if i >= len(names) || names[i] == "" {
 		return strconv.Itoa(i + 1)

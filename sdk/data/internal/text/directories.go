@@ -20,7 +20,8 @@ type directory struct {
 	cell  format.Cell
 }
 
-// directoriesOf finds the directories that a record type takes, except for the names in the file.
+// directoriesOf returns the Hive-style directories of path that supply fields of the record type.
+// It omits those for which the file has a column.
 func directoriesOf(path string, record reflect.Type, inFile func(name string) bool) *directories {
 	d := &directories{record: record}
 	partition := format.PartitionOf(path)

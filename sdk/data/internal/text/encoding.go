@@ -17,7 +17,7 @@ const utf8BOM = "\ufeff"
 
 var aliases = strings.NewReplacer("-", "", "_", "", " ", "", "latin1", "iso88591", "latin-1", "iso88591", "cp125", "windows125", "ibm code page ", "cp")
 
-// encodingNamed returns nil for UTF-8.
+// encodingNamed returns the encoding with the given name, or nil for UTF-8.
 func encodingNamed(name string) (encoding.Encoding, error) {
 	key := aliases.Replace(strings.ToLower(name))
 	switch key {

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// Lines reads lines. They are parts of buffers that are never overwritten, so none is copied.
+// Lines reads lines. The strings point into buffers that are never overwritten, so no line is
+// copied.
 type Lines struct{ Position }
 
 // Open prepares to read a range of a file. The caller must call Close even if it fails.
@@ -34,8 +35,9 @@ func (l *Lines) openLines(f File, o format.Options, r Range) error {
 	return l.seek(r, false)
 }
 
-// onlyCarriageReturns reports whether carriage returns end the lines at the start of a file. Where
-// there are line feeds, a carriage return is content, as in a log with a progress bar.
+// onlyCarriageReturns reports whether the lines at the start of a file end with lone carriage
+// returns. If there is any line feed, carriage returns are content, as in a log with a progress
+// bar.
 func onlyCarriageReturns(head []byte) bool {
 	return bytes.IndexByte(head, '\n') < 0 && bytes.IndexByte(head[:min(len(head), headSize-1)], '\r') >= 0
 }
@@ -57,7 +59,7 @@ func (l *Lines) Next() (bool, error) {
 		} else if l.eof {
 			end, next = len(rest), len(rest)
 		}
-		if end > lineMax {
+		if end > maxLine {
 			return false, errTooLong
 		}
 		if next >= 0 {
@@ -81,7 +83,7 @@ func (l *Lines) Read(v any) error {
 	return nil
 }
 
-// Cut divides a file that was opened whole into ranges that know their line numbers.
+// Cut divides a file that was opened whole into ranges, each with its starting line number.
 func (l *Lines) Cut(size int64) ([]Range, error) { return l.cut(size, false, l.Next) }
 
 // JSONLines reads one JSON document from each line that is not blank.

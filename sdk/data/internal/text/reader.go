@@ -8,12 +8,13 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// File is an input.
+// File is an input file.
 type File interface {
 	Name() string
-	// Size is the size that the job has planned with. The file may have grown since.
+	// Size returns the size that the job was planned with. The file may have grown since.
 	Size() int64
-	// Stream reads from an offset to the end of the file. The caller expects to stop near to.
+	// Stream reads from the offset from to the end of the file. to is a hint of where the caller
+	// will stop.
 	Stream(from, to int64) io.ReadCloser
 }
 
@@ -24,7 +25,8 @@ type Range struct {
 }
 
 const (
-	// headSize is how much of a file decides its line breaks and its delimiter.
+	// headSize is how many leading bytes of a file are examined to detect its line ending and
+	// delimiter.
 	headSize = 64 << 10
 	// maxLayers is how many times a file may be compressed.
 	maxLayers = 3
@@ -32,7 +34,8 @@ const (
 	endless = 1 << 62
 )
 
-// Position is the part that all readers share: where they are, and the current record as text.
+// Position is the state that all readers share: their position in the file, and the raw text of the
+// current record.
 type Position struct {
 	buffer
 	Decoder format.Decoder
@@ -47,7 +50,8 @@ type Position struct {
 	lines  int64 // lines between origin and the unread data
 }
 
-// open starts at the text of a file, after any compression and byte order mark.
+// open positions the reader at the start of the file's text. It sets up decompression and decoding,
+// and skips a byte order mark.
 func (p *Position) open(f File, o format.Options, r Range) error {
 	p.source = f
 	p.Decoder.Options = o
@@ -94,7 +98,8 @@ func (p *Position) attach(stream io.ReadCloser) {
 	p.from, p.closers = stream, append(p.closers, stream)
 }
 
-// detach returns the stream from its start and empties the buffer, for a layer to go between them.
+// detach returns the current stream from its start and resets the buffer, so that a decompressor or
+// decoder can be inserted between them.
 func (p *Position) detach() io.Reader {
 	stream := io.MultiReader(bytes.NewReader(p.data), p.from)
 	if p.file != nil {
@@ -104,8 +109,8 @@ func (p *Position) detach() io.Reader {
 	return stream
 }
 
-// head returns the unread text that decides the dialect. It leaves out what was appended to the
-// file, so that all tasks decide alike.
+// head returns the unread text from which the dialect is detected. It excludes data appended after
+// planning, so that all tasks detect the same dialect.
 func (p *Position) head() ([]byte, error) {
 	n := int64(headSize)
 	if p.file != nil {
@@ -114,7 +119,7 @@ func (p *Position) head() ([]byte, error) {
 	return p.peek(int(n))
 }
 
-// skipLines passes the lines that the options exclude.
+// skipLines skips the lines that ReadOptions.SkipLines excludes.
 func (p *Position) skipLines() error {
 	for n := p.Decoder.SkipLines; n > 0 && (!p.eof || p.pos < len(p.data)); n-- {
 		if err := p.skipLine(endless); err != nil {
@@ -126,8 +131,8 @@ func (p *Position) skipLines() error {
 	return nil
 }
 
-// seek moves from the first record of the file to the first of a range. aligned says that a record
-// begins at r.From.
+// seek moves from the first record of the file to the first record of a range. aligned means that a
+// record is known to begin at r.From.
 func (p *Position) seek(r Range, aligned bool) error {
 	if p.file == nil { // it cannot be split, so the first range has all records
 		if r.From > 0 {
@@ -146,7 +151,8 @@ func (p *Position) seek(r Range, aligned bool) error {
 	p.data, p.pos = nil, 0
 	p.eof = false
 	if !aligned {
-		p.base-- // the byte before tells whether a line begins with the range
+		// Start one byte early, to see whether a line begins exactly at r.From.
+		p.base--
 	}
 	p.attach(p.file.Stream(p.base, r.To))
 	var err error
@@ -168,9 +174,8 @@ func (p *Position) Offset() int64 { return p.start }
 // Whole reports whether the file can only be read from its start.
 func (p *Position) Whole() bool { return p.file == nil }
 
-// Line returns the number of the line on which the current record begins. If the range did not say
-// where it starts, Line counts the lines before it, or returns 0 if that would mean reading more
-// than budget bytes.
+// Line returns the number of the line on which the current record begins. If the range has no line
+// number, Line counts the preceding lines, or returns 0 if that would read more than budget bytes.
 func (p *Position) Line(budget int64) (int64, error) {
 	if p.first == 0 {
 		if p.origin > budget {
@@ -211,8 +216,8 @@ func Splittable(f File, o format.Options) (bool, error) {
 	return !p.Whole(), errors.Join(err, p.Close())
 }
 
-// cut divides the rest of the file into ranges of about size bytes that begin at records. Lines
-// without a quote are passed in bulk, and the others go through next, the reader's own parser.
+// cut divides the rest of the file into ranges of about size bytes that begin at records. It skips
+// lines without a quote in bulk, and parses the others with next, the reader's own parser.
 func (p *Position) cut(size int64, quotes bool, next func() (bool, error)) ([]Range, error) {
 	ranges := []Range{{To: p.source.Size(), Line: 1}}
 	for more := !p.Whole(); more; {

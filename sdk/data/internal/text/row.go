@@ -6,8 +6,8 @@ import (
 	"math/bits"
 )
 
-// columnsMax limits the cells of a CSV row.
-const columnsMax = 1_000_000
+// maxColumns limits the cells of a CSV row.
+const maxColumns = 1_000_000
 
 // dialect is how a CSV file separates its cells and rows.
 //
@@ -26,10 +26,12 @@ type row struct {
 	text   []byte
 	bounds []int32 // cell i is text[bounds[i]+1 : bounds[i+1]]
 	quoted []bool  // empty if the row has no quotes
-	stray  int     // 1 + the first cell with an opening quote that does not close, or 0
-	breaks int64   // line breaks inside cells
-	spaced bool    // the file has a space after each delimiter
-	room   []byte  // for a cell without its doubled quotes
+	// stray is the number, from 1, of the first cell with an unclosed quote, or 0.
+	stray  int
+	breaks int64 // line breaks inside cells
+	spaced bool  // the file has a space after each delimiter
+	// room is scratch space for unescaping doubled quotes.
+	room []byte
 }
 
 func (r *row) cells() int { return len(r.bounds) - 1 }
@@ -46,7 +48,7 @@ func (r *row) parse(data []byte, eof bool) int {
 	if end < 0 && !eof {
 		return -1
 	}
-	if end < 0 || end > columnsMax || r.quotes && bytes.IndexByte(data[:end], '"') >= 0 {
+	if end < 0 || end > maxColumns || r.quotes && bytes.IndexByte(data[:end], '"') >= 0 {
 		return r.parseCells(data, eof)
 	}
 	r.text = data[:end]
@@ -57,8 +59,8 @@ func (r *row) parse(data []byte, eof bool) int {
 	return end + 1
 }
 
-// appendIndexes finds all c in a line, eight bytes at a time. Cells are too short for a call of
-// bytes.IndexByte each.
+// appendIndexes appends the index of every c in line, examining eight bytes at a time. Cells are
+// too short to justify a call of bytes.IndexByte for each.
 func appendIndexes(to []int32, line []byte, c byte) []int32 {
 	const lows = 0x7f7f7f7f7f7f7f7f
 	pattern, i := uint64(c)*0x0101010101010101, 0
@@ -76,7 +78,7 @@ func appendIndexes(to []int32, line []byte, c byte) []int32 {
 	return to
 }
 
-// parseCells is parse for any row.
+// parseCells is the general, slower path of parse, which also handles quotes.
 func (r *row) parseCells(data []byte, eof bool) int {
 	for i := 0; ; i++ {
 		quoted := false
@@ -95,7 +97,7 @@ func (r *row) parseCells(data []byte, eof bool) int {
 		for i < len(data) && data[i] != r.delimiter && data[i] != '\n' && (data[i] != '\r' || !r.cr) {
 			i++
 		}
-		if len(r.bounds) <= columnsMax+1 {
+		if len(r.bounds) <= maxColumns+1 {
 			r.bounds, r.quoted = append(r.bounds, int32(i)), append(r.quoted, quoted)
 		}
 		if i == len(data) || data[i] != r.delimiter {
@@ -120,7 +122,8 @@ func (r *row) finish(data []byte, end int, eof bool) int {
 	return next
 }
 
-// skipPadding passes the spaces that may surround a quoted cell. In TSV they are text.
+// skipPadding skips the spaces that may surround a quoted cell. In TSV they are text, and are not
+// skipped.
 func (d dialect) skipPadding(data []byte, i int) int {
 	for i < len(data) && data[i] == ' ' && d.delimiter > ' ' {
 		i++
@@ -151,7 +154,7 @@ func (d dialect) closing(data []byte, i int, eof bool) (end int, known bool) {
 	return 0, true
 }
 
-// cell returns the text of a cell. A short one is valid until the next call.
+// cell returns the text of cell i. A short result is valid only until the next call.
 func (r *row) cell(i int) (text []byte, quoted bool) {
 	text = r.text[r.bounds[i]+1 : r.bounds[i+1]]
 	if i < len(r.quoted) && r.quoted[i] {

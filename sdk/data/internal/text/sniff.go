@@ -8,7 +8,7 @@ import (
 // sniffRows is how many rows vote on the delimiter.
 const sniffRows = 20
 
-// candidate is a delimiter with the shape that it gives to the first rows.
+// candidate is a possible delimiter, with statistics on how it splits the first rows.
 type candidate struct {
 	delimiter byte
 	cells     int // of the first row
@@ -17,11 +17,11 @@ type candidate struct {
 	rows      int
 }
 
-// sniff chooses the delimiter for the text that head begins. If the first row contains several,
-// the one that the following rows agree with wins, and then the most frequent. A vertical bar is
-// common in text, so it counts only if there is no other.
+// sniff detects the delimiter of a file that starts with head. If the first row contains several
+// candidates, it prefers the one that gives most following rows the same number of cells, and then
+// the most frequent. A vertical bar is common in text, so it is chosen only if there is no other.
 //
-// titled reports that the first row has no delimiter but most of the following do.
+// titled reports that the first row has no delimiter but most of the following rows do.
 func sniff(head []byte, quotes, eof bool) (delimiter byte, titled bool) {
 	var all []candidate
 	for _, delimiter := range []byte(",;\t|") {
@@ -55,7 +55,8 @@ func try(head []byte, d dialect, eof bool) candidate {
 		head = head[n:]
 		switch {
 		case len(bytes.Trim(r.text, " ")) == 0:
-		case c.cells == 0 && r.stray > 0 && d.delimiter != '\t': // it is inside another's quotes
+		// An unclosed quote suggests that this delimiter only occurs inside quoted cells.
+		case c.cells == 0 && r.stray > 0 && d.delimiter != '\t':
 			return c
 		case c.cells == 0:
 			c.cells = r.cells()

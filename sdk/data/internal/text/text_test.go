@@ -196,12 +196,12 @@ var letters = bytes.Repeat([]byte{'x'}, blockSize)
 func (l oneLine) Read(to []byte) (int, error) { return copy(to, letters), nil }
 
 func TestLongLine_CostsItsSizeOnce(t *testing.T) {
-	for size, budget := range map[oneLine]uint64{40 << 20: 50 << 20, lineMax + 2: 10 << 20} {
+	for size, budget := range map[oneLine]uint64{40 << 20: 50 << 20, maxLine + 2: 10 << 20} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		all, err := readAll[string](size, format.Options{}, 8<<20)
 		runtime.ReadMemStats(&after)
-		if size > lineMax && err != errTooLong || size < lineMax && (len(all) != 1 || len(all[0]) != int(size)) {
+		if size > maxLine && err != errTooLong || size < maxLine && (len(all) != 1 || len(all[0]) != int(size)) {
 			t.Errorf("%d bytes: %d lines, %v", size, len(all), err)
 		}
 		if used := after.TotalAlloc - before.TotalAlloc; used > budget {

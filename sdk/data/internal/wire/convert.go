@@ -22,7 +22,8 @@ func Parse(schema string) (*Type, error) {
 	return nil, fmt.Errorf("invalid schema %.200q", schema)
 }
 
-// maxArray limits the length of an array in a schema, which a reader allocates for.
+// maxArray limits the length of an array in a schema, because a reader allocates that many
+// elements.
 const maxArray = 1 << 24
 
 type parser struct {
@@ -76,8 +77,8 @@ func (p *parser) parse(outer []*Type) *Type {
 	return n
 }
 
-// AppendJSON converts a stored value to JSON as a format.Decoder with RawStrings reads it: with NaN
-// and with strings that are not UTF-8.
+// AppendJSON converts a stored value to the JSON dialect that a format.Decoder with RawStrings
+// reads, which allows NaN and strings that are not UTF-8.
 func (n *Type) AppendJSON(to, from []byte) ([]byte, error) {
 	s := source{rest: from}
 	to = n.json(to, &s)

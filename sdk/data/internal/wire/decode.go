@@ -15,12 +15,13 @@ import (
 
 var errMalformed = errors.New("the stored value does not fit its type")
 
-// source is the unread part of a value. After an error it yields zeros.
+// source holds the unread bytes of an encoded value. After an error, all reads return zeros.
 type source struct {
 	rest  []byte
 	err   error
 	depth int
-	// For the conversion to JSON: whether rest is a key, and whether a Printer asks.
+	// For the conversion to JSON: key is set if rest has the key encoding, and printing if the
+	// output is for a Printer.
 	key, printing bool
 }
 
@@ -95,12 +96,14 @@ func (n *Type) read(s *source, p unsafe.Pointer) {
 		*(*bool)(p) = s.take(1)[0] != 0
 	case kindInt:
 		i := s.varint()
-		if format.StoreInteger(p, n.size, uint64(i)); Signed(p, n.size) != i {
+		format.StoreInteger(p, n.size, uint64(i))
+		if Signed(p, n.size) != i {
 			s.fail(errMalformed)
 		}
 	case kindUint:
 		u := s.uvarint()
-		if format.StoreInteger(p, n.size, u); Unsigned(p, n.size) != u {
+		format.StoreInteger(p, n.size, u)
+		if Unsigned(p, n.size) != u {
 			s.fail(errMalformed)
 		}
 	case kindFloat32:
@@ -158,7 +161,8 @@ func (n *Type) readList(s *source, p unsafe.Pointer, count int) {
 		return
 	case kindPointer:
 		value := reflect.New(n.elem.typ).UnsafePointer()
-		*(*unsafe.Pointer)(p), p, count = value, value, 1
+		*(*unsafe.Pointer)(p) = value
+		p, count = value, 1
 	case kindSlice:
 		list := reflect.MakeSlice(n.typ, count, count)
 		reflect.NewAt(n.typ, p).Elem().Set(list)

@@ -17,7 +17,7 @@ import (
 // map or pointer begins with 0 for nil, and otherwise with its length plus one. Every value takes
 // at least one byte, so a damaged length cannot cause a large allocation.
 
-// maxDepth ends the encoding of a value that contains itself.
+// maxDepth limits nesting, so that encoding a cyclic value fails instead of recursing forever.
 const maxDepth = 10_000
 
 // Append encodes the value at p.
@@ -126,8 +126,9 @@ func (n *Type) appendMap(to []byte, m reflect.Value, depth int) ([]byte, error) 
 	return to, nil
 }
 
-// dynamic are the types that an interface keeps, by their stored number less two. 0 is nil, and 1
-// is any other type as JSON. The list is append-only.
+// dynamic lists the types that survive a round trip through an interface value. The type at index i
+// is stored with the tag i+2. Tag 0 is nil, and tag 1 is any other type, as JSON. The list is
+// append-only.
 var dynamic []*Type
 
 func init() {
@@ -156,7 +157,8 @@ func (n *Type) appendAny(to []byte, p unsafe.Pointer, depth int) ([]byte, error)
 	}
 	doc, err := json.Marshal(v.Interface())
 	if err == nil && string(doc) == "{}" {
-		_, err = Compile(v.Type()) // it may have lost its fields
+		// An empty object may mean that the type has only unexported fields, which Compile rejects.
+		_, err = Compile(v.Type())
 	}
 	return appendSized(append(to, 1), doc), err
 }

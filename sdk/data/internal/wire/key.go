@@ -14,8 +14,9 @@ import (
 )
 
 // Keys are encoded so that their bytes sort field by field, and so that equal keys have equal
-// bytes. Numbers take eight bytes, the highest first. A string ends with 00 01 and has 00 FF for a
-// zero. Times are compared as instants and read back in UTC, and pointers by their targets.
+// bytes. Numbers take eight big-endian bytes. A string is terminated by 00 01, and a zero byte
+// within it is escaped as 00 FF. Times are compared as instants and read back in UTC. Pointers are
+// compared by their targets.
 
 // CompileKey returns the encoding of a key type, for AppendKey and ReadKey.
 func CompileKey(t reflect.Type) (*Type, error) {
@@ -113,12 +114,14 @@ func (n *Type) readKey(s *source, p unsafe.Pointer) {
 		*(*bool)(p) = s.take(1)[0] != 0
 	case kindInt:
 		u := binary.BigEndian.Uint64(s.take(8)) ^ 1<<63
-		if format.StoreInteger(p, n.size, u); Signed(p, n.size) != int64(u) {
+		format.StoreInteger(p, n.size, u)
+		if Signed(p, n.size) != int64(u) {
 			s.fail(errMalformed)
 		}
 	case kindUint:
 		u := binary.BigEndian.Uint64(s.take(8))
-		if format.StoreInteger(p, n.size, u); Unsigned(p, n.size) != u {
+		format.StoreInteger(p, n.size, u)
+		if Unsigned(p, n.size) != u {
 			s.fail(errMalformed)
 		}
 	case kindFloat32:
@@ -145,7 +148,8 @@ func (n *Type) readKey(s *source, p unsafe.Pointer) {
 	}
 }
 
-// OrderedBits orders as cmp.Compare does: not-a-number is one value, below all others, and the two zeros are one.
+// OrderedBits maps f to an integer that sorts as cmp.Compare sorts floats. All NaNs map to one
+// value, below all others, and -0 equals +0.
 func OrderedBits(f float64) uint64 {
 	switch {
 	case f != f:

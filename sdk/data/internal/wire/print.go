@@ -17,15 +17,15 @@ type Printer struct {
 	Key  bool // they have the encoding of keys
 }
 
-// AppendJSON converts one to JSON. NaN and the infinities become strings. Strings keep their bytes,
-// which may not be UTF-8.
+// AppendJSON converts one key or value to JSON. NaN and the infinities become strings. Strings keep
+// their bytes, which may not be UTF-8.
 func (p Printer) AppendJSON(to, from []byte) ([]byte, error) {
 	s := source{rest: from, key: p.Key, printing: true}
 	to = p.Type.json(to, &s)
 	return to, s.end()
 }
 
-// Columns returns the field names of a struct, and otherwise name.
+// Columns returns the field names if the type is a struct, and otherwise just name.
 func (p Printer) Columns(name string) []string { return p.Type.columns(nil, name, true, 0) }
 
 func (n *Type) columns(to []string, name string, flatten bool, depth int) []string {

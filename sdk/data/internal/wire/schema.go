@@ -47,7 +47,7 @@ const (
 	kindStruct
 )
 
-// leaves are the names of the kinds without parts.
+// leaves holds the schema names of the scalar kinds, indexed by kind.
 var leaves = []string{"bool", "int", "uint", "float32", "float64", "string", "bytes", "time", "any", "json", "binary"}
 
 // Type is a compiled Go type, or a parsed schema. It is safe for concurrent use.
@@ -66,15 +66,16 @@ type field struct {
 	*Type
 }
 
-// Compile returns the encoding of a value type, or an error if values would lose their content.
+// Compile returns the encoding of a value type, or an error if its values cannot be stored without
+// losing their content.
 func Compile(t reflect.Type) (*Type, error) { return compiler{}.of(t) }
 
 type compiler map[reflect.Type]*Type
 
 func has[I any](t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[I]()) }
 
-// marshals reports whether a type converts itself to JSON and back. Methods that a struct inherits
-// from one of several fields would lose the others, so they do not count.
+// marshals reports whether a type has its own JSON or text marshaler and unmarshaler. Methods
+// promoted from one of several fields do not count, because they would drop the other fields.
 func marshals(t reflect.Type) bool {
 	for i := 0; t.Kind() == reflect.Struct && t.NumField() > 1 && i < t.NumField(); i++ {
 		if f := t.Field(i); f.Anonymous && marshals(f.Type) {
@@ -167,7 +168,8 @@ func (c compiler) fieldsOf(t reflect.Type) (fields []field, _ error) {
 	return fields, nil
 }
 
-// plain reports whether an unexported field is data, and not a reference to a cache or a service.
+// plain reports whether an unexported field of type t holds plain data, as opposed to a reference
+// to a cache or a service.
 func plain(t reflect.Type, depth int) bool {
 	switch k := t.Kind(); {
 	case k == reflect.Slice, k == reflect.Array:

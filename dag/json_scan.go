@@ -2,9 +2,9 @@ package dag
 
 import "fmt"
 
-// SyntaxError is a place where a document is not JSON.
+// SyntaxError describes where a document is not valid JSON.
 type SyntaxError struct {
-	// Offset is the byte, from 0, at which the document can no longer be JSON.
+	// Offset is the zero-based position of the first invalid byte.
 	Offset int64
 	// Problem says what is wrong there.
 	Problem string
@@ -17,8 +17,9 @@ func (e *SyntaxError) Error() string {
 // maxNesting is the deepest nesting of arrays and objects; encoding/json has the same limit.
 const maxNesting = 10_000
 
-// Check reads a whole document and reports the first place where it is not JSON as a *SyntaxError.
-// It accepts what encoding/json accepts, in memory that does not depend on the document's size.
+// Check validates a whole document, and returns a *SyntaxError for the first place where it is not
+// JSON. It accepts what encoding/json accepts. Its memory use does not depend on the document's
+// size.
 func Check(doc Document) error {
 	w := newWindow(doc)
 	if _, err := w.token(); err != nil {
@@ -30,7 +31,8 @@ func Check(doc Document) error {
 	return w.end()
 }
 
-// token skips space and returns the next byte without taking it, or 0 at the end of the document.
+// token skips white space and returns the next byte without consuming it, or 0 at the end of the
+// document.
 func (w *window) token() (byte, error) {
 	for {
 		for w.pos < len(w.buf) {
@@ -38,7 +40,7 @@ func (w *window) token() (byte, error) {
 			case ' ', '\t', '\n', '\r':
 				w.pos++
 			case 0:
-				return 0, w.wrong("wants a value, a comma or a bracket", c)
+				return 0, w.syntaxError("wants a value, a comma or a bracket", c)
 			default:
 				return c, nil
 			}
@@ -49,8 +51,8 @@ func (w *window) token() (byte, error) {
 	}
 }
 
-// peek returns the next byte without taking it, or 0 at the end. A zero byte is nowhere valid, so
-// whoever sees 0 reports an error either way.
+// peek returns the next byte without consuming it, or 0 at the end. A zero byte is never valid
+// JSON, so callers need not distinguish the two.
 func (w *window) peek() (byte, error) {
 	if w.pos == len(w.buf) {
 		if more, err := w.fill(); !more {
@@ -60,17 +62,18 @@ func (w *window) peek() (byte, error) {
 	return w.buf[w.pos], nil
 }
 
-// end checks that nothing but space is left.
+// end checks that only white space remains.
 func (w *window) end() error {
 	c, err := w.token()
 	if err == nil && c != 0 {
-		return w.wrong("wants the end of the document", c)
+		return w.syntaxError("wants the end of the document", c)
 	}
 	return err
 }
 
-// wrong is the error of the byte c at the position; 0 is the end of the document.
-func (w *window) wrong(wants string, c byte) error {
+// syntaxError returns the error for an unexpected byte c at the current position. c is 0 at the end
+// of the document.
+func (w *window) syntaxError(wants string, c byte) error {
 	found := fmt.Sprintf("found %q", c)
 	if c == 0 && w.offset() >= w.doc.Size() {
 		found = "the document ends"
@@ -78,11 +81,10 @@ func (w *window) wrong(wants string, c byte) error {
 	return &SyntaxError{Offset: w.offset(), Problem: wants + ", " + found}
 }
 
-// value takes one value, from its first byte to its last, and checks it. outer is the number of
-// brackets that are open around it.
+// value consumes and validates one value. outer is the number of open brackets around it.
 //
-// It keeps the kinds of the open brackets in a stack of its own, so that deep nesting costs a byte a
-// level and cannot overflow the goroutine's.
+// It keeps the open brackets on an explicit stack instead of recursing, so deep nesting costs one
+// byte per level and cannot overflow the goroutine's stack.
 func (w *window) value(outer int) error {
 	open := w.open[:0]
 	defer func() { w.open = open[:0] }()
@@ -94,7 +96,7 @@ func (w *window) value(outer int) error {
 		if opened != 0 {
 			open = append(open, opened)
 			if outer+len(open) > maxNesting {
-				return w.wrong(fmt.Sprintf("nested deeper than %d", maxNesting), opened)
+				return w.syntaxError(fmt.Sprintf("nested deeper than %d", maxNesting), opened)
 			}
 			empty, err := w.first(opened)
 			if err != nil {
@@ -107,7 +109,7 @@ func (w *window) value(outer int) error {
 		}
 		for len(open) > 0 {
 			if open[len(open)-1] == '[' {
-				w.plainItems()
+				w.skipSimpleItems()
 			}
 			more, err := w.separator(open[len(open)-1])
 			if err != nil {
@@ -124,7 +126,8 @@ func (w *window) value(outer int) error {
 	}
 }
 
-// scalarOrOpen takes a string, number or literal, or an opening bracket, which it returns.
+// scalarOrOpen consumes a string, number or literal and returns 0, or consumes an opening bracket
+// and returns it.
 func (w *window) scalarOrOpen() (opened byte, err error) {
 	c, err := w.token()
 	if err != nil {
@@ -145,11 +148,11 @@ func (w *window) scalarOrOpen() (opened byte, err error) {
 	case c == 'n':
 		return 0, w.literal("null")
 	}
-	return 0, w.wrong("wants a value", c)
+	return 0, w.syntaxError("wants a value", c)
 }
 
-// first takes what follows an opening bracket up to the first value; empty means that the bracket
-// was closed instead.
+// first consumes what lies between an opening bracket and the first value. If the container is
+// empty, it consumes the closing bracket instead.
 func (w *window) first(opened byte) (empty bool, err error) {
 	c, err := w.token()
 	if err != nil {
@@ -165,7 +168,8 @@ func (w *window) first(opened byte) (empty bool, err error) {
 	return false, nil
 }
 
-// separator takes a comma and what follows up to the next value, or the closing bracket.
+// separator consumes either a comma and, in an object, the next member's name, or the closing
+// bracket. more reports a comma.
 func (w *window) separator(opened byte) (more bool, err error) {
 	c, err := w.token()
 	switch {
@@ -175,7 +179,7 @@ func (w *window) separator(opened byte) (more bool, err error) {
 		w.pos++
 		return false, nil
 	case c != ',':
-		return false, w.wrong(fmt.Sprintf("wants a comma or %q", closing(opened)), c)
+		return false, w.syntaxError(fmt.Sprintf("wants a comma or %q", closing(opened)), c)
 	}
 	w.pos++
 	if opened == '{' {
@@ -184,14 +188,14 @@ func (w *window) separator(opened byte) (more bool, err error) {
 	return true, nil
 }
 
-// name takes a member's name and the colon.
+// name consumes a member's name and the colon.
 func (w *window) name() error {
 	c, err := w.token()
 	if err != nil {
 		return err
 	}
 	if c != '"' {
-		return w.wrong("wants a member's name", c)
+		return w.syntaxError("wants a member's name", c)
 	}
 	w.member[0] = w.offset() + 1
 	if err := w.text(); err != nil {
@@ -202,7 +206,7 @@ func (w *window) name() error {
 		return err
 	}
 	if c != ':' {
-		return w.wrong("wants a colon", c)
+		return w.syntaxError("wants a colon", c)
 	}
 	w.pos++
 	return nil

@@ -86,7 +86,7 @@ func TestCondition(t *testing.T) {
 		{`"12"`, `12`, false, "false"},
 		{`{"a":1}`, `1`, false, "decide by a string, a number, true or false"},
 		{`{"$encoded":"aes-gcm","data":""}`, `1`, false, "the cluster cannot decide by it"},
-		{`"` + strings.Repeat("x", maxDecider) + `"`, `1`, false, "too long to decide by"},
+		{`"` + strings.Repeat("x", maxConditionValue) + `"`, `1`, false, "too long to decide by"},
 	} {
 		w := Condition{Of: Input(), Not: c.not}
 		for _, is := range strings.Fields(c.is) {

@@ -2,22 +2,29 @@ package dag
 
 import "fmt"
 
-// source is one part of a list expression. Its position moves by next, and by seek.
+// source is an iterator over a list expression or one of its operands.
 type source interface {
-	width() int               // numbers of its position
-	seek(c Cursor) error      // go to a position: width numbers, zeros for the start
-	position(c Cursor) Cursor // append the position to c
-	count() (uint64, error)   // of the whole list; the position is lost
-	size() uint64             // bytes that count has read
+	// width returns the length of the source's cursors.
+	width() int
+	// seek moves to a cursor of that length. All zeros are the start.
+	seek(c Cursor) error
+	// position appends the current position to c.
+	position(c Cursor) Cursor
+	// count returns the length of the whole list. It leaves the position undefined.
+	count() (uint64, error)
+	// size returns the number of bytes that count has read.
+	size() uint64
 
-	// next appends one item to dst; false at the end. An item of more than most bytes is passed over: nil and true.
+	// next appends the next item to dst, or returns false at the end. It skips an item of more than
+	// most bytes, and returns nil and true for it.
 	next(dst []byte, most int) ([]byte, bool, error)
-	taken() uint64 // bytes of the item that next took
+	// taken returns the size in bytes of the item that next last returned or skipped.
+	taken() uint64
 }
 
-// newSource builds the source of an expression.
+// newSource returns the source for a simplified expression.
 func newSource(e *Expr, r Resolver) (source, error) {
-	at, chunk, flattens := cut(e)
+	at, chunk, flattens := decompose(e)
 	if chunk > 0 {
 		of, err := newSource(at, r)
 		return &chunkSource{of: of, n: chunk}, err
@@ -39,10 +46,10 @@ func newSource(e *Expr, r Resolver) (source, error) {
 	return &documentSource{window: newWindow(doc), depth: flattens + 1, name: at.String()}, nil
 }
 
-// cut takes an expression apart: the value at its bottom and the depth at which the items lie in it, or, when it makes chunks, their
-// size and what it makes them of. A flatten directly over a chunk undoes it, so both go; then what is left under the chunks is some
-// flattens over a document or a map.
-func cut(e *Expr) (at *Expr, chunk uint64, flattens int) {
+// decompose removes the outer list operators of an expression. A flatten of a chunk is the
+// identity, so such pairs cancel. If a chunk remains outermost, decompose returns its operand and
+// size. Otherwise it returns the underlying value and the number of flattens applied to it.
+func decompose(e *Expr) (at *Expr, chunk uint64, flattens int) {
 	for at = e; ; at = at.Of {
 		switch {
 		case at.Op == OpFlatten:
@@ -57,12 +64,13 @@ func cut(e *Expr) (at *Expr, chunk uint64, flattens int) {
 	}
 }
 
-// chunkSource makes lists of n items.
+// chunkSource groups the items of another source into lists of n.
 type chunkSource struct {
-	of   source
-	n    uint64
-	most uint64 // bytes of an item; 0 = any
-	took uint64
+	of source
+	n  uint64
+	// maxBytes limits the size of one chunk. 0 means no limit.
+	maxBytes uint64
+	took     uint64
 }
 
 func (s *chunkSource) width() int               { return s.of.width() }
@@ -93,8 +101,9 @@ func (s *chunkSource) next(dst []byte, most int) ([]byte, bool, error) {
 			dst = dst[:min(start, len(dst))]
 			break
 		}
-		if s.took += s.of.taken() + 1; s.most > 0 && s.took > s.most {
-			return nil, false, fmt.Errorf("%w: a list of %d items has more than %d MiB: use smaller chunks", ErrTooLarge, s.n, s.most>>20)
+		s.took += s.of.taken() + 1
+		if s.maxBytes > 0 && s.took > s.maxBytes {
+			return nil, false, fmt.Errorf("%w: a list of %d items has more than %d MiB: use smaller chunks", ErrTooLarge, s.n, s.maxBytes>>20)
 		}
 		if grown == nil {
 			over = true

@@ -82,7 +82,8 @@ func (g *Graph) findGuards(race StepID) []StepID {
 	}
 	guards, cases := make([]StepID, len(roots)), 0
 	for n := range roots {
-		if guards[n] = g.guardOf(roots[n]); guards[n] != NoStep {
+		guards[n] = g.guardOf(roots[n])
+		if guards[n] != NoStep {
 			cases++
 		}
 	}
@@ -101,7 +102,8 @@ func (g *Graph) guardOf(ends []StepID) StepID {
 	for todo := slices.Clone(ends); len(todo) > 0; {
 		d := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		if inside[d]++; !private(d) {
+		inside[d]++
+		if !private(d) {
 			continue
 		}
 		if g.Step(d).Kind == StepSignal {

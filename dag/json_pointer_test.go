@@ -33,7 +33,8 @@ func TestPartitionOf(t *testing.T) {
 func FuzzPartitionOf(f *testing.F) {
 	var seeds [][]byte
 	for _, doc := range []string{
-		`{"a":{"b":"x"},"a":{"c":1}}`, `[1,{"a":[true,null]}]`, ` {"a" : "\u00e9" , "\u0061":2}`, `{"a":1}x`, `{"a":{"a":{"a":[[7]]}}}`, "{\"\xff\":1}", `{"a":tru}`, `[`,
+		`{"a":{"b":"x"},"a":{"c":1}}`, `[1,{"a":[true,null]}]`, ` {"a" : "\u00e9" , "\u0061":2}`, `{"a":1}x`,
+		`{"a":{"a":{"a":[[7]]}}}`, "{\"\xff\":1}", `{"a":tru}`, `[`,
 	} {
 		for _, pointer := range []string{"", "/a", "/a/b", "/1/a/0", "/a/a/a/0/0", "/0", "/00", "/\ufffd"} {
 			seeds = append(seeds, []byte(pointer+"\n"+doc))

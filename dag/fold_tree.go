@@ -2,14 +2,14 @@ package dag
 
 import "math/bits"
 
-// Tree is the shape of a fold: a complete tree in which every node takes FanIn values, except the
-// last of a level, which takes what is left. Level 1 takes leaves, level n+1 takes the values of
-// level n, and the one node of the last level is the root.
+// Tree is the shape of a fold. Every node has FanIn children, except that the last node of a level
+// has the remainder. The children of level 1 are the leaves, those of level n+1 are the nodes of
+// level n, and the single node of the last level is the root.
 //
-// A tree is two numbers; nothing of it is stored. A node may run as soon as its own children are
-// there, whatever else is missing, so a fold starts before its map has ended.
+// The shape is computed from two numbers and is never stored. A node can run as soon as its own
+// children are done, so a fold can start before its map has finished.
 type Tree struct {
-	// Leaves is the number of values to reduce. With none, the tree is one node that takes nothing.
+	// Leaves is the number of values to reduce. If it is 0, the tree is one node without children.
 	Leaves uint64
 	// FanIn is at least 2; 0 means DefaultFanIn, and 1 is taken as 2.
 	FanIn uint32
@@ -23,7 +23,8 @@ type Node struct {
 	Index uint64
 }
 
-// nodeIndexBits is the width of Index in a shard number. Stored: never change it.
+// nodeIndexBits is the width of Index in a shard number. Shard numbers are stored, so it must never
+// change.
 const nodeIndexBits = 48
 
 // Shard is the number under which the node's task is stored: level<<48 | index.
@@ -53,19 +54,21 @@ func (t Tree) Levels() int {
 	return levels
 }
 
-// Width is the number of nodes of a level; of level 0, the leaves; above the root, 1.
+// Width returns the number of nodes on a level. Level 0 is the leaves, and levels above the root
+// have width 1.
 func (t Tree) Width(level int) uint64 {
 	width := t.Leaves
 	for range level {
-		if width = divideUp(width, t.fanIn()); width <= 1 {
+		width = divideUp(width, t.fanIn())
+		if width <= 1 {
 			return 1
 		}
 	}
 	return width
 }
 
-// Children are what the node takes: count leaves from first on level 1, nodes of the level below on
-// others. A node outside the tree has none.
+// Children returns the range of a node's children: leaves for a node on level 1, and otherwise
+// nodes of the level below. A node outside the tree has none.
 func (t Tree) Children(n Node) (first uint64, count uint32) {
 	below := t.Width(n.Level - 1)
 	over, first := bits.Mul64(n.Index, t.fanIn())
@@ -75,7 +78,7 @@ func (t Tree) Children(n Node) (first uint64, count uint32) {
 	return first, uint32(min(below-first, t.fanIn()))
 }
 
-// Parent is the node that takes this one's value; ok is false for the root.
+// Parent returns the node that consumes n's value. ok is false for the root.
 func (t Tree) Parent(n Node) (parent Node, ok bool) {
 	if n.Level >= t.Levels() {
 		return Node{}, false

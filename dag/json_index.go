@@ -36,11 +36,12 @@ type table struct {
 	items   []span
 	members map[string]span // if partial, the results of earlier lookups by token
 	partial bool            // the value has more than tableEntries children
-	opaque  bool            // the value is encoded or malformed: only Part knows what to return
+	// opaque is set if the value is encoded or malformed. Lookups then fall back to Part.
+	opaque bool
 }
 
 const (
-	// tableEntries is more than the steps of a graph, so every step can pick a different child.
+	// tableEntries exceeds MaxSteps, so that every step can pick a different child.
 	tableEntries = 1 << 14
 	// tableBytes, itemBytes and memberBytes estimate memory use.
 	tableBytes, itemBytes, memberBytes = 160, 16, 64
@@ -53,7 +54,7 @@ func (x *Index) Size() int {
 	return x.size
 }
 
-// find returns the part to which the tokens lead. ok is false if the index cannot tell.
+// find returns the part that the pointer tokens refer to. ok is false if the index cannot answer.
 func (x *Index) find(doc Document, tokens []string) (at span, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -115,18 +116,20 @@ func (x *Index) add(at span, value []byte, depth int) *table {
 	return t
 }
 
-// scan fills the table from a value that begins at byte base of its document. It follows
-// window.pick: of members with the same name, the last one counts.
+// scan fills the table from a value that starts at byte base of its document. As in window.pick,
+// the last of several members with the same name wins.
 func (t *table) scan(value []byte, base int64, depth int) (size int, err error) {
 	w := newWindow(Bytes(value))
 	opened, err := w.token()
-	if t.opaque = bytes.HasPrefix(value[w.pos:], encodedMark); t.opaque || opened != '{' && opened != '[' {
+	t.opaque = bytes.HasPrefix(value[w.pos:], encodedMark)
+	if t.opaque || opened != '{' && opened != '[' {
 		return 0, err
 	}
 	w.pos++
 	empty, err := w.first(opened)
 	for more := !empty; more && err == nil; more, err = w.separator(opened) {
-		if t.partial = len(t.items)+len(t.members) == tableEntries; t.partial {
+		t.partial = len(t.items)+len(t.members) == tableEntries
+		if t.partial {
 			return 0, nil
 		}
 		quoted := w.member
@@ -190,7 +193,8 @@ func pickIndexed(e *Expr, r Resolver, skipped func(StepID) bool) (part Expr, ok 
 	}
 	var at span
 	indexer.Indexed(e, doc, func(x *Index) { at, ok = x.find(doc, tokens) })
-	if !ok && pick.Of == e { // opening the document again would cost a second lookup
+	// Use the open document, because opening it again would cost a second lookup.
+	if !ok && pick.Of == e {
 		whole, err := span{0, doc.Size()}.read(doc)
 		return Const(bytes.Clone(Part(whole, pick.At))), err == nil
 	}
@@ -199,7 +203,8 @@ func pickIndexed(e *Expr, r Resolver, skipped func(StepID) bool) (part Expr, ok 
 	}
 	// Error messages quote the start of a constant.
 	head, err := span{at.from, min(at.to, at.from+maxExprText)}.read(doc)
-	if part = Const(head); int64(len(head)) < at.to-at.from {
+	part = Const(head)
+	if int64(len(head)) < at.to-at.from {
 		part.whole = io.NewSectionReader(doc, at.from, at.to-at.from)
 	}
 	return part, err == nil

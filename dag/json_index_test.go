@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 
@@ -81,7 +82,11 @@ func TestIndex_ChangesNoResult(t *testing.T) {
 	tokens := []string{"/a", "/a", "/b", "/0", "/0", "/1", "/01", "/3", "/", "/a~1b", "/\ufffd", "/20000", ""}
 	long := `[[1,2],` + strings.Repeat(`{"a":[3]},`, 20_000)
 	docs := []string{long + `4]`, long + `}`, strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)}
-	for range 1000 {
+	random := 150
+	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+		random = 1000
+	}
+	for range random {
 		doc := []byte(" " + randomValue(r, 3))
 		if r.IntN(10) == 0 {
 			doc[r.IntN(len(doc))] = ','

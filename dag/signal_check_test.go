@@ -8,9 +8,11 @@ import (
 func TestSuits_AValueThatCannotDecideIsNamed(t *testing.T) {
 	g, err := Decode([]byte(`{"v": 1, "name": "w", "output": {"op": "step", "step": "pay"}, "steps": [
 		{"name": "said", "kind": "signal", "task": "said", "input": {"op": "input"}},
-		{"name": "again", "kind": "signal", "task": "said", "input": {"op": "input"}, "when": [{"of": {"op": "pick", "of": {"op": "step", "step": "said"}, "at": "/timed_out"}, "is": [true]}]},
+		{"name": "again", "kind": "signal", "task": "said", "input": {"op": "input"},
+			"when": [{"of": {"op": "pick", "of": {"op": "step", "step": "said"}, "at": "/timed_out"}, "is": [true]}]},
 		{"name": "pay", "kind": "task", "task": "pay", "input": {"op": "input"}, "when": [
-			{"of": {"op": "pick", "of": {"op": "first", "any": [{"op": "step", "step": "again"}, {"op": "step", "step": "said"}]}, "at": "/value/yes"}, "is": [true]}]}]}`))
+			{"of": {"op": "pick", "of": {"op": "first", "any": [{"op": "step", "step": "again"}, {"op": "step", "step": "said"}]},
+				"at": "/value/yes"}, "is": [true]}]}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}

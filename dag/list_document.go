@@ -2,14 +2,16 @@ package dag
 
 import "fmt"
 
-// documentSource goes over the items of one document: of its list when depth is 1, of the lists in
-// that list when depth is 2, and so on. Its position is the offset after the last item, so a new
-// documentSource goes on from there without looking at what lies before.
+// documentSource iterates over the items of one document: the items of its top-level list if depth
+// is 1, the items of the lists in that list if depth is 2, and so on. Its position is the offset
+// after the last item, so a new documentSource can resume there without reading what precedes it.
 type documentSource struct {
 	window *window
 	depth  int
 	name   string // for errors; "" when the caller adds its own
-	offset uint64 // after the last item; 0 = start; the document's size + 1 = end
+	// offset is the end of the last item. It is 0 at the start, and the document's size plus 1 at
+	// the end.
+	offset uint64
 	took   uint64
 }
 
@@ -17,7 +19,7 @@ func (s *documentSource) width() int { return 1 }
 
 func (s *documentSource) seek(c Cursor) error {
 	if size := uint64(s.window.doc.Size()); c[0] > size+1 {
-		return s.fault(fmt.Errorf("a cursor at byte %d of a document of %d bytes: it is of another value", c[0], size))
+		return s.wrapError(fmt.Errorf("a cursor at byte %d of a document of %d bytes: it is of another value", c[0], size))
 	}
 	s.offset, s.took = c[0], 0
 	return nil
@@ -31,13 +33,13 @@ func (s *documentSource) next(dst []byte, most int) ([]byte, bool, error) {
 	if err != nil || !found {
 		return nil, false, err
 	}
-	w.keep, w.most = w.pos, most
+	w.keep, w.maxKeep = w.pos, most
 	begin := w.offset()
 	err = w.value(s.depth)
 	start := w.keep
 	w.keep = -1
 	if err != nil {
-		return nil, false, s.fault(err)
+		return nil, false, s.wrapError(err)
 	}
 	s.offset = uint64(w.offset())
 	s.took = s.offset - uint64(begin)
@@ -57,9 +59,9 @@ func (s *documentSource) count() (n uint64, err error) {
 			return n, nil
 		}
 		if err := s.window.value(s.depth); err != nil {
-			return 0, s.fault(err)
+			return 0, s.wrapError(err)
 		}
-		n += s.window.plainItems()
+		n += s.window.skipSimpleItems()
 		s.offset = uint64(s.window.offset())
 	}
 }
@@ -75,7 +77,7 @@ const (
 	wantAfter        // a comma or the end of the list; outside of all lists, the end of the document
 )
 
-// find goes to the first byte of the next item, or to the end of the document.
+// find advances to the first byte of the next item, or to the end of the document.
 func (s *documentSource) find() (found bool, err error) {
 	w := s.window
 	size := uint64(w.doc.Size())
@@ -83,14 +85,15 @@ func (s *documentSource) find() (found bool, err error) {
 		return false, nil
 	}
 	w.seek(int64(s.offset))
-	want, depth := wantValue, 0 // depth: lists that are open
+	// depth is the number of open lists.
+	want, depth := wantValue, 0
 	if s.offset > 0 {
 		want, depth = wantAfter, s.depth
 	}
 	for {
 		c, err := w.token()
 		if err != nil {
-			return false, s.fault(err)
+			return false, s.wrapError(err)
 		}
 		switch {
 		case want == wantFirst && c != ']':
@@ -103,10 +106,10 @@ func (s *documentSource) find() (found bool, err error) {
 			w.pos++
 			want = wantValue
 		case want == wantAfter && depth > 0:
-			return false, s.fault(w.wrong("wants a comma or ']'", c))
+			return false, s.wrapError(w.syntaxError("wants a comma or ']'", c))
 		case want == wantAfter:
 			s.offset = size + 1
-			return false, s.fault(w.end())
+			return false, s.wrapError(w.end())
 		case depth == s.depth:
 			return true, nil
 		case c == '[':
@@ -115,14 +118,14 @@ func (s *documentSource) find() (found bool, err error) {
 			want = wantFirst
 		default:
 			if err := s.null(); err != nil {
-				return false, s.fault(err)
+				return false, s.wrapError(err)
 			}
 			want = wantAfter
 		}
 	}
 }
 
-// null takes null, the empty list, and refuses any other value that is no list.
+// null consumes null, which counts as an empty list. It returns an error for any other value.
 func (s *documentSource) null() error {
 	w := s.window
 	at := w.offset()
@@ -139,7 +142,7 @@ func (s *documentSource) null() error {
 	return fmt.Errorf("the value at byte %d, which begins with %q, is %w", at, c, ErrNotList)
 }
 
-func (s *documentSource) fault(err error) error {
+func (s *documentSource) wrapError(err error) error {
 	if err == nil || s.name == "" {
 		return err
 	}

@@ -1,6 +1,6 @@
 package dag
 
-// text takes a string, whose opening quote is next.
+// text consumes a string. The next byte must be its opening quote.
 func (w *window) text() error {
 	w.pos++
 	for {
@@ -15,7 +15,7 @@ func (w *window) text() error {
 				return nil
 			}
 			if c < ' ' {
-				return w.wrong("a control character must be escaped in a string", c)
+				return w.syntaxError("a control character must be escaped in a string", c)
 			}
 			w.pos++
 			if c == '\\' {
@@ -29,12 +29,12 @@ func (w *window) text() error {
 			return err
 		}
 		if !more {
-			return w.wrong("wants the end of the string", 0)
+			return w.syntaxError("wants the end of the string", 0)
 		}
 	}
 }
 
-// escape takes what follows a backslash.
+// escape consumes the rest of an escape sequence after the backslash.
 func (w *window) escape() error {
 	c, err := w.peek()
 	if err != nil {
@@ -46,7 +46,7 @@ func (w *window) escape() error {
 		return nil
 	case 'u':
 	default:
-		return w.wrong("wants one of the escapes of JSON", c)
+		return w.syntaxError("wants one of the escapes of JSON", c)
 	}
 	w.pos++
 	for range 4 {
@@ -54,7 +54,7 @@ func (w *window) escape() error {
 			return err
 		}
 		if !('0' <= c && c <= '9' || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F') {
-			return w.wrong("wants four hexadecimal digits", c)
+			return w.syntaxError("wants four hexadecimal digits", c)
 		}
 		w.pos++
 	}
@@ -68,16 +68,16 @@ func (w *window) literal(word string) error {
 			return err
 		}
 		if c != word[i] {
-			return w.wrong("wants "+word, c)
+			return w.syntaxError("wants "+word, c)
 		}
 		w.pos++
 	}
 	return nil
 }
 
-// number takes -?(0|[1-9][0-9]*)(.[0-9]+)?([eE][+-]?[0-9]+)?
+// number consumes -?(0|[1-9][0-9]*)(.[0-9]+)?([eE][+-]?[0-9]+)?
 func (w *window) number() error {
-	if w.wholeNumber() {
+	if w.positiveInteger() {
 		return nil
 	}
 	c, err := w.peek()
@@ -118,8 +118,9 @@ func (w *window) number() error {
 	return w.digits()
 }
 
-// wholeNumber takes a number of digits alone, if it ends within the window: most do, and lists are long.
-func (w *window) wholeNumber() bool {
+// positiveInteger is the fast path of number. It consumes a positive integer that ends within the
+// window, and reports whether there was one.
+func (w *window) positiveInteger() bool {
 	i := w.pos
 	if w.buf[i] < '1' || w.buf[i] > '9' {
 		return false
@@ -134,12 +135,14 @@ func (w *window) wholeNumber() bool {
 	return true
 }
 
-// plainItems takes the items that follow in a list as long as they are whole numbers, or strings without escapes, and lie
-// within the window, and counts them. Long lists are mostly of these, and this takes a third of the time.
-func (w *window) plainItems() (n uint64) {
+// skipSimpleItems consumes list items for as long as they are positive integers or strings without
+// escapes and end within the window, and returns their number. Long lists mostly consist of such
+// items, and this loop is three times as fast as the general one.
+func (w *window) skipSimpleItems() (n uint64) {
 	buf, i := w.buf, w.pos
 	for i+1 < len(buf) && buf[i] == ',' {
-		switch i++; {
+		i++
+		switch {
 		case '1' <= buf[i] && buf[i] <= '9':
 			for i < len(buf) && '0' <= buf[i] && buf[i] <= '9' {
 				i++
@@ -163,7 +166,7 @@ func (w *window) plainItems() (n uint64) {
 	return n
 }
 
-// digits takes one or more digits.
+// digits consumes one or more digits.
 func (w *window) digits() error {
 	for n := 0; ; n++ {
 		c, err := w.peek()
@@ -172,7 +175,7 @@ func (w *window) digits() error {
 		}
 		if c < '0' || c > '9' {
 			if n == 0 {
-				return w.wrong("wants a digit", c)
+				return w.syntaxError("wants a digit", c)
 			}
 			return nil
 		}

@@ -2,17 +2,24 @@ package dag
 
 import "fmt"
 
-// elementSource goes over a map's results, or, when inner.depth is not 0, over the lists in them.
+// elementSource iterates over the results of a map step or, if inner.depth is not 0, over the items
+// of the lists in those results.
 type elementSource struct {
 	elements Elements
 	name     string
-	at       uint64         // element to be read next, or being read
-	inner    documentSource // over the element opened
-	opened   uint64         // element that inner reads, plus one; 0 = none
-	offset   uint64         // position in the element at; 0 = its start
-	read     uint64         // by count: bytes
-	took     uint64
-	looked   uint64 // elements, since seek
+	// at is the index of the current or next element.
+	at uint64
+	// inner reads the open element.
+	inner documentSource
+	// opened is the index of the open element plus 1, or 0 if there is none.
+	opened uint64
+	// offset is the position within the current element.
+	offset uint64
+	// read is the number of bytes that count has read, and took is the size of the last item.
+	read uint64
+	took uint64
+	// looked is the number of elements visited since the last seek.
+	looked uint64
 }
 
 func (s *elementSource) width() int {
@@ -23,7 +30,8 @@ func (s *elementSource) width() int {
 }
 
 func (s *elementSource) seek(c Cursor) error {
-	s.at, s.offset, s.looked, s.took = c[0], 0, 0, 0
+	s.at, s.offset = c[0], 0
+	s.looked, s.took = 0, 0
 	if s.inner.depth > 0 {
 		s.offset = c[1]
 	}
@@ -43,7 +51,7 @@ func (s *elementSource) next(dst []byte, most int) ([]byte, bool, error) {
 			s.looked++
 			doc, present, err := s.elements.At(s.at)
 			if err != nil {
-				return nil, false, s.fault(err)
+				return nil, false, s.wrapError(err)
 			}
 			if present {
 				s.at++
@@ -55,7 +63,9 @@ func (s *elementSource) next(dst []byte, most int) ([]byte, bool, error) {
 			}
 			continue
 		}
-		if s.offset == 0 { // not where it is opened: a List that was kept has it open already
+		// Count the element here and not in open, so that the cost is the same for a cached List,
+		// which may have it open already.
+		if s.offset == 0 {
 			s.looked++
 		}
 		present, err := s.open()
@@ -66,11 +76,11 @@ func (s *elementSource) next(dst []byte, most int) ([]byte, bool, error) {
 			continue
 		}
 		if err := s.inner.seek(Cursor{s.offset}); err != nil {
-			return nil, false, s.fault(err)
+			return nil, false, s.wrapError(err)
 		}
 		grown, ok, err := s.inner.next(dst, most)
 		if err != nil {
-			return nil, false, s.fault(err)
+			return nil, false, s.wrapError(err)
 		}
 		if ok {
 			s.offset, s.took = s.inner.offset, s.inner.took
@@ -80,7 +90,7 @@ func (s *elementSource) next(dst []byte, most int) ([]byte, bool, error) {
 	return nil, false, nil
 }
 
-// open makes inner read the element at, unless it does already.
+// open points inner at the current element, unless that is already open.
 func (s *elementSource) open() (present bool, err error) {
 	if s.opened == s.at+1 {
 		return true, nil
@@ -94,7 +104,7 @@ func (s *elementSource) open() (present bool, err error) {
 		doc = Bytes(small)
 	}
 	if err != nil {
-		return false, s.fault(err)
+		return false, s.wrapError(err)
 	}
 	if present {
 		s.inner.window, s.opened = newWindow(doc), s.at+1
@@ -102,7 +112,7 @@ func (s *elementSource) open() (present bool, err error) {
 	return present, nil
 }
 
-func (s *elementSource) fault(err error) error {
+func (s *elementSource) wrapError(err error) error {
 	return fmt.Errorf("dag: item %d of the map %s: %w", s.at, s.name, err)
 }
 
@@ -114,7 +124,7 @@ func (s *elementSource) count() (n uint64, err error) {
 		if s.inner.depth == 0 {
 			doc, present, err := s.elements.At(s.at)
 			if err != nil {
-				return 0, s.fault(err)
+				return 0, s.wrapError(err)
 			}
 			s.read += uint64(len(doc))
 			if present {
@@ -129,7 +139,7 @@ func (s *elementSource) count() (n uint64, err error) {
 		if present {
 			m, err := s.inner.count()
 			if err != nil {
-				return 0, s.fault(err)
+				return 0, s.wrapError(err)
 			}
 			n += m
 			s.read += s.inner.size()
@@ -142,5 +152,5 @@ func (s *elementSource) taken() uint64 { return s.took }
 
 func (s *elementSource) size() uint64 { return s.read + s.at*elementRead }
 
-// elementRead is what looking for an element costs, in bytes that could be read instead.
+// elementRead is the cost of looking up one element, expressed in bytes read.
 const elementRead = 1 << 10
