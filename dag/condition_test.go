@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// run is a Resolver of a job whose input is a document and whose steps have results; those without were skipped.
+// run is a Resolver of a job whose input is a document and whose steps have results; those without
+// were skipped.
 type run struct {
 	input   string
 	results map[string]string

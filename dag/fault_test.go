@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// failing is a document whose store fails at a byte: with err, which may be io.EOF when there is less
-// than there should be.
+// failing is a document whose reads fail with err at a given offset. io.EOF simulates a document
+// that is shorter than its size.
 type failing struct {
 	doc string
 	at  int64
@@ -26,8 +26,8 @@ func (f failing) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// TestFaultsOfTheStore: wherever a read fails, lists, counts, checks and renderings return the fault,
-// never a wrong answer and never malformed JSON as the reason.
+// TestFaultsOfTheStore checks that List, Count, Check and Render return the error of a failed read
+// at any offset, and never a wrong result or a syntax error.
 func TestFaultsOfTheStore(t *testing.T) {
 	doc := `[[1,{"a":"\u00e9x"}],null,[-2.5e3,true]]`
 	broken := errors.New("the disk is on fire")
@@ -65,7 +65,7 @@ func TestFaultsOfTheStore(t *testing.T) {
 	}
 }
 
-// limited refuses to take more than a number of bytes.
+// limited is a writer that fails after a number of bytes.
 type limited struct{ left int }
 
 func (w *limited) Write(p []byte) (int, error) {

@@ -49,7 +49,8 @@ func TestTree_EveryValueIsTakenOnce(t *testing.T) {
 	})
 }
 
-// TestTree_LargestSizes: nothing overflows at the ends of the ranges, and a node outside takes nothing.
+// TestTree_LargestSizes: nothing overflows at the ends of the ranges, and a node outside takes
+// nothing.
 func TestTree_LargestSizes(t *testing.T) {
 	for _, tree := range []Tree{{1 << 48, 2}, {1<<64 - 1, 2}, {1<<64 - 1, 1<<32 - 1}, {0, 0}} {
 		root := tree.Root()

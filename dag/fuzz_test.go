@@ -10,8 +10,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzDecode: what is accepted encodes to bytes that decode to the same graph, its order respects
-// every edge, and its text form reads back.
+// FuzzDecode checks that every accepted graph survives a round trip, is in topological order, and
+// has a text form that parses.
 func FuzzDecode(f *testing.F) {
 	var seeds [][]byte
 	for _, text := range []string{
@@ -69,8 +69,8 @@ func readBack(t *testing.T, g *Graph) {
 	}
 }
 
-// FuzzScan: Check accepts what encoding/json accepts, whatever the windows; and what it refuses is
-// refused at the byte from which no continuation could be JSON.
+// FuzzScan checks that Check accepts exactly what encoding/json accepts, for any window size, and
+// that it reports the first byte that cannot be part of valid JSON.
 func FuzzScan(f *testing.F) {
 	seeds := fuzz.Texts(`{"a":[1,-2.5e+3,true,null],"\u00e9":"\n"}`, `[[],{},"",0]`, `[1,22,"a","b\\n",0,3.5,"c",4 ,5]`, `[1,2x,3]`,
 		`[1,"a\x01",3]`, `[7,8`, ` 1 `, `[1,]`, `01`, `"\x"`, "\"\x01\"", "[1\x00]", ``, `-`)
@@ -127,7 +127,8 @@ func scanItems(t *testing.T, doc []byte) {
 	}
 }
 
-// countItems: a list has as many items as encoding/json finds, and what is wrong with it does not depend on the windows.
+// countItems checks that a list has as many items as encoding/json finds, and that its error does
+// not depend on the window size.
 func countItems(t *testing.T, doc []byte) {
 	var items []json.RawMessage
 	wantErr := json.Unmarshal(doc, &items)

@@ -78,7 +78,8 @@ type Step struct {
 	Task string `json:"task"`
 	// Types is a fingerprint of the task's input and output types ("" = not checked).
 	Types string `json:"types,omitempty"`
-	// Merge is the task of the inner nodes of a fold ("" = the same as Task), MergeTypes its fingerprint.
+	// Merge is the task of the inner nodes of a fold ("" = the same as Task), MergeTypes its
+	// fingerprint.
 	Merge      string `json:"merge,omitempty"`
 	MergeTypes string `json:"merge_types,omitempty"`
 	// Input is the input of the step's task, or the list that a map or fold iterates over.

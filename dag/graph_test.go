@@ -132,8 +132,8 @@ func TestBuild_GraphSharesNothingWithTheBuilder(t *testing.T) {
 	}
 }
 
-// TestBuild_OrderDependsOnTheGraphOnly: random graphs, their steps added in random order, come out in
-// an order that respects all edges, which decodes, and a second build gives the same bytes.
+// TestBuild_OrderDependsOnTheGraphOnly: random graphs, their steps added in random order, come out
+// in an order that respects all edges, which decodes, and a second build gives the same bytes.
 func TestBuild_OrderDependsOnTheGraphOnly(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 30).Draw(t, "steps")
@@ -176,7 +176,8 @@ func numbersTo(n int) []int {
 	return all
 }
 
-// runAll ends the ready steps in random order: every step becomes ready once, after all that it needs.
+// runAll ends the ready steps in random order: every step becomes ready once, after all that it
+// needs.
 func runAll(t *rapid.T, g *Graph) {
 	left := make([]int, g.Len())
 	done := make([]bool, g.Len())

@@ -29,7 +29,8 @@ func TestPartitionOf(t *testing.T) {
 	}
 }
 
-// FuzzPartitionOf: one pass finds what reading the document level by level with encoding/json finds.
+// FuzzPartitionOf compares the single-pass lookup with decoding the document level by level with
+// encoding/json.
 func FuzzPartitionOf(f *testing.F) {
 	var seeds [][]byte
 	for _, doc := range []string{

@@ -96,7 +96,7 @@ func collect(t *rapid.T, e *Expr, r Resolver, items *[]string) error {
 	}
 }
 
-// passed holds the other ways to take an item against Next.
+// passed checks the other ways to read an item against Next.
 func passed(l *List, at, next Cursor, item []byte) error {
 	for _, most := range []int{0, len(item) - 1, len(item)} {
 		got, then, ok, err := l.Pass(at, most, 0)
@@ -147,8 +147,8 @@ func drawList(t *rapid.T, depth int) string {
 	return space + "[" + strings.Join(items, ",") + space + "]"
 }
 
-// drawListExpr draws a list expression whose items are lists of the returned depth; a flatten of less
-// is not drawn.
+// drawListExpr draws a list expression whose items are lists of the returned depth. It never
+// flattens items that are not lists.
 func drawListExpr(t *rapid.T, depth, size int) (Expr, int) {
 	ops := []string{"input", "map", "task", "chunk", "flatten"}
 	if size == 0 {
@@ -256,8 +256,8 @@ func numbers(n int) string {
 	return b.String()
 }
 
-// TestNext_ReadsOnlyTheItem holds both ways of reading to their price: one List reads the document
-// once, and fresh Lists read one small window for every item, wherever it lies.
+// TestNext_ReadsOnlyTheItem checks the cost of both access patterns: one List reads the document
+// once, and a new List for each item reads one small window.
 func TestNext_ReadsOnlyTheItem(t *testing.T) {
 	const n = 20_000
 	doc := &counted{Reader: strings.NewReader(numbers(n))}
@@ -344,7 +344,7 @@ func TestNewList_ValueThatIsNoListIsErrNotList(t *testing.T) {
 	}
 }
 
-// knowing has the optional methods of Elements, and refuses the one that they replace.
+// knowing implements the optional methods of Elements, and fails in the method that they replace.
 type knowing struct{ docs elements }
 
 func (k knowing) Len() uint64              { return k.docs.Len() }

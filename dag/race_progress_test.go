@@ -7,8 +7,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// progress reads one letter for each step: s succeeded, c succeeded and chosen, k skipped, f skipped
-// after a failure, and a dot for a step that has not ended.
+// progress reads one letter for each step: s succeeded, c succeeded and chosen, k skipped, f
+// skipped after a failure, and a dot for a step that has not ended.
 func progress(letters string) dag.Progress {
 	return func(i dag.StepID) dag.StepProgress {
 		l := letters[i]

@@ -6,8 +6,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestDelayMS_StaysInItsRange: for random policies a delay is within [d*(100-j)/100, d], never above
-// the cap, and grows with failures when there is no jitter.
+// TestDelayMS_StaysInItsRange: for random policies a delay is within [d*(100-j)/100, d], never
+// above the cap, and grows with failures when there is no jitter.
 func TestDelayMS_StaysInItsRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := Retry{
@@ -33,7 +33,7 @@ func TestDelayMS_StaysInItsRange(t *testing.T) {
 	})
 }
 
-// TestDelayMS_JitterSpreads: seeds that follow each other do not end up together.
+// TestDelayMS_JitterSpreads checks that consecutive seeds give well-spread delays.
 func TestDelayMS_JitterSpreads(t *testing.T) {
 	r := Retry{FirstMS: 100_000, JitterPercent: 100}
 	const seeds, buckets = 10_000, 10

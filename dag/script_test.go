@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScripts runs the scripts of testdata: a verb, its input, and what it must print. Run with
-// -rewrite to write anew what they print; read the difference before you commit it.
+// TestScripts runs the scripts in testdata, which consist of commands, inputs and expected outputs.
+// Run it with -rewrite to update the outputs, and review the difference before committing.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -39,7 +39,7 @@ var verbs = map[string]func(*testing.T, *datadriven.TestData) string{
 	"retry":    runRetry,
 }
 
-// describe prints the text form and, per step, what the text has no room for.
+// describe prints the text form and, for each step, the details that the text form omits.
 func describe(g *Graph, err error) string {
 	if err != nil {
 		return err.Error()
@@ -135,8 +135,8 @@ func runTree(t *testing.T, d *datadriven.TestData) string {
 	return b.String()
 }
 
-// runList prints the items of an expression over the values of its input lines, each with the cursor
-// after it. Every item is asked of a fresh List.
+// runList prints the items of an expression over the values of its input lines, each with the
+// cursor after it. Every item is asked of a fresh List.
 func runList(t *testing.T, d *datadriven.TestData) string {
 	e, values := readValues(t, d)
 	var b strings.Builder

@@ -71,7 +71,7 @@ func TestForVersion_RefusesWhatItsProgramsRefused(t *testing.T) {
 	}
 }
 
-// TestValidate_AStepMayWaitForAllOthers: the largest graph that there can be.
+// TestValidate_AStepMayWaitForAllOthers builds the largest possible graph.
 func TestValidate_AStepMayWaitForAllOthers(t *testing.T) {
 	g, err := Decode(Encode(waits(t, MaxSteps-1)))
 	if err != nil || len(g.Dependencies(MaxSteps-1)) != MaxSteps-1 {
@@ -94,7 +94,8 @@ func BenchmarkDecode_AStepThatWaitsFor(b *testing.B) {
 	}
 }
 
-// TestForVersion_KnowsEveryFieldThatCameLater: each of them, at its zero value too.
+// TestForVersion_KnowsEveryFieldThatCameLater tries each field added after version 1, including
+// with its zero value.
 func TestForVersion_KnowsEveryFieldThatCameLater(t *testing.T) {
 	const graph = `{"v":1,"name":"w","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"%s}%s,"options":{"queue":"q"%s}}],` +
 		`"output":{"op":"step","step":"a"}}`

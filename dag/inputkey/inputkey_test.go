@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestCanonical pins the spelling: keys of living jobs are made of it.
+// TestCanonical pins the canonical form, on which the stored keys of existing jobs depend.
 func TestCanonical(t *testing.T) {
 	for want, spelled := range map[string][]string{
 		`{"a":1,"b":"x\u0026y"}`: {`{"a":1,"b":"x&y"}`, `{"b":"x\u0026y","a":1}`, " {\n\"a\" : 1.0,\t\"b\":\"\\u0078&y\"} ", `{"a":2,"a":1,"b":"x&y"}`},
@@ -39,7 +39,8 @@ func TestCanonical(t *testing.T) {
 	}
 }
 
-// TestCanonical_IsWhatEncodingJSONWrites: so jobs of before, whose keys are of their bytes, are found by most inputs.
+// TestCanonical_IsWhatEncodingJSONWrites ensures that most inputs still match older jobs, whose
+// keys were computed from the exact bytes.
 func TestCanonical_IsWhatEncodingJSONWrites(t *testing.T) {
 	check := func(v any) {
 		doc, err := json.Marshal(v)

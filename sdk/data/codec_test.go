@@ -109,7 +109,8 @@ func readsLists[E comparable](t *testing.T, gen *rapid.Generator[E]) {
 	})
 }
 
-// TestSharing_ReadsWhatWasWritten, and leaves it alone when the next is read.
+// TestSharing_ReadsWhatWasWritten checks that strings decoded into the arena are not changed by
+// later reads.
 func TestSharing_ReadsWhatWasWritten(t *testing.T) {
 	c := codec[string]{valueCodec[string]().untyped.withArena()}
 	got := make([]string, 500)
@@ -128,7 +129,8 @@ func TestSharing_ReadsWhatWasWritten(t *testing.T) {
 	}
 }
 
-// FuzzCodecs: a key or a value is called damaged, or comes back.
+// FuzzCodecs checks that any bytes are either reported as damaged or decode to a value that
+// survives a round trip.
 func FuzzCodecs(f *testing.F) {
 	seeds := fuzz.Texts("\x03\x01x\x00\x05hello", "\x03\x0a\x03\xc8\x01", "\xc8\x01", "\x80\x00\x00\x00\x00\x00\x00\x05")
 	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {

@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// run runs a MapReduce on a cluster whose workers are configured.
+// run runs a MapReduce on a cluster whose workers have the given configuration.
 func run[In any, V any](t *testing.T, m *data.Reduction[In, string, V, V], in data.Source[In], cfg sdk.WorkerConfig,
 	meanwhile func(*sdktest.Cluster, []*sdktest.Worker),
 ) (table data.Table[string, V], err error) {

@@ -15,8 +15,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
-// TestFile_BytesOfFormat1 has every later program read what the first one wrote, and write keys and values as it did. How a block is
-// compressed may change.
+// TestFile_BytesOfFormat1 checks that a file of format 1 stays readable, and that keys and values
+// keep their encoding. The compression of blocks may change.
 func TestFile_BytesOfFormat1(t *testing.T) {
 	// The file has two records in its first bucket and five in its second.
 	text, err := os.ReadFile("internal/spill/testdata/format1.hex")

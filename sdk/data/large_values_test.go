@@ -52,7 +52,8 @@ func stored(t *testing.T, dir string) (paths []string) {
 	return paths
 }
 
-// TestLargeValues_DoNotGoThroughTheCluster: what an Each and a Fold hand on is in the store, and what is small is not.
+// TestLargeValues_DoNotGoThroughTheCluster checks that the large values of an Each and a Fold go to
+// the store, and that small ones do not.
 func TestLargeValues_DoNotGoThroughTheCluster(t *testing.T) {
 	dir := store(t)
 	synctest.Test(t, func(t *testing.T) {

@@ -60,7 +60,7 @@ func texts(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-// some is a text of many different words, all of which it counts.
+// some returns a text with many distinct words, and the count of each.
 func some(lines int) (text string, counts map[string]int) {
 	var b strings.Builder
 	counts = map[string]int{}

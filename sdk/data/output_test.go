@@ -27,7 +27,7 @@ var inOrder = data.Sort("in-order", func(_ context.Context, line string, emit fu
 	return nil
 })
 
-// contents are those of all files below a folder, by their names.
+// contents returns the content of all files below a directory, by name.
 func contents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

@@ -39,13 +39,6 @@ type split struct {
 	EmptyFiles int64 `json:"empty_files,omitempty"`
 }
 
-// sourceSpec is a Source without its type parameter.
-type sourceSpec struct {
-	Inputs     []Input
-	SplitBytes int64
-	Bad        BadRecords
-}
-
 // plan is the first task. It lists the input, divides it into splits and prepares the job's
 // directory.
 func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {

@@ -32,7 +32,7 @@ func books(t *testing.T, n, scale int) (dir string, want map[string]int) {
 	return texts(t, files), want
 }
 
-// mapped is a word count that counts what it maps.
+// mapped returns a cached word count that adds the number of lines it maps to lines.
 func mapped(lines *atomic.Int64, reuse data.Reuse) *data.Reduction[string, string, int, int] {
 	return data.MapReduce("words", func(ctx context.Context, line string, emit func(string, int)) error {
 		lines.Add(1)

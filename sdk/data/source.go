@@ -81,10 +81,24 @@ func absolute(path string) string {
 
 // And returns the union of two sources.
 func (s Source[In]) And(more Source[In]) Source[In] {
+	(*sourceSpec)(&s).add((*sourceSpec)(&more))
+	return s
+}
+
+// sourceSpec is a Source without its type parameter.
+type sourceSpec struct {
+	Inputs     []Input
+	SplitBytes int64
+	Bad        BadRecords
+}
+
+// add makes s the union of s and more. It does not modify the array of s.Inputs.
+//
+//go:noinline
+func (s *sourceSpec) add(more *sourceSpec) {
 	s.Inputs = append(s.Inputs[:len(s.Inputs):len(s.Inputs)], more.Inputs...)
 	s.SplitBytes = cmp.Or(s.SplitBytes, more.SplitBytes)
 	s.Bad = cmp.Or(s.Bad, more.Bad)
-	return s
 }
 
 // Either is a record from one of two sources. The other field is nil.
@@ -190,13 +204,21 @@ func (o *ReadOptions) internal() format.Options {
 // With returns a copy of the source whose text files are read with the given options. Invalid
 // options fail the job.
 func (s Source[In]) With(options ReadOptions) Source[In] {
-	s.Inputs = slices.Clone(s.Inputs)
-	for i := range s.Inputs {
-		if in := &s.Inputs[i]; isText(in.Format) {
-			in.Format, in.Options = baseFormat(in.Format)+withOptions, &options
+	s.Inputs = applyOptions(s.Inputs, &options)
+	return s
+}
+
+// applyOptions returns a copy of inputs in which the text inputs have the options.
+//
+//go:noinline
+func applyOptions(inputs []Input, options *ReadOptions) []Input {
+	inputs = slices.Clone(inputs)
+	for i := range inputs {
+		if in := &inputs[i]; isText(in.Format) {
+			in.Format, in.Options = baseFormat(in.Format)+withOptions, options
 		}
 	}
-	return s
+	return inputs
 }
 
 // BadRecords limits how many records that cannot be decoded a job skips before it fails. If both

@@ -22,7 +22,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// seen has all records of a source as they were read, by their JSON.
+// seen returns a MapReduce that counts the records of a source by their JSON.
 func seen[In any]() *data.Reduction[In, string, int, int] {
 	return data.MapReduce("seen", func(_ context.Context, in In, emit func(string, int)) error {
 		doc, err := json.Marshal(in)

@@ -19,7 +19,7 @@ type counts = data.Table[string, int]
 
 const month = 30 * 24 * time.Hour
 
-// site is a cluster with a store, in a bubble.
+// site is a cluster with a store, in a synctest bubble.
 type site struct {
 	*testing.T
 	cluster *sdktest.Cluster
@@ -52,7 +52,7 @@ func finished[In, Out any](s site, w sdk.Submittable[In, Out], in In, opts ...sd
 	return job.ID(), out
 }
 
-// age makes all files so old, by the clock of the bubble.
+// age sets the age of all files, relative to the bubble's clock.
 func (s site) age(d time.Duration) {
 	for _, path := range filesBelow(s.T, s.dir) {
 		s.must(os.Chtimes(path, time.Time{}, time.Now().Add(-d)))
@@ -204,7 +204,8 @@ func TestSweep_FilesWithoutAHoldGetOneOrGoAfterAWeek(t *testing.T) {
 	})
 }
 
-// A restored cluster has the jobs of the old one and another id, and the old one may still run.
+// A restored cluster has the jobs of the original under a new cluster ID, and the original may
+// still be running.
 func TestSweep_ARestoredClusterHoldsBesideTheOldOne(t *testing.T) {
 	onSite(t, func(old site) {
 		job, table := finished(old, words, data.List("a"))

@@ -97,7 +97,9 @@ func (t Table[K, V]) Source() Source[Row[K, V]] {
 
 // Remove deletes the table's files now, even if a job still needs them. Otherwise they are deleted
 // after the last job that holds the table is purged.
-func (t Table[K, V]) Remove(ctx context.Context) error {
+func (t Table[K, V]) Remove(ctx context.Context) error { return t.remove(ctx) }
+
+func (t *Stored) remove(ctx context.Context) error {
 	if t.Dir == "" {
 		return nil
 	}
@@ -112,6 +114,8 @@ func (t Table[K, V]) Remove(ctx context.Context) error {
 }
 
 // records yields the stored records in key order.
+//
+//go:noinline
 func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*spill.Cursor, error] {
 	return func(yield func(*spill.Cursor, error) bool) {
 		if len(t.Parts) == 0 {

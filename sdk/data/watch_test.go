@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// inbox is a watch whose jobs read their file.
+// inbox is a file watcher whose jobs read their file.
 type inbox struct {
 	take *sdk.Task[data.File, string]
 	mu   sync.Mutex
@@ -41,14 +41,14 @@ func newInbox() *inbox {
 	return in
 }
 
-// watch makes one of the processes that look.
+// watch declares the scanning task, as one worker process would.
 func (in *inbox) watch(c *sdk.Client) *sdk.Task[data.Source[data.File], data.Watched] {
 	return data.Watch("inbox", func(ctx context.Context, f data.File, once sdk.SubmitOption) (data.Started, error) {
 		return in.take.Submit(ctx, c, f, once, sdk.Retain(time.Minute))
 	}, data.WatchConfig{})
 }
 
-// taken is what the jobs have read, in order.
+// taken returns what the jobs have read, in order.
 func (in *inbox) taken() (texts []string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// fake is a server with one bucket, as far as this package asks. It is as unkind as real ones can be: short pages, refusals for a
-// while, streams that break off.
+// fake is an S3 server with one bucket and only the operations that this package uses. Like real
+// servers, it can return short pages, fail temporarily and truncate downloads.
 type fake struct {
 	mu      sync.Mutex
 	objects map[string][]byte
@@ -112,7 +112,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// written is when all objects were.
+// written is the modification time of all objects.
 var written = time.Now().UTC()
 
 func tagOf(body []byte) string {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"os"
 	"testing"
 	"time"
 
@@ -13,9 +14,14 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzList: whatever a server answers, a listing invents no file and says nothing after an error, and a refusal stays one.
+// FuzzList checks that, for any response body, a listing invents no files, stops after an error,
+// and fails if the status is an error.
 func FuzzList(f *testing.F) {
-	fuzz.Batch{Mutations: 1000, Seeds: fuzz.Texts(
+	mutations := 250
+	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+		mutations = 1000
+	}
+	fuzz.Batch{Mutations: mutations, Seeds: fuzz.Texts(
 		`<?xml version="1.0" encoding="UTF-8"?><ListBucketResult>`+
 			`<Contents><Key>p/a&amp;b</Key><Size>12</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>`+
 			`<Contents><Key>p/c</Key></Contents><IsTruncated>true</IsTruncated><NextContinuationToken>a/b=</NextContinuationToken></ListBucketResult>`,
@@ -41,7 +47,7 @@ func FuzzList(f *testing.F) {
 	})
 }
 
-// firstPage answers with a page, behind which there is an empty one.
+// firstPage is an HTTP client that returns the given response, and then an empty page.
 type firstPage struct {
 	status int
 	body   []byte

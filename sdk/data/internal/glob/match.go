@@ -1,7 +1,8 @@
 // Package glob finds files by shell patterns, with the same rules on disk and in a bucket.
 //
 // Patterns are those of bash with globstar. Unlike in a shell, a leading element that names an
-// existing file or directory is taken literally, and wildcards skip the markers of Hadoop and Spark.
+// existing file or directory is taken literally, and wildcards skip the markers of Hadoop and
+// Spark.
 package glob
 
 import (

@@ -18,7 +18,8 @@ func appendString(to []byte, v unsafe.Pointer) ([]byte, error) {
 	return append(to, *(*string)(v)...), nil
 }
 
-// TestBuffer_WritesWhatWasAddedInOrder adds records of all sizes, with spills anywhere, and reads the file again.
+// TestBuffer_WritesWhatWasAddedInOrder adds records of all sizes, spills at random points, and
+// reads the file back.
 func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		d := Partitioner{Buckets: rapid.IntRange(1, 9).Draw(r, "buckets")}
@@ -118,7 +119,8 @@ func TestMerger_OfAnyNumberOfFiles(t *testing.T) {
 	})
 }
 
-// TestBuffer_SortsKeysThatBeginAlike has enough of them to be dealt out, and zeros, which a prefix does not tell from the end of a key.
+// TestBuffer_SortsKeysThatBeginAlike uses enough keys to reach the radix sort. They contain zero
+// bytes, which a prefix cannot distinguish from the end of a key.
 func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, buckets := range []int{1, 3} {

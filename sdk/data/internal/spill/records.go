@@ -20,7 +20,7 @@ import (
 //	record: key size uvarint, key, value size uvarint, value
 //
 // The stored bytes are compressed with s2, unless that saves too little. The size and row count of
-// each bucket are kept outside the file, in its Part, so truncation is detected too.
+// each bucket are kept outside the file, in its [Part], so truncation is detected too.
 
 // Part describes a record file. It has the fields of data.Part, so that each converts to the
 // other.

@@ -13,7 +13,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzCursor: a file of the store is called damaged, or has the records that were written. With checks that fit it may have others, but as many.
+// FuzzCursor checks that a mutated file is either reported as damaged or yields the original
+// records. If its checksums are repaired, it may yield other records, but the same number.
 func FuzzCursor(f *testing.F) {
 	text, err := os.ReadFile("testdata/format1.hex")
 	if err != nil {

@@ -170,7 +170,8 @@ func (n *Type) listJSON(to []byte, s *source, count int) []byte {
 	return fmt.Appendf(to, "[%s]", strings.Join(parts, ","))
 }
 
-// structJSON puts the members of embedded structs first, so that an outer one of the same name wins.
+// structJSON puts the members of embedded structs first, so that an outer one of the same name
+// wins.
 func (n *Type) structJSON(to []byte, s *source) []byte {
 	if len(n.fields) == 0 && !s.key {
 		s.take(1)
