@@ -82,9 +82,10 @@ func TestIndex_ChangesNoResult(t *testing.T) {
 	tokens := []string{"/a", "/a", "/b", "/0", "/0", "/1", "/01", "/3", "/", "/a~1b", "/\ufffd", "/20000", ""}
 	long := `[[1,2],` + strings.Repeat(`{"a":[3]},`, 20_000)
 	docs := []string{long + `4]`, long + `}`, strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)}
-	random := 150
+	large := len(docs)
+	random, picksOfLarge := 300, 2
 	if os.Getenv("FANFOLD_TEST_FULL") != "" {
-		random = 1000
+		random, picksOfLarge = 1000, 20
 	}
 	for range random {
 		doc := []byte(" " + randomValue(r, 3))
@@ -93,14 +94,25 @@ func TestIndex_ChangesNoResult(t *testing.T) {
 		}
 		docs = append(docs, string(doc))
 	}
-	for _, doc := range docs {
+	for i, doc := range docs {
 		declining, indexed := metered{dag.Bytes(doc), new(int), nil}, metered{dag.Bytes(doc), new(int), new(dag.Index)}
 		plain := struct{ dag.Resolver }{declining} // no Indexer
-		for range 20 {
+		var exprs []dag.Expr
+		picks := 20
+		if i < large { // these are slow, so choose pointers that reach the index's limits
+			picks = picksOfLarge
+			for _, pointer := range []string{"/20000", "/20000/a", "/0/1", "/a"} {
+				exprs = append(exprs, dag.Pick(dag.Input(), pointer))
+			}
+		}
+		for range picks {
 			e := dag.Input()
 			for range 1 + r.IntN(2) {
 				e = dag.Pick(e, tokens[r.IntN(len(tokens))]+strings.Repeat(tokens[r.IntN(len(tokens))], r.IntN(2)))
 			}
+			exprs = append(exprs, e)
+		}
+		for _, e := range exprs {
 			want := evaluate(e, plain)
 			for _, r := range []dag.Resolver{indexed, declining} {
 				if got := evaluate(e, r); got != want {

@@ -13,13 +13,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
-// codec encodes keys or values of type T for record files. It is a typed view of an untypedCodec,
-// so that almost no code is compiled again for each T.
+// codec is a typed view of the untypedCodec for keys or values of type T. It holds no logic, so
+// that almost no code is compiled again for each T.
 type codec[T any] struct{ untyped *untypedCodec }
-
-func (c codec[T]) append(to []byte, v *T) ([]byte, error) {
-	return c.untyped.append(to, unsafe.Pointer(v))
-}
 
 func (c codec[T]) read(from []byte, v *T) error { return c.untyped.read(from, unsafe.Pointer(v)) }
 

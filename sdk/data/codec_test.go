@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
 
 	"pgregory.net/rapid"
 
@@ -152,4 +153,8 @@ func damagedOrStable[T any](t *testing.T, c codec[T], b []byte) {
 	if err = errors.Join(err, writeErr, c.read(written, &again)); err != nil || !reflect.DeepEqual(got, again) {
 		t.Fatalf("%#v came back as %#v, %v", got, again, err)
 	}
+}
+
+func (c codec[T]) append(to []byte, v *T) ([]byte, error) {
+	return c.untyped.append(to, unsafe.Pointer(v))
 }
