@@ -109,7 +109,7 @@ func (b *Buffer) AddToBucket(bucket int, record []byte, key, keySize int) {
 	b.addEntry(at, b.at(at, uint32(keySize)), bucket)
 }
 
-// store commits a record that was appended to tail, and returns its offset in the buffer. If the
+// store commits a record that was appended to Tail, and returns its offset in the buffer. If the
 // record outgrew the tail, append has reallocated it, and it goes into a new chunk.
 func (b *Buffer) store(record []byte) uint32 {
 	last := len(b.chunks) - 1
@@ -255,7 +255,7 @@ func (b *Buffer) Spill() error {
 	return err
 }
 
-// Finish writes all added records in sorted order. If the buffer has spilled, finish merges the
+// Finish writes all added records in sorted order. If the buffer has spilled, Finish merges the
 // spill files and calls join to write each merged bucket.
 func (b *Buffer) Finish(w *Writer, join func(*Merger, *Writer) error) error {
 	if len(b.spills) == 0 {

@@ -14,18 +14,18 @@ type File struct {
 
 // NewFile creates a spill file and calls write to fill it.
 func NewFile(write func(*Writer) error) (*File, error) {
-	on, err := os.CreateTemp("", "fanfold-spill-")
+	temp, err := os.CreateTemp("", "fanfold-spill-")
 	if err != nil {
 		return nil, err
 	}
 	// Unlink the open file, so that it disappears even if the process is killed. On systems that do
-	// not allow this, remove deletes it.
-	_ = os.Remove(on.Name())
-	w := NewWriter(on, "spill")
+	// not allow this, Remove deletes it.
+	_ = os.Remove(temp.Name())
+	w := NewWriter(temp, "spill")
 	if err := write(w); err != nil {
-		return nil, errors.Join(fmt.Errorf("write to the folder for temporary files: %w", err), on.Close())
+		return nil, errors.Join(fmt.Errorf("write to the folder for temporary files: %w", err), temp.Close())
 	}
-	return &File{on, w.Part}, nil
+	return &File{temp, w.Part}, nil
 }
 
 // Remove closes and deletes the file.
@@ -34,7 +34,7 @@ func (s *File) Remove() {
 	_ = os.Remove(s.temp.Name())
 }
 
-// Close does nothing, so that closing a cursor leaves the file open until remove.
+// Close does nothing, so that closing a cursor leaves the file open until Remove.
 func (s *File) Close() error { return nil }
 
 func (s *File) Read(p []byte) (int, error) { return s.temp.Read(p) }

@@ -81,7 +81,7 @@ func (w *Writer) Add(key, value []byte) error {
 	return w.added()
 }
 
-// addRecord is like add for a record that is already encoded.
+// addRecord is like Add for a record that is already encoded.
 func (w *Writer) addRecord(record []byte) error {
 	w.raw = append(w.raw, record...)
 	return w.added()
@@ -133,7 +133,7 @@ func (w *Writer) EndBucket() error {
 	return err
 }
 
-// Cursor reads the records of one file. NextBucket advances to the first record of the next bucket,
+// Cursor reads the records of one file. nextBucket advances to the first record of the next bucket,
 // and next to the following record within it.
 type Cursor struct {
 	from io.ReadCloser
@@ -152,16 +152,16 @@ type Cursor struct {
 	// left is the unread part of raw.
 	left []byte
 
-	// The reader may set Invalid to make NextBucket fail, and Convert to re-encode every value.
+	// The reader may set Invalid to make the next bucket fail, and Convert to re-encode every value.
 	Invalid              error
 	Convert              func(to, value []byte) ([]byte, error)
 	converted, rewritten []byte
 
-	// The current record.
-	// prefix holds the first eight bytes of key, which decide most comparisons.
+	// Key and Value are those of the current record, and are valid until the cursor advances.
+	// Prefix holds the first eight bytes of Key, which decide most comparisons.
 	Prefix     uint64
 	Key, Value []byte
-	// Record is the encoded form of key and value.
+	// Record is the encoded form of Key and Value.
 	Record []byte
 	// done is set at the end of the bucket.
 	done bool
@@ -231,7 +231,7 @@ func (c *Cursor) next() error {
 	return nil
 }
 
-// ConvertRecord re-encodes the current record with Convert. Next calls it for every record.
+// ConvertRecord re-encodes the current record with Convert. next calls it for every record.
 func (c *Cursor) ConvertRecord() (err error) {
 	if c.converted, err = c.Convert(c.converted[:0], c.Value); err != nil {
 		return err
@@ -303,7 +303,7 @@ func (c *Cursor) close() error { return c.from.Close() }
 // ErrDamaged marks a file whose content differs from what was written.
 var ErrDamaged = errors.New("damaged file")
 
-// FileError is an error in one of several merged files. number identifies the file.
+// FileError is an error in one of several merged files. Number identifies the file.
 type FileError struct {
 	Number int
 	Err    error

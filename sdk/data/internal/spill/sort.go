@@ -113,7 +113,7 @@ func sortByPrefix(places, room []sortEntry) {
 // Partitioner assigns keys to buckets, either by hash or by range.
 type Partitioner struct {
 	Buckets int
-	// Bounds holds the buckets-1 range boundaries in ascending order. It is nil for hash
+	// Bounds holds the Buckets-1 range boundaries in ascending order. It is nil for hash
 	// partitioning.
 	Bounds [][]byte
 }
