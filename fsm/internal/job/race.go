@@ -45,7 +45,7 @@ func (j *Job) FailureTolerated(i uint32) bool {
 	return s.State == record.TaskSkipped && (s.Attempts+s.Crashes > 0 || s.Marked(MarkPassedOver))
 }
 
-// A select (dag/select.go) commits to a case when the case's guard succeeds. The other guards are
+// A select (dag/race_select.go) commits to a case when the case's guard succeeds. The other guards are
 // then closed: they stay WAITING until the race ends, but receive no signal and do not time out.
 // Skipping them instead would start those handlers that depend on them only through After.
 
