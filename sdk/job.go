@@ -3,8 +3,6 @@ package sdk
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -185,59 +183,34 @@ func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) erro
 	return stream.Err()
 }
 
-const (
-	maxInline = 256 << 10 // largest value sent within a message; also the chunk size
-	maxValue  = 64 << 20
-)
-
 // value returns a document in its API form: inline, or uploaded as a blob if it is large. result
 // marks it as a task's result.
 func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Value, error) {
 	switch {
-	case len(doc) <= maxInline:
+	case len(doc) <= wire.MaxInline:
 		return &apiv1.Value{Inline: doc}, nil
-	case len(doc) > maxValue:
-		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it", ErrTooLarge, len(doc), maxValue)
+	case len(doc) > wire.MaxValue:
+		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it", ErrTooLarge, len(doc), wire.MaxValue)
 	}
-	blob, err := c.upload(ctx, doc, result)
-	if err != nil {
-		return nil, err
-	}
-	return &apiv1.Value{Blob: blob}, nil
-}
-
-// upload sends a document in chunks, in order. Nodes accept a duplicate chunk, so each call can be
-// retried.
-func (c *Client) upload(ctx context.Context, doc []byte, result bool) (*apiv1.Blob, error) {
-	id := make([]byte, 16)
-	rand.Read(id)
-	blob := &apiv1.Blob{Id: id, Size: uint64(len(doc))}
-	sums := sha256.New()
-	for i := 0; len(doc) > 0; i++ {
-		n := min(len(doc), maxInline)
-		chunk := doc[:n]
-		doc = doc[n:]
-		err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk, Result: result})
+	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
+		return c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result})
 			req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
 			_, err := api.PutChunk(ctx, req)
 			return err
 		})
-		if err != nil {
-			return nil, fmt.Errorf("upload: %w", err)
-		}
-		sum := sha256.Sum256(chunk)
-		sums.Write(sum[:])
+	})
+	if err != nil {
+		return nil, fmt.Errorf("upload: %w", err)
 	}
-	blob.Sha256 = sums.Sum(nil)
-	return blob, nil
+	return &apiv1.Value{Blob: &apiv1.Blob{Id: id, Size: uint64(len(doc)), Sha256: sum}}, nil
 }
 
 // read streams a stored value into w. Values are immutable, so a broken stream is restarted and the
 // bytes already written are skipped.
 func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
 	what.Namespace = c.cfg.Namespace
-	written := 0
+	download := wire.Download{To: w}
 	var failed error // ends the call without a retry
 	err := c.retry(ctx, callOptions{}, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		ctx, cancel := context.WithCancel(ctx)
@@ -247,20 +220,14 @@ func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Wr
 			return err
 		}
 		defer stream.Close()
-		skip := written
+		download.Restart()
 		for stream.Receive() {
-			data := stream.Msg().Data
-			n := min(skip, len(data))
-			skip -= n
-			if len(data) == n {
-				continue
-			}
-			if _, failed = w.Write(data[n:]); failed != nil {
+			if _, err := download.Write(stream.Msg().Data); err != nil {
+				failed = err
 				return nil
 			}
-			written += len(data) - n
 		}
-		if what.Partial && written > 0 { // cannot resume: results may have been inserted since
+		if what.Partial && download.Written > 0 { // cannot resume: results may have been inserted since
 			failed = stream.Err()
 			return nil
 		}

@@ -10,6 +10,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
@@ -146,8 +147,8 @@ func (c *Client) setScheduledJob(ctx context.Context, m *apiv1.Schedule, job Raw
 		return fmt.Errorf("%w: JobID, JobKey, StartAt, RunIn, StartBy and WithSignal apply only to a single job", ErrInvalid)
 	}
 	large := fmt.Errorf("%w: a schedule's input is limited to %d bytes, because every run copies it: load larger data in a step of the job",
-		ErrTooLarge, maxInline)
-	if len(job.Input) > maxInline {
+		ErrTooLarge, wire.MaxInline)
+	if len(job.Input) > wire.MaxInline {
 		return large
 	}
 	p, err := c.prepare(ctx, job, opts)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // fence identifies the lease of one attempt. It is apiv1.Fence in a comparable form.
@@ -133,7 +134,7 @@ func (e *transferError) Unwrap() error { return e.err }
 // outcome builds the attempt's report, or returns nil if none is needed.
 func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 	r := &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task}
-	if err == nil && a.leaseLost.Load() && len(result) > maxInline {
+	if err == nil && a.leaseLost.Load() && len(result) > wire.MaxInline {
 		return nil // the result would be rejected, so skip its upload
 	}
 	if err == nil && !a.msg.Open {

@@ -1,6 +1,7 @@
 // Package wire contains the transport code that nodes and clients share: the protobuf [Codec],
 // address parsing ([BaseURL]), HTTP headers, bearer tokens ([Bearer]), Retry-After handling
-// ([Heeding]), and streams over HTTP/1.1 ([Duplex]) and through proxies ([KeepAlive]).
+// ([Heeding]), streams over HTTP/1.1 ([Duplex]) and through proxies ([KeepAlive]), and the transfer
+// of large values ([Upload], [Download]).
 package wire
 
 import (

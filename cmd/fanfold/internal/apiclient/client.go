@@ -4,7 +4,8 @@
 //
 // It does not build on sdk.Client, whose policy suits a long-running process. A command fails at
 // once if no node is running, retries for 5 s instead of 30, allows minutes for one try of an
-// administrative call, needs only HTTP/1.1, and can address a member through another node.
+// administrative call, needs only HTTP/1.1, and can address a member through another node. What
+// does not depend on that policy, such as the transfer of large values, is in package wire.
 package apiclient
 
 import (

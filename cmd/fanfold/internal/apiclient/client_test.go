@@ -17,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // node is a fake server whose responses are set by its fields.
@@ -35,7 +36,7 @@ type node struct {
 func (n *node) ClusterStatus(
 	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
 ) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{ClusterId: n.cluster}), nil
+	return connect.NewResponse(&apiv1.ClusterStatusResponse{ClusterId: n.cluster, NewestVersion: 3}), nil
 }
 
 func (n *node) next() error {
@@ -227,6 +228,18 @@ func TestReadValue_GoesOnWhereAStreamBroke(t *testing.T) {
 	}
 }
 
+func TestReadValue_PartialResultsAreNotResumed(t *testing.T) {
+	one := serve(t, &node{
+		chunks: [][]byte{[]byte(`[1,2`), []byte(`,3]`)},
+		answer: func(int) error { return answered("NO_LEADER", "") },
+	})
+	var document bytes.Buffer
+	err := New([]string{one.address}).ReadValue(context.Background(), &document, &apiv1.ReadValueRequest{Partial: true})
+	if err == nil || !strings.Contains(err.Error(), "the partial results may have changed") || document.String() != "[1,2" {
+		t.Errorf("read %s, %v", &document, err)
+	}
+}
+
 func TestUpload_CutsAndSums(t *testing.T) {
 	one := serve(t, &node{})
 	document := bytes.Repeat([]byte("0123456789"), 60_000)
@@ -248,7 +261,7 @@ func TestUpload_CutsAndSums(t *testing.T) {
 	if err != nil || string(small.GetInline()) != "1" {
 		t.Errorf("a small value became %v, %v", small, err)
 	}
-	_, err = New([]string{one.address}).Upload(context.Background(), "", make([]byte, valueLimit+1), func(int) {})
+	_, err = New([]string{one.address}).Upload(context.Background(), "", make([]byte, wire.MaxValue+1), func(int) {})
 	if err == nil {
 		t.Error("a value over the limit was taken")
 	}
