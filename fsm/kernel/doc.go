@@ -4,7 +4,7 @@
 //
 // # Packages
 //
-// The kernel consists of fifteen packages, all but this one in fsm/internal. Each may import only
+// The kernel consists of sixteen packages, all but this one in fsm/internal. Each may import only
 // those listed before it, and job does not import dispatch.
 //
 //	refusal     the codes with which commands are refused, and the validation of names

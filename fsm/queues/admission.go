@@ -90,8 +90,8 @@ func (t Tx) Closed(j *kernel.Job) bool {
 	return q.Control != nil && (q.Control.Draining || q.Control.Budget.Jobs > 0 && q.Live.Jobs >= q.Control.Budget.Jobs)
 }
 
-// checkQuota rejects a submission if usage n has reached quota b. For the message, who names the
-// owner of the quota, and how the command that raises it.
+// checkQuota rejects a submission if usage n has reached quota b. The error message names who as
+// the owner of the quota, and suggests the command in the argument how for raising it.
 func (t Tx) checkQuota(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {
 	var r *kernel.Refusal
 	switch {

@@ -6,8 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// checkUsage checks a job's size, adds the job to the expected usage of its queue home, and
-// collects its key in the retention index.
+// checkUsage checks a job's size, adds the job to the expected usage of its first step's queue,
+// whose ID is home, and collects its key in the retention index.
 func (c *Checker) checkUsage(j *job.Job, home uint32) {
 	n := j.InputOf(c.M.Disk, j.ID).Size()
 	prefix := record.KeyData(j.ID, record.PartResult)

@@ -17,7 +17,8 @@ func (w *world) compensable(g *dag.Graph) bool {
 	})
 }
 
-// owed lists the tasks of a step that may have had an effect, or the child jobs in which some may.
+// owed lists the tasks of a step that need compensation: those that may have had an effect, and
+// those whose child job may contain such a task.
 func (s *step) owed() (tasks []*task) {
 	if s.compensated || s.undoes != nil || s.Options.Detached {
 		return nil

@@ -1,10 +1,11 @@
 // Package reclaim returns the disk space of deleted and overwritten keys in a Pebble store.
 //
 // Pebble schedules compactions by the size of its levels. A tombstone is tiny, so it can stay above
-// the value that it deletes indefinitely, and an idle store never compacts. Sized deletions would
-// cost a read per purged key, and tombstone-triggered compactions slow down a drain. Instead, a
-// background pass samples the key space, and compacts only the ranges that are mostly garbage. The
-// write path does nothing for it, and the contents of the store do not change.
+// the value that it deletes indefinitely, and an idle store never compacts. Pebble's DeleteSized
+// would cost a read per purged key, and tombstone-triggered compactions slow down the processing of
+// a backlog. Instead, a background pass samples the key space, and compacts only the ranges that
+// are mostly garbage. The write path does nothing for it, and the contents of the store do not
+// change.
 package reclaim
 
 import (

@@ -9,8 +9,8 @@ import (
 
 // markerLast syncs the directory before Pebble creates a marker file. Pebble creates a manifest,
 // then a marker that names it, and syncs the directory once for both (v2.1.7,
-// versionSet.createManifest). On a file system that does not order the two, as ext4 does, a power
-// failure could leave only the marker, and the store could not be opened.
+// versionSet.createManifest). Ext4 persists the two in order. On a file system that does not, a
+// power failure could leave only the marker, and the store could not be opened.
 type markerLast struct{ vfs.FS }
 
 func (fs markerLast) Unwrap() vfs.FS { return fs.FS }

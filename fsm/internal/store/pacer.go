@@ -23,8 +23,9 @@ const (
 // pacer is a file system that slows down flushes and compactions in favor of client requests.
 //
 // All replicas fill a memtable at the same moment. Flushing it at full speed occupies their CPUs
-// for some tenths of a second, and delays every task at each of its hops. With pauses the same work
-// takes three times as long. A store that falls behind, or is closing, does not pause.
+// for some tenths of a second, and delays every submission, grant and report in that time. With
+// pauses the same work takes three times as long. A store that falls behind, or is closing, does
+// not pause.
 type pacer struct {
 	vfs.FS
 	sleep     func(time.Duration)  // nil: no pauses
