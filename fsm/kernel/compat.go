@@ -682,8 +682,8 @@ func SetMap(t *Tx, c *fsmpb.SetMap) Answer { return manage.SetMap(&t.Tx, c) }
 // Deprecated: This is internal to the state machine, and has no replacement.
 func StartJob(t *Tx, c *fsmpb.StartJob) Answer { return manage.StartJob(&t.Tx, c) }
 
-// JobResultBytes returns the result of a job from the last committed state, or large when it has
-// more than max bytes.
+// JobResultBytes returns the result of a job from the last committed state. If the result exceeds
+// max bytes, it sets large instead.
 //
 // Deprecated: Use Render, which streams the result.
 func (m *Machine) JobResultBytes(id record.JobID, max int) (doc []byte, large bool, err error) {

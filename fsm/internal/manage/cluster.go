@@ -13,7 +13,7 @@ import (
 )
 
 // InitCluster sets the cluster's ID. The first leader proposes it before any other work, so that a
-// node can never join another cluster or replay its log.
+// node can never join another cluster or replay another cluster's log.
 //
 // Refusals: INVALID, CONFLICT (the cluster has another ID).
 func InitCluster(t *txn.Tx, c *fsmpb.InitCluster) txn.Answer {

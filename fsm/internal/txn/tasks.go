@@ -141,8 +141,8 @@ type dirtyLease struct {
 	fence   record.Fence
 }
 
-// SaveLease has a new or changed lease written at the next commit. Most leases end before that, and
-// are never written.
+// SaveLease marks a new or changed lease as dirty, so that the next commit writes it. Most leases
+// end before that, and are never written.
 func (t *Tx) SaveLease(session uint64, f record.Fence, l *dispatch.Lease) {
 	t.M.Did.KeysWritten++
 	if l.MarkDirty() {
