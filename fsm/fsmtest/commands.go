@@ -78,8 +78,8 @@ func CloseWorker(session uint64, lost bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: session, Lost: lost}}}
 }
 
-// Prefetch returns the command that lets a session lease that many tasks of a queue beyond its
-// slots.
+// Prefetch returns the command that lets a session lease the given number of tasks from a queue in
+// addition to its slots.
 func Prefetch(session uint64, queue string, tasks int) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetPrefetch{
 		SetPrefetch: &fsmpb.SetPrefetch{Session: session, Queue: queue, Tasks: uint32(tasks)},
@@ -166,8 +166,8 @@ func Cancel(job record.JobID) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: &fsmpb.CancelJob{Job: job[:], Reason: "test"}}}
 }
 
-// Start returns the command that moves a job's start to the wall time at, or to in milliseconds
-// from now. If both are 0, the job starts at once.
+// Start returns the command that reschedules a job's start. The argument at is a wall time, and the
+// argument in is a delay in milliseconds. If both are 0, the job starts at once.
 func Start(job record.JobID, at, in int64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: job[:], NotBeforeMs: at, StartInMs: in}}}
 }

@@ -44,7 +44,7 @@ const (
 	DutyDeed       Duty = 33 // expires an audit event; ref.Job starts with its position
 	DutyNamespace  Duty = 34 // continues the deletion of a namespace; ref.Shard is its ID
 	DutyCopies     Duty = 56 // starts speculative attempts for the slow items of map step ref
-	DutyZones      Duty = 31 // updates zone rules in the schedules after ID ref.Job; if ref.Step is 1, in that one
+	DutyZones      Duty = 31 // updates the zone rules of schedules after ID ref.Job, or only of ref.Job if ref.Step is 1
 )
 
 // OfNoRecord reports whether key is a timer that no stored record refers to. The consistency check

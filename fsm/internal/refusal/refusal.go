@@ -68,7 +68,8 @@ const (
 )
 
 // Refusal is the rejection of a command. It is deterministic, so every replica returns the same
-// one. A rejected command has had no effect.
+// one. A rejected command has had no effect, except that a rejected report may be counted as stale,
+// or free the slot of its revoked lease.
 type Refusal struct {
 	Code    Code
 	Message string // what is wrong and what to do next
