@@ -47,7 +47,7 @@ s/0 #2 SUCCESS by "b" of 2, 5 ms
 	}
 }
 
-// Of a hundred attempts, the first and the last 31 are kept. A purge deletes all of them.
+// Of a hundred attempts, the first one and the latest 31 are kept. A purge deletes all of them.
 func TestAttempts_AreBounded(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")

@@ -55,7 +55,7 @@ type AttemptFilter struct {
 }
 
 // Attempts returns up to limit attempts of a job's tasks, ordered by step, shard and time. For each
-// task these are the unsuccessful attempts that are kept (the first and the last 31), the
+// task these are the unsuccessful attempts that are kept (the first one and the latest 31), the
 // successful one, and the running one. The page starts after the given token, and next is zero on
 // the last page.
 func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, limit int) (all []AttemptView, next AttemptToken, err error) {

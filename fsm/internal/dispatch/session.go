@@ -234,7 +234,8 @@ func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
 	return s
 }
 
-// attach adds a new or loaded session to the in-memory indexes, and marks its queues.
+// attach adds a new or loaded session to the in-memory indexes, and marks its queues for the next
+// dispatch.
 func (d *Dispatcher) attach(s *Session) {
 	s.kindIDs = make(map[uint32]bool, len(s.Kinds))
 	s.leases = make(map[record.Fence]*Lease)

@@ -15,7 +15,7 @@ const (
 	EndNoHeartbeat AttemptEnd = 4 // it missed its heartbeat timeout while its worker was alive
 	EndWorkerLost  AttemptEnd = 5 // its worker was lost
 	EndReleased    AttemptEnd = 6 // its worker released it unfinished; it does not count as an attempt
-	EndCanceled    AttemptEnd = 7 // its job ended while it ran
+	EndCanceled    AttemptEnd = 7 // its task was canceled, or another attempt of the task replaced it
 	EndDiscarded   AttemptEnd = 8 // the handler discarded the task
 )
 
@@ -86,9 +86,9 @@ func DecodeAttempt(b []byte) *Attempt {
 }
 
 const (
-	// AttemptsKept is how many attempt records a task keeps: the first and the last 31. A task may
-	// have 10,000 attempts with 20 KiB of error each, and the original and the recent errors are
-	// enough for a diagnosis.
+	// AttemptsKept is how many attempt records a task keeps: the first one and the latest 31. A
+	// task may have 10,000 attempts with 20 KiB of error each, and the original and the recent
+	// errors are enough for a diagnosis.
 	AttemptsKept = 32
 	// StepErrorNumber is the attempt number under which an error is stored that belongs to no
 	// attempt, such as an invalid input list of a map or a job timeout. It sorts after all

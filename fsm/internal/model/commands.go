@@ -6,8 +6,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// apply applies a command. The cluster's answer is checked where the manual prescribes it, and
-// followed elsewhere.
+// apply applies a command. Where the manual says that it must be accepted or rejected, apply checks
+// the cluster's answer. Otherwise the model does what the cluster did.
 func (w *world) apply(c *Command) {
 	accepted := func(must, may bool) bool {
 		if c.Accepted && !may {

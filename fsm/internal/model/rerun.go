@@ -8,9 +8,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// rerun decides what a retry or a fork runs again. stale steps depend on a replaced result and
-// start over, kept steps stay as they are, and all others resume. given has the results that a fork
-// replaces, and from the steps at which it starts.
+// rerun decides what a retry or a fork runs again. Steps in stale depend on a replaced result and
+// start over, steps in kept stay as they are, and all others resume. For a fork, the argument given
+// holds the replaced results, and the argument from lists the steps at which it starts.
 func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]bool) {
 	out := map[*step]bool{} // race losers that stay lost because their race is kept
 	for _, s := range j.steps {

@@ -10,8 +10,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// point is a place where the manual allows several behaviors: the n-th of a job in a round. Points
-// are named by job, so that another choice for one job does not renumber those of the others.
+// point identifies a place where the manual allows several behaviors: the n-th choice for one job
+// in one round. Each job has its own numbering, so that changing a choice for one job does not
+// renumber those of the others.
 type point struct {
 	round int
 	job   string
@@ -93,7 +94,8 @@ func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) 
 	return nil, d
 }
 
-// next takes an option and returns the choices with it, or nil if those were tried before.
+// next removes the most promising option from c, and returns a copy of c.choices with that option
+// applied. It returns nil if that combination was tried before.
 func (c *candidate) next(tried map[string]bool) map[point]int {
 	o := c.options[len(c.options)-1]
 	c.options = c.options[:len(c.options)-1]

@@ -74,7 +74,7 @@ func (w *world) advanceStep(s *step) {
 	}
 }
 
-// reads lists the expressions without whose values a step is skipped.
+// reads lists the expressions that a step needs. The step is skipped if one of them has no value.
 func (s *step) reads() []dag.Expr {
 	exprs := append(s.openSubjects(), s.Input)
 	if s.Until != nil {
@@ -94,7 +94,8 @@ func (s *step) openSubjects() []dag.Expr {
 	})
 }
 
-// decide reports whether the step's conditions hold. The value that decided a branch stays.
+// decide reports whether the step's conditions hold. It records the value that each condition
+// tests, and later calls reuse that value.
 func (s *step) decide() bool {
 	for _, c := range s.When {
 		key := string(text(c.Of))
@@ -273,7 +274,8 @@ func (w *world) collect(s *step) {
 	}
 }
 
-// die marks the task that died last: if its step fails now, it is the cause.
+// die marks t as dead and records it as the step's latest dead task, which is the cause if the step
+// then fails.
 func (s *step) die(t *task) {
 	t.state = dead
 	s.last, s.discardedThen = t, s.count(discarded)
@@ -339,7 +341,7 @@ func (w *world) advanceChildren(s *step) {
 			w.soon(s.job, s, s.Kind == dag.StepJobs || s.undoes != nil) {
 			w.startChild(s, t)
 			if s.state == active && !s.job.ended() && s.undoes == nil && t.child.ended() && w.choose(s.job, 2) == 0 {
-				w.advanceChildren(s) // it has ended before the next one starts
+				w.advanceChildren(s) // the child has already ended: collect it before starting the next
 				return
 			}
 		}

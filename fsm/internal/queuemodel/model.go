@@ -151,7 +151,7 @@ func (c *Cluster) Purge(id string) {
 	}
 }
 
-// Change gives a job that is not running another input.
+// Change replaces the input of an unfinished job, unless its task is running.
 func (c *Cluster) Change(id, tenant string) {
 	if j := c.Jobs[id]; j != nil && j.State == Running && !c.runs(j) {
 		j.Tenant, j.changed = tenant, true

@@ -58,7 +58,7 @@ const (
 	CodeTypeMismatch Code = "TYPE_MISMATCH"
 	CodeStale        Code = "STALE"     // the attempt's lease has ended
 	CodeNotEnded     Code = "NOT_ENDED" // the job is still running
-	CodeCanceled     Code = "CANCELED"  // the job has ended, which revoked the lease
+	CodeCanceled     Code = "CANCELED"  // the lease was revoked, usually because the job has ended
 	CodeOverloaded   Code = "OVERLOADED"
 	CodeInternal     Code = "INTERNAL" // the command hit a bug and was not applied
 
