@@ -75,8 +75,9 @@ func (b *Buffer) Delete(key []byte) {
 // Find does not return it.
 func (b *Buffer) SetLast(key, value []byte) { b.newChange(key).Value = value }
 
-// DeletePrefix deletes all keys with a prefix by one range tombstone. Find does not report the keys
-// that only the store has. It returns its cost as Between does.
+// DeletePrefix deletes all keys with a prefix by one range tombstone. Afterwards Find reports such
+// a key as deleted only if the buffer already had a change for it. visits measures the cost, as in
+// Between.
 func (b *Buffer) DeletePrefix(prefix []byte) (visits int) {
 	end := record.PrefixEnd(prefix)
 	changes, visits := b.Between(prefix, end, 0)

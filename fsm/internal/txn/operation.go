@@ -53,7 +53,8 @@ type operation struct {
 // cache, so all replicas stop at the same point. Lowering a limit needs a new cluster version.
 const (
 	// maxOperationCost is about two minutes of work in the units of Spend. The watchdog stops a
-	// node after one minute, so no entry from before this limit existed can have reached it.
+	// node after one minute, so the limit cannot change the effect of an entry that an older
+	// release has applied.
 	maxOperationCost = 1 << 27
 	// maxIdle stops a loop that calls Spent, Ascend or Job and never spends anything. It allows
 	// 131,072 scans in a row, which take less than a second.

@@ -54,7 +54,7 @@ func ClearJobTimeouts(t *txn.Tx, j *job.Job) {
 // clearStartBy removes the timer that expires a job which has not started.
 func clearStartBy(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
-	if by, byWall := j.StartBy(); byWall { // a timer that is due may not have fired yet
+	if by, byWall := j.StartBy(); byWall { // even if the deadline has passed: the timer may not have fired yet
 		t.ClearWallTimer(by, record.DutyStartBy, at)
 	} else if by > 0 {
 		t.ClearTimer(by, record.DutyStartBy, at)
