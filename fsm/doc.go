@@ -3,8 +3,8 @@
 //
 // [Machine].Apply is the only way to change the state. Every replica applies the same entries in
 // the same order and reaches the same bytes, so the effect of an entry must not depend on a clock,
-// the network, randomness, goroutines or map order. Apply also assigns each task to a worker, in
-// the entry that makes the task runnable, so a new leader has nothing to rebuild.
+// the network, randomness, goroutines or map order. Apply also assigns tasks to workers, in the
+// entry that makes a task runnable or frees a slot, so a new leader has nothing to rebuild.
 //
 // This package joins the kernel and the features through three lists: commands.go has the commands
 // of the log, timers.go the kinds of timers, and lifecycle.go the features that react to each event

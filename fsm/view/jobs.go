@@ -121,7 +121,8 @@ func (v View) JobHead(id record.JobID) (namespace string, s record.JobState, err
 }
 
 // Jobs returns up to limit jobs that match f, newest ID first, starting after the given ID (zero
-// for the first page). The ID next starts the following page, and is zero on the last one.
+// for the first page). Pass the result next as after to get the following page; it is zero on the
+// last one.
 func (v View) Jobs(f JobFilter, after record.JobID, limit int) (jobs []*JobView, next record.JobID, err error) {
 	return v.JobsThat(f, func(record.JobID) (bool, error) { return true, nil }, after, limit)
 }
@@ -327,7 +328,7 @@ func (v View) pauseState(j *kernel.Job, g *dag.Graph) *HaltView {
 	return view
 }
 
-// Step returns the index of a job's step with a name. The name may be "" if the job has only one
+// Step returns the index of the named step of a job. The name may be "" if the job has only one
 // step. Step returns ErrNotFound for an unknown job or step.
 func (v View) Step(id record.JobID, name string) (step uint32, err error) {
 	defer record.Catch(&err)

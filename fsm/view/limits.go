@@ -14,8 +14,8 @@ type LimitView struct {
 	Limit      *fsmpb.Limit
 	Held       uint64 // CONCURRENCY: current leases; WINDOW: attempts started in the last period
 	Partitions uint64 // per-partition limit: the number of partitions that it tracks
-	FreeMS     int64  // other limits: when the next attempt may start; 0 = now, or when a lease ends
-	Full       bool   // other limits: no attempt may start now
+	FreeMS     int64  // unless per-partition: when the next attempt may start; 0 = now, or when a lease ends
+	Full       bool   // unless per-partition: no attempt may start now
 }
 
 // Limits lists the limits of a namespace ("" for all) in order of creation.

@@ -151,7 +151,8 @@ func (w *world) advanceRace(s *step) {
 	}
 	chosen := !slices.ContainsFunc(s.openSubjects(), j.lacks) && s.decide()
 	failure := slices.ContainsFunc(j.steps, func(d *step) bool { return d.failed && d.races[0] == s })
-	// The race may have noticed that it has too few values before it noticed that it has none.
+	// A race whose branches are all skipped is skipped too. But if it needs several, it may fail
+	// first, as soon as too few branches remain.
 	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(j, 2) == 0
 	if gradually || j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
 		w.fail(s)

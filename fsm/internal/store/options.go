@@ -64,7 +64,8 @@ func pebbleOptions(p *pacer, o *Options, h *health, b *backpressure) *pebble.Opt
 		// Most tasks are submitted and finished within one memtable, and so reach the disk once.
 		MemTableSize:                uint64(p.memtable),
 		MemTableStopWritesThreshold: 3,
-		// Compactions start at four sublevels. More sublevels drop more of the short-lived keys.
+		// Pebble compacts level 0 when its sublevels reach half of this threshold. Waiting for more
+		// sublevels lets a compaction drop more of the short-lived keys.
 		L0CompactionThreshold: 8,
 		L0StopWritesThreshold: math.MaxInt32, // see backpressure
 		MaxOpenFiles:          1000,

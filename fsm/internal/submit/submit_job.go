@@ -24,7 +24,8 @@ import (
 //
 // Refusals: INVALID (the ID, namespace, key, graph or input), TOO_LARGE, NOT_FOUND (the input's
 // blob), TYPE_MISMATCH, CONFLICT (the ID or idempotency key belongs to a job with another workflow
-// or input), EXISTS (the unique key is held, and its policy is to reject).
+// or input), EXISTS (the unique key is held, and its policy is to reject). The Admit hook adds
+// others, such as OVER_BUDGET and QUEUE_DRAINING.
 //
 // If repeated: the same ID or idempotency key, with the same workflow and input, is answered with
 // Existing and changes nothing (duplicate.go).
