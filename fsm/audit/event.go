@@ -137,8 +137,8 @@ func (f *Filter) matches(d *Deed) bool {
 }
 
 // Deeds returns up to limit events that match f, newest first, starting after the given position
-// (zero for the first page). The position next starts the following page, and is zero on the last
-// one.
+// (zero for the first page). Pass the returned position to get the following page; it is zero on
+// the last one.
 func (v View) Deeds(f Filter, after Place, limit int) (all []*Deed, next Place, err error) {
 	defer record.Catch(&err)
 	high := []byte{record.TagDeed + 1}

@@ -78,7 +78,8 @@ func (t Tx) CancelBatch(c *fsmpb.CancelBatch) kernel.Answer {
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
 
-// abortBatch starts to cancel the jobs of a batch. The batch will end in state as.
+// abortBatch starts to cancel the jobs of a batch. The argument as is the state in which the batch
+// will end.
 func (t Tx) abortBatch(b *batch, as record.BatchState, reason string) {
 	b.state = record.BatchClosed
 	b.ending = as

@@ -79,8 +79,8 @@ func (v View) batch(b *batch) *BatchView {
 }
 
 // Batches returns up to limit batches of a namespace in a state (0 for any), newest ID first,
-// starting after the given ID (zero for the first page). The ID next starts the following page, and
-// is zero on the last one.
+// starting after the given ID (zero for the first page). Pass the returned ID to get the following
+// page; it is zero on the last one.
 func (v View) Batches(namespace string, state record.BatchState, after record.BatchID, limit int) (all []*BatchView, next record.BatchID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagBatch}, []byte{record.TagBatch + 1})

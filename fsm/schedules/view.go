@@ -49,7 +49,8 @@ func (v View) Schedule(namespace, name string) (s *ScheduleView, err error) {
 }
 
 // Schedules returns up to limit schedules of a namespace, sorted by name, starting after the given
-// name ("" for the first page). The name next starts the following page, and is "" on the last one.
+// name ("" for the first page). Pass the returned name to get the following page; it is "" on the
+// last one.
 func (v View) Schedules(namespace, after string, limit int) (all []*ScheduleView, next string, err error) {
 	defer record.Catch(&err)
 	low := keySchedule(namespace, after)

@@ -121,7 +121,7 @@ func (v View) JobHead(id record.JobID) (namespace string, s record.JobState, err
 }
 
 // Jobs returns up to limit jobs that match f, newest ID first, starting after the given ID (zero
-// for the first page). Pass the result next as after to get the following page; it is zero on the
+// for the first page). Pass the returned ID to get the following page; it is zero on the
 // last one.
 func (v View) Jobs(f JobFilter, after record.JobID, limit int) (jobs []*JobView, next record.JobID, err error) {
 	return v.JobsThat(f, func(record.JobID) (bool, error) { return true, nil }, after, limit)

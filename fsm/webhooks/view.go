@@ -152,8 +152,8 @@ func (v View) Delivery(namespace, endpoint string, r record.DeliveryRef) (d *Del
 }
 
 // Deliveries returns up to limit deliveries of an endpoint in a state (0 for any), newest first,
-// with sequence numbers below before. Pass 0 as before for the first page, and the result next for
-// the following one; next is 0 on the last page. Deliveries returns ErrNotFound for an unknown
+// starting below the given sequence number (0 for the first page). Pass the returned number to get
+// the following page; it is 0 on the last one. Deliveries returns ErrNotFound for an unknown
 // endpoint.
 func (v View) Deliveries(namespace, endpoint string, state DeliveryState, before uint64, limit int) (all []*DeliveryView, next uint64, err error) {
 	defer record.Catch(&err)

@@ -104,7 +104,8 @@ type Grant struct {
 	// Open means that the cluster evaluates conditions on the result, so the worker must not apply
 	// a codec to it.
 	Open bool
-	// Undone is the generation of the step's side effects (job.Job.TimesUndone).
+	// Undone is a part of the task's idempotency key. It grows when the step must repeat its side
+	// effects, such as after a compensation (job.Job.TimesUndone).
 	Undone uint32
 	// Input is the task's input, if Apply had it in memory. If it is nil, kernel.Machine.GrantInput
 	// reads it.

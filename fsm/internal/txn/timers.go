@@ -11,10 +11,12 @@ import (
 // The state machine has two clocks, which engine/clock.go supplies. Records, keys and timers use
 // elapsed time (Tx.Now), which never decreases, so a delay of half an hour always takes half an
 // hour. Wall time is elapsed time plus meta.State.AheadMS, which changes when the system clocks of
-// a majority of nodes are adjusted. Wall time is used in only three places:
+// a majority of nodes are adjusted. Apart from timestamps, derived IDs and checks of dates, wall
+// time is used in three places:
 //
-//   - Timers for dates that users specify: scheduled runs, a job's start time, and its start
-//     deadline. They are kept in a separate key range, so a clock adjustment rewrites none of them.
+//   - Timers for dates that users specify: scheduled runs, a job's start time and start deadline,
+//     and the date for which a step waits. They are kept in a separate key range, so a clock
+//     adjustment rewrites none of them.
 //   - Views convert every time to the current wall clock. An event from an hour ago appears an hour
 //     old, even if the clock was adjusted since.
 //   - Filters by date are converted from wall time to elapsed time.
@@ -184,7 +186,7 @@ func (t *Tx) firstTimer(byWall bool) (Timer, bool) {
 }
 
 // Some work cannot be done at the point where it becomes necessary, because callers further up the
-// stack are still using the job. Examples are starting the next run, and delivering buffered
+// stack are still using the job. Examples are continue-as-new, and delivering buffered
 // signals in order of arrival. An ordinary timer would cost a log entry and a millisecond each
 // time. A prompt timer fires as soon as the command or timer that set it returns, and falls back to
 // an ordinary timer only if the entry's budget is spent.
