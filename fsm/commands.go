@@ -145,7 +145,7 @@ const (
 	deferrable ordering = true
 )
 
-// command is a row of commands.
+// command describes one kind of command. It is a row of the table above.
 type command struct {
 	message  proto.Message // a nil pointer of the command's type
 	ordering ordering
@@ -162,8 +162,8 @@ func core[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn
 	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(&t.Tx, get(c)) }}
 }
 
-// feature declares a command whose handler is a method of a feature's transaction, which in
-// returns.
+// feature declares a command whose handler is a method of a feature's transaction type T. The
+// function in wraps the kernel's transaction in a T.
 func feature[M proto.Message, T any](
 	o ordering, get func(*fsmpb.Command) M, in func(*kernel.Tx) T, run func(T, M) kernel.Answer,
 ) command {

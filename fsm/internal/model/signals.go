@@ -52,7 +52,7 @@ func (w *world) deliverSignal(j *job) bool {
 		slices.SortFunc(waiters, func(a, b *step) int { return a.waitingSince - b.waitingSince })
 		together := slices.DeleteFunc(slices.Clone(waiters), func(s *step) bool { return s.waitingSince != waiters[0].waitingSince })
 		if !slices.ContainsFunc(together, func(s *step) bool { return s.job == j }) {
-			return false // that job may have an older signal to take first
+			return false // the longest waiter is in another job, which may have an older signal to take first
 		}
 		s := together[w.choose(j, len(together))]
 		sent.taken, s.signal = true, sent

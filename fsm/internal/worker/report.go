@@ -58,6 +58,8 @@ func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Le
 // The task keeps its position in the queue, and the attempt does not count.
 //
 // Refusals: STALE, CANCELED and INVALID as for CompleteTask.
+//
+// If repeated: it is refused as STALE, because the lease has ended.
 func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {

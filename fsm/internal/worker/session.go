@@ -113,6 +113,10 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 
 // DrainSession stops grants to the session of a worker that is shutting down. Its leases stay
 // valid.
+//
+// Refusals: NOT_FOUND (the session has ended).
+//
+// If repeated: nothing changes.
 func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
@@ -176,7 +180,7 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 }
 
 // CloseSession ends a session and requeues its tasks, which the same entry can grant to other
-// workers. If the worker has shut down in order, the tasks are released.
+// workers. If the worker has shut down gracefully, the tasks are released.
 //
 // If it is lost, because it sent no heartbeat for its TTL, each task that it had started counts a
 // crash. A worker starts tasks in the order of their leases, so those beyond its slots were only

@@ -109,10 +109,10 @@ func HasLeases(t *txn.Tx, id record.JobID) bool {
 	return t.M.HasLeases(id)
 }
 
-// HadEffect reports whether a task may have had side effects, and known whether that is certain. A
-// task that succeeded certainly had them. One may have had them if an attempt of the current round
-// was interrupted: it timed out, lost its worker, or was released or canceled. An attempt that
-// returned an error is assumed to have had none.
+// HadEffect reports whether a task may have had side effects. The result known is true if that is
+// certain. A task that succeeded certainly had them. One may have had them if an attempt of the
+// current round was interrupted: it timed out, lost its worker, or was released or canceled. An
+// attempt that returned an error is assumed to have had none.
 func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 	if b := j.ResultOf(t, ref); b != nil {
 		if r := job.DecodeResult(b); !r.Dead {
