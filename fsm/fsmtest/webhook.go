@@ -65,8 +65,8 @@ func Receive(source, id, job string) *fsmpb.Command {
 	}}}
 }
 
-// ReportOf returns the report that the next attempt of d got an HTTP status and a Retry-After of
-// after milliseconds.
+// ReportOf returns the report that the next attempt of d got an HTTP status. The argument after is
+// the response's Retry-After in milliseconds.
 func ReportOf(d *webhooks.DeliveryView, status uint32, after int64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_ReportDelivery{ReportDelivery: &fsmpb.ReportDelivery{
 		Delivery: d.Ref.Proto(), Attempt: d.Attempts + 1, Status: status, RetryAfterMs: after,

@@ -11,8 +11,8 @@ import (
 
 // Job is one execution of a workflow. Times are elapsed times in unix milliseconds unless noted.
 //
-// A retry of the job starts a new Round, in which steps that could already start do not wait for
-// their delay again.
+// A retry of the job starts a new Round. A step whose delay has already passed does not wait for it
+// again.
 type Job struct {
 	ID             record.JobID
 	Namespace      string
@@ -39,7 +39,7 @@ type Job struct {
 	Blobs uint32 // number of blobs that the job owns
 	Bytes uint64 // size of its input and results
 
-	DeadlineMS int64 // when the job times out; 0 = never
+	DeadlineMS int64 // when the job times out; 0 = never; while paused, minus the remaining time
 
 	Raw  []byte            // Opts in encoded form; nil = none
 	Opts *fsmpb.JobOptions // never nil

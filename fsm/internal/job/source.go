@@ -163,8 +163,8 @@ func (s *SizedSource) Document(e *dag.Expr) (dag.Document, error) {
 const MaxPartitionInput = 1 << 20
 
 // InputScalar returns the scalar at a JSON pointer in the input of a plain task, and the number of
-// bytes that it rendered. The text is "" if there is no such scalar or the input has more than most
-// bytes.
+// bytes that it rendered. The text is "" if there is no such scalar or the input exceeds the size
+// limit most.
 func InputScalar(s Source, ref record.TaskRef, pointer string, most int) (text string, read int) {
 	w := &CappedBuffer{Max: most}
 	if s.WriteTaskInput(w, ref, nil) == nil {

@@ -29,9 +29,9 @@ func (r Reader) Hash() (sum string, err error) {
 // read than their bytes suggest. Replicas must agree on it: a change needs a cluster version.
 const rangeKeyCost = 64
 
-// HashRange hashes the machine's record, and then the keys that start at from until maxBytes were
-// read. The record has the counters, which most divergences change, so every range includes it.
-// next is the first key after the range, or nil if there is none.
+// HashRange hashes the machine's record, and then about maxBytes of keys and values, starting with
+// the key from. The record has the counters, which most divergences change, so every range includes
+// it. next is the first key after the range, or nil if there is none.
 func (r Reader) HashRange(from []byte, maxBytes uint64) (sum string, next []byte, err error) {
 	defer record.Catch(&err)
 	h := newStateHash()

@@ -4,8 +4,9 @@
 //
 // Pebble's own log is disabled, because the Raft log has every write since the last Flush.
 //
-// No type of this package refers to one of Pebble's. The compiler instantiates every generic type
-// that is reachable from a package's imports, which for Pebble takes seconds in each package.
+// No type of package pebble is reachable from this package's exported types. The compiler
+// instantiates every generic type that is reachable from a package's imports, which for Pebble
+// takes seconds in each package.
 package store
 
 import (
@@ -49,7 +50,8 @@ func Open(fs vfs.FS, dir string, o Options) (*Store, error) {
 	return s, err
 }
 
-// open opens a store. Unless it is live, a background error is returned by Flush and is not fatal.
+// open opens a store. If live is false, as during a restore, a background error is returned by
+// Flush and is not fatal.
 func open(fs vfs.FS, dir string, o Options, live bool) (*Store, *pebble.Options, error) {
 	o.setDefaults()
 	s := &Store{Readers: newReaders(), opts: o, health: newHealth(), backpressure: newBackpressure()}

@@ -90,8 +90,9 @@ func jobIDReused(t *txn.Tx, k *IdempotencyKey) bool {
 	return j != nil && j.CreatedMS > k.UntilMS-KeyTTLMS
 }
 
-// RememberKey stores a submission's idempotency key, if it has one, for the existing job id that
-// has answered the submission. Precondition: the key is not in use.
+// RememberKey stores a submission's idempotency key, if it has one, when the submission was
+// deduplicated against an existing job. The key then refers to that job, whose ID is id.
+// Precondition: the key is not in use.
 func RememberKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) {
 	if c.Key != "" {
 		storeKey(t, c, graph, workflowOf(t, graph, c), id)

@@ -97,7 +97,7 @@ func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 // StepDone finishes a step with success.
 func StepDone(t *txn.Tx, j *job.Job, i uint32) { FinishStep(t, j, i, record.TaskSuccess) }
 
-// FinishStep moves a step to the state how, SUCCESS or SKIPPED, and starts the dependents that
+// FinishStep moves a step to the given state, SUCCESS or SKIPPED, and starts the dependents that
 // become ready, leaving to the next entry those that exceed the budget. If it was the last step,
 // the job succeeds. The work is proportional to the number of dependents.
 func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
@@ -159,8 +159,9 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 	}
 }
 
-// failStep fails the step of task at, and with it the job, unless a race tolerates the failure. e
-// is stored as the step's error; it is nil if the task's last attempt already has the error.
+// failStep fails the step of the given task, and with it the job, unless a race tolerates the
+// failure. e is stored as the step's error; it is nil if the task's last attempt already has the
+// error.
 func failStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	if j.Failed && j.FailedAt != at && t.Since(meta.VersionRerun) {
 		// The job is already failing (DeferJobEnd), so it must end even if a race could tolerate
