@@ -275,7 +275,8 @@ func WithoutCommands(data []byte) ([]byte, error) {
 // ForBackup returns a log entry in which the inter-node key is zeroed.
 func ForBackup(data []byte) ([]byte, error) { return entry.ForBackup(data) }
 
-// WithoutTimer returns a log entry that first removes a timer, named as in Doing.
+// WithoutTimer returns a log entry that first removes a timer. The timer is given as its key in
+// hex, as Machine.Doing reports it.
 func WithoutTimer(data []byte, timer string) ([]byte, error) {
 	return entry.WithoutTimer(data, timer)
 }

@@ -7,5 +7,6 @@
 // changed or reused. A disk error or a corrupt record is raised as a Fault, which stops the node.
 //
 // Times are milliseconds on one of two clocks. Elapsed time never goes back, and most timers and
-// stored times use it. Wall time is what users see, and jumps when the leader's clock is set.
+// stored times use it. Wall time is what users see, and jumps when the clocks of a majority of the
+// nodes are set.
 package record

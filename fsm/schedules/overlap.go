@@ -210,7 +210,7 @@ func (t Tx) busy(a *progress) bool {
 	return a.running > 0 || len(a.stopping) > 0
 }
 
-// wait makes the run at time at the schedule's waiting run.
+// wait records the run that is scheduled for the given time as the schedule's waiting run.
 func (t Tx) wait(a *progress, at int64) {
 	a.waiting = at
 	a.addRecent(tick{tick: at, at: t.Now, outcome: TickWaiting})

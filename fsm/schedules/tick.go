@@ -206,7 +206,8 @@ func (t Tx) catchUpWaits(s *schedule, a *progress) bool {
 	return a.waiting <= a.catchUpUntil || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(t.clock(s)) > a.next
 }
 
-// continueCatchUp resumes the run timer after the waiting run, scheduled for time at, has started.
+// continueCatchUp resumes the run timer after the waiting run has started. The argument at is that
+// run's scheduled time.
 func (t Tx) continueCatchUp(s *schedule, a *progress, at int64) {
 	if a.next == 0 || !t.Since(kernel.VersionQueueRules) {
 		return

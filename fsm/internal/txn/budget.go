@@ -5,11 +5,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 )
 
-// EntryBudget limits the work of one log entry to about a tenth of a second. Every client waits for
-// the entries before its own, and a restarting node replays them. So the work that an entry causes,
-// directly or through timers, stops when the budget is spent, and continues in the next entry,
-// which lets other commands run in between. The piece of work that exceeds the budget is still
-// completed.
+// EntryBudget limits each phase of a log entry (timers, commands and dispatch) to about a tenth of
+// a second of work. Every client waits for the entries before its own, and a restarting node
+// replays them. So the work that an entry causes, directly or through timers, stops when the budget
+// is spent, and continues in the next entry, which lets other commands run in between. The piece of
+// work that exceeds the budget is still completed.
 //
 // All replicas must stop at the same point. Costs are therefore estimated from the state alone,
 // roughly in microseconds of CPU time, and never depend on a clock or a cache (unlike meter.Work).
