@@ -226,9 +226,9 @@ func (t Tx) scheduleRedrive(d *redrive, due int64) {
 	t.Set(keyRedrive(d.id), d.encode())
 }
 
-// FireRedrive processes the next jobs of a redrive. It scans a limited number of entries, and
-// continues in the next entry if too few of them matched. If waits returns a reason for a job, the
-// redrive stops before that job and tries again later.
+// FireRedrive processes the next jobs of a redrive. It scans a limited part of the dead-letter
+// queue, and continues in the next log entry if too few jobs matched. If waits returns a reason for
+// a job, the redrive stops before that job and tries again later.
 func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string) {
 	d := decodeRedrive(id, t.MustGet(keyRedrive(id)))
 	jobs, wait := d.pace()

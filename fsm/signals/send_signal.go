@@ -65,7 +65,7 @@ func (t Tx) send(c *fsmpb.SendSignal, link string, from kernel.Origin) kernel.An
 	}
 	to, sinceMS := j.ID, j.CreatedMS
 	if t.Since(kernel.VersionSignalBuffers) && j.Opts.Unique != nil {
-		to, sinceMS = t.inbox(j).chain(j) // the original of a duplicate may have gone to a predecessor
+		to, sinceMS = t.inbox(j).chain(j) // the first copy of a repeated signal may have gone to an earlier job of the entity
 	}
 	dedup := dedupHash(c.Namespace, c.Name, string(to[:]), c.Key)
 	if _, yes := t.repeated(c.Key, dedup, sinceMS); yes {

@@ -31,9 +31,9 @@ const (
 // Slots are numbered so that they can be deleted by count. Keys by name would need a scan of the
 // store for each finished task, and one entry can finish a thousand tasks.
 //
-// Refusals: STALE, CANCELED and INVALID as for CompleteTask, TOO_LARGE, CONFLICT (the slot holds
-// another sub-step or is not the next one; the worker should read what is recorded and continue
-// from there).
+// Refusals: STALE, CANCELED and INVALID as for CompleteTask (but a revoked lease keeps its slot),
+// TOO_LARGE, CONFLICT (the slot holds another sub-step or is not the next one; the worker should
+// read what is recorded and continue from there).
 //
 // If repeated: an identical sub-step, or a checkpoint that is not newer than the one that the same
 // attempt has stored, is acknowledged as Duplicate.
