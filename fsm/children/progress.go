@@ -8,7 +8,8 @@ import (
 )
 
 // Many is the progress of a step that runs a child job for each item. Items are identified by their
-// shard, which counts from 1.
+// shard, which counts from 1. An item is written off if its child failed and the parent tolerates
+// that.
 //
 // Invariant: while the step waits, Live is len(compensating) plus the number of items before Next
 // that have no result and are not written off.

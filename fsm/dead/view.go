@@ -39,8 +39,8 @@ type DeadGroup struct {
 const deadScan = 100_000
 
 // Dead returns up to limit dead jobs of a namespace that match f, newest first, starting after a
-// token. The token next is zero on the last page. An earlier page may also be short, because one
-// call scans at most 100,000 entries.
+// token. The returned token is zero on the last page. An earlier page may also be short, because
+// one call scans at most 100,000 entries.
 func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit int) (all []DeadView, next DeadToken, err error) {
 	f = v.State.Filter(f)
 	var last DeadToken // holds elapsed time, because the wall clock may change between pages

@@ -35,8 +35,8 @@ type LogPage struct {
 	Dropped uint64 // lines of the job that were dropped because of size limits
 }
 
-// Logs reads up to limit chunks of a job's log, oldest first, starting at position after (0 for the
-// beginning). It returns ErrNotFound for an unknown job.
+// Logs reads up to limit chunks of a job's log, oldest first, starting at the given position (0 for
+// the beginning). It returns ErrNotFound for an unknown job.
 func (v View) Logs(id record.JobID, f LogFilter, after uint64, limit int) (p LogPage, err error) {
 	defer record.Catch(&err)
 	_, state, err := v.Disk.JobHead(id)

@@ -22,9 +22,9 @@ type Task struct {
 	SavedBytes   uint64       // size of the checkpoints, including their names
 	Session      uint64       // STARTED: the session that holds the lease
 	Fence        record.Fence // of the latest attempt; kept afterwards to recognize late reports
-	Seq          uint64       // PENDING: its sequence number in the lane
+	Seq          uint64       // PENDING: its sequence number in the lane; WAITING: that of the wait's start
 	Part         uint64       // PENDING, STARTED: its partition ID; 0: no fairness key
-	Due          int64        // SCHEDULED, RETRY, WAITING: when its timer fires, unix ms
+	Due          int64        // SCHEDULED, RETRY, WAITING, PENDING: when its timer fires, unix ms
 	ListCursor   []uint64     // the position of a shard's input in its step's list
 	FirstLeaseMS int64        // time of the first lease, unix ms; set only with a retry deadline
 	Speculative  AttemptOwner // STARTED map item: a second attempt, whose fence stays until the next lease

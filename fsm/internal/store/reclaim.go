@@ -22,7 +22,7 @@ const (
 	flushSkipped = 1 << 20
 	// samplingPause is the pause after sampling, as a multiple of the time that it took.
 	samplingPause = 50
-	// longestSamplingPause keeps a slow pass from delaying the next one past two minutes.
+	// longestSamplingPause limits that pause, so that one slow pass cannot delay the next for long.
 	longestSamplingPause = 45 * time.Second
 )
 
@@ -100,9 +100,9 @@ func (s *Store) Reclaim(ctx context.Context, p Pressure, commit func()) error {
 	return err
 }
 
-// compact compacts the ranges, but gives up when compactions keep being aborted. Pebble retries its
-// own compaction before it runs a requested one. The retry fits only once later deletions are in
-// level 0, and the next pass flushes them.
+// compact compacts the ranges, but gives up when compactions keep being aborted. Pebble retries an
+// aborted automatic compaction before it runs a requested one. That retry has enough disk space
+// only after newer deletions have been flushed to level 0, which the next pass does.
 func (s *Store) compact(ctx context.Context, ranges []reclaim.Range) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
