@@ -46,8 +46,9 @@ func Load(m *kernel.Machine) {
 	currentSet(m).Store(newSet(all, decodeNodeKey(m.Stored().Get(keyNodes()))))
 }
 
-// publish makes a new set of tokens visible to other goroutines. It also has the entry committed at
-// once. Otherwise a later rollback would briefly expose the previous tokens again.
+// publish makes a new set of tokens visible to other goroutines. It also requests a commit to the
+// store right after the entry. Otherwise a later rollback would briefly expose the previous tokens
+// again.
 func (t Tx) publish(s *Set) {
 	currentSet(t.M).Store(s)
 	t.EndBatch()

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// spanBytes is the least amount of tables that is judged as a whole.
+	// spanBytes is the minimum size of a span: a key range whose live fraction is estimated as a whole.
 	spanBytes = 4 << 20
 	// maxSamples and sampleBytes limit the live data that a pass reads, however large the store is.
 	// A sample must cover several blocks, which hold up to 256 KiB.
