@@ -177,7 +177,7 @@ func (features) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
 	signals.In(t).WaitOver(j, i)
 }
 
-// WaitJudged is called for a signal wait in the region of a race that is being decided.
+// WaitJudged is called for a signal wait in the branches of a race that is being decided.
 func (features) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrupted bool) {
 	signals.In(t).WaitJudged(j, i, race, interrupted)
 }

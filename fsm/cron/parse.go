@@ -31,8 +31,8 @@ var macros = map[string]string{
 }
 
 // Parse parses a cron expression. The five fields are minute, hour, day of month, month and day of
-// week; with six fields, the first is the second. A field is a comma-separated list of items, each
-// with an optional step (/n):
+// week; with six fields, an additional first field gives the seconds. A field is a comma-separated
+// list of items, each with an optional step (/n):
 //
 //   - * matches every value.
 //   - n and a-b match a value and a range. Values are numbers or English names (jan, mon). Sunday

@@ -39,7 +39,7 @@ func AppendHeader(b []byte, nowMS int64) []byte {
 }
 
 // AppendTimes is like AppendHeader, but writes both the elapsed time and the wall time, which are
-// separate from cluster version 2.
+// separate clocks from cluster version 2 on.
 func AppendTimes(b []byte, nowMS, wallMS int64) []byte {
 	b = protowire.AppendTag(AppendHeader(b, nowMS), fieldEntryWall, protowire.VarintType)
 	return protowire.AppendVarint(b, uint64(wallMS))

@@ -33,7 +33,7 @@ const (
 )
 
 // tryApply applies an entry, and returns the panic of a bug as a Failure, after which the caller
-// must reload. It passes on faults of the node, and every panic in strict mode.
+// must reload. It passes on faults of the node, and every panic if passesPanicsOn is true.
 func (m *Machine) tryApply(e txn.LogEntry) (res *txn.Result, f *txn.Failure) {
 	defer func() {
 		v := recover()

@@ -10,11 +10,11 @@ import (
 // Format versions of records. A record is encoded by hand: a version byte, then varints and byte
 // strings in a fixed order. Protobuf would cost 0.6-1 µs and 4-20 allocations per record, ten times
 // as much, several times per task on every replica (docs/decisions/0006-hand-laid-records.md). The
-// price is that a field can be added only at the end, under a new version. Golden bytes in each
-// package's testdata pin the encoding.
+// price is that a field can be added only at the end, and written only from a new cluster version
+// on. Golden bytes in each package's testdata pin the encoding.
 const (
 	RecordVersion      = 2 // see docs/formats.md
-	RecordVersionState = 3 // the machine's own record from cluster version 2, which ends with that version
+	RecordVersionState = 3 // the machine's own record from cluster version 2 on; it adds the cluster version
 )
 
 // Encoder builds a record by appending fields to it.

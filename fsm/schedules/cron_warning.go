@@ -29,8 +29,8 @@ func warnCronProblem(m *kernel.Machine, namespace, name, text string) {
 	}
 }
 
-// WarnOfSchedules scans up to n schedules, starting at key from (nil for the first), and logs a
-// warning for each cron expression that has lost its Sunday. It returns the key at which to
+// WarnOfSchedules scans up to n schedules, starting at the given key (nil for the first), and logs
+// a warning for each cron expression that has lost its Sunday. It returns the key at which to
 // continue, or nil at the end.
 func WarnOfSchedules(m *kernel.Machine, from []byte, n int) (next []byte, err error) {
 	defer record.Catch(&err)

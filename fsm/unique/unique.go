@@ -201,8 +201,8 @@ func (t Tx) DropKeyOf(j *kernel.Job) {
 	}
 }
 
-// DropKeyIn deletes the key with hash h and record stored, if it belongs to the namespace.
-// Precondition: the namespace has no jobs left.
+// DropKeyIn deletes the key with hash h, if it belongs to the namespace. The argument stored is its
+// record. Precondition: the namespace has no jobs left.
 func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
 	if k := DecodeUniqueKey(stored); k.namespace == namespace {
 		t.dropKey(h, k)

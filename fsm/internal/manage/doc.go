@@ -4,7 +4,7 @@
 // (cluster.go). It has no state of its own; its functions work on a *txn.Tx.
 //
 // A command can be applied twice if its first reply was lost. Its comment lists the codes with
-// which it is refused, and says what happens if it is repeated.
+// which it is refused and, unless it is obvious, says what happens if it is repeated.
 //
 // Invariants:
 //   - A command validates before it writes, so a refusal leaves the job unchanged.

@@ -247,8 +247,8 @@ func (w *world) newJob(name string, g *dag.Graph, input any) *job {
 	return j
 }
 
-// settle scans all jobs until nothing changes. Within an entry, one job may notice what another did
-// a little later.
+// settle scans all jobs until nothing changes. If withinEntry is set, a job's reaction to another
+// job may be postponed (see soon).
 func (w *world) settle(withinEntry bool) {
 	w.sequence++
 	w.flush = !withinEntry
