@@ -105,7 +105,7 @@ func (t Tx) chooseRules(s, old *schedule, release string) {
 }
 
 // FireZones updates the zone rules of the next schedules whose IDs follow id. If alone is set, it
-// updates only the schedule id itself.
+// updates only the schedule with that ID.
 func (t Tx) FireZones(id ScheduleID, alone bool) {
 	if alone {
 		t.updateRules(id)
@@ -225,7 +225,7 @@ func (v View) ZoneReleases() (all map[string]string, err error) {
 	return all, nil
 }
 
-// StaleZones scans up to n schedules, starting at key from (nil for the first). It adds a
+// StaleZones scans up to n schedules, starting at the given key (nil for the first). It adds a
 // schedule's zone to stale if the zone has no replicated rules, or if they differ from the
 // schedule's copy. It returns the key at which to continue, or nil at the end.
 func (v View) StaleZones(from []byte, n int, stale map[string]bool) (next []byte, err error) {

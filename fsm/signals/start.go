@@ -80,7 +80,7 @@ func (t Tx) acceptWithSubmission(j *kernel.Job, l *bufferedSignal, c *fsmpb.Subm
 	return nil
 }
 
-// checkStart validates the submission that comes with a signal. The result to identifies the job
+// checkStart validates the submission that comes with a signal. The first result identifies the job
 // for deduplication: by its unique key, its idempotency key, or else its ID.
 func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *kernel.Refusal) {
 	s := c.Start

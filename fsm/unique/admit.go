@@ -87,7 +87,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	return t.deduplicated(c, graph, k.Holder), true
 }
 
-// deduplicated answers a submission with the existing job id.
+// deduplicated answers a submission with the existing job that has the given ID.
 func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) kernel.Answer {
 	t.Counters().Deduplicated++
 	t.RememberKey(c, graph, id)

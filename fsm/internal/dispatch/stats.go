@@ -10,7 +10,7 @@ import (
 )
 
 // Throttle describes what is delaying the waiting tasks of one route and fairness key. Held is true
-// if a limit or a handler's pause is.
+// if a limit, or a pause that a handler asked for, delays them.
 type Throttle struct {
 	Held    bool
 	Limit   *fsmpb.Limit // nil: a handler has reported a rate limit

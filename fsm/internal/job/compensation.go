@@ -35,7 +35,7 @@ const CompensationSuffix = ".undo"
 // Compensation is the record of a job's compensation.
 type Compensation struct {
 	By    record.JobID        // the compensation job; zero: it could not be created
-	State CompensationState   // 0: nothing that the job still needs is compensated
+	State CompensationState   // 0: the job has not been compensated since it last ran
 	Why   string              // the reason for CompensationStuck
 	Times []CompensationCount // by step, ascending; from VersionRerun, StepHistory.Epoch counts instead
 

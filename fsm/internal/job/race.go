@@ -45,9 +45,10 @@ func (j *Job) FailureTolerated(i uint32) bool {
 	return s.State == record.TaskSkipped && (s.Attempts+s.Crashes > 0 || s.Marked(MarkPassedOver))
 }
 
-// A select (dag/race_select.go) commits to a case when the case's guard succeeds. The other guards are
-// then closed: they stay WAITING until the race ends, but receive no signal and do not time out.
-// Skipping them instead would start those handlers that depend on them only through After.
+// A select (dag/select.go) commits to a case when the case's guard, the wait that begins it,
+// succeeds. The other guards are then closed: they stay WAITING until the race ends, but receive no
+// signal and do not time out. Skipping them instead would start any step of their cases that
+// depends on them only through After.
 
 // GuardClosed reports whether step i of the job's graph g is a signal wait whose select has chosen
 // other cases.
