@@ -79,8 +79,8 @@ func subjectOf(namespace, name, subject string) record.KeyHash {
 	return record.KeyHashOf(namespace, name, subject)
 }
 
-// dedupHash returns the hash that identifies a sender's deduplication key. The target to identifies
-// the signal's job or subject.
+// dedupHash returns the hash that identifies a sender's deduplication key. The third argument
+// identifies the job or subject to which the signal is sent.
 func dedupHash(namespace, name, to, key string) record.KeyHash {
 	return record.KeyHashOf(namespace, name, to, "key", key)
 }

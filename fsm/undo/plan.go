@@ -14,7 +14,7 @@ import (
 )
 
 // plan returns the graph and the input of a compensation job. If lost is nil, it compensates the
-// whole job; otherwise only the steps that lost marks as losers of a race. The graph is nil if
+// whole job; otherwise only the losers of a race, for which lost[i] is true. The graph is nil if
 // there is nothing to do.
 //
 // The graph is a chain in the reverse order of the job's steps, followed by the job's finally
@@ -113,7 +113,7 @@ func (d *jsonList) open() {
 func (d *jsonList) last() dag.Expr { return dag.Pick(dag.Input(), "/"+strconv.Itoa(d.n-1)) }
 
 // writeTask writes the input of a compensating task: the original task's input, result and
-// idempotency key. The result out is nil if it is unknown whether that task had an effect.
+// idempotency key. The result (out) is nil if it is unknown whether that task had an effect.
 func (d *jsonList) writeTask(in, out []byte, key string) error {
 	if d.Len()+len(in)+len(out)+len(key)+64 > kernel.BlobMax {
 		return errTooLarge

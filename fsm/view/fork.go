@@ -27,9 +27,9 @@ type forkDoc struct {
 	Steps map[string]json.RawMessage `json:"steps"`
 }
 
-// Fork prepares a job that continues from step from of another job, or that runs all steps again if
-// from is "". It reuses the results that dag.Graph.Rerun keeps. The map results overrides the
-// results of earlier steps, and a non-nil input overrides the job's input.
+// Fork prepares a job that continues from the named step of another job, or that runs all steps
+// again if the name is "". It reuses the results that dag.Graph.Rerun keeps. The given results, by
+// step name, override those of earlier steps, and a non-nil input overrides the job's input.
 func (v View) Fork(id record.JobID, from string, input []byte, results map[string][]byte) (f *Fork, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)

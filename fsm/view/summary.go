@@ -125,7 +125,8 @@ func (z *Summarizer) Of(id record.JobID) (s *Summary, err error) {
 	return z.summarize(j), nil
 }
 
-// Each calls f for the jobs with IDs below after (zero: all), newest first, until f returns false.
+// Each calls f for the jobs with IDs below the given one (zero: all), newest first, until f returns
+// false.
 func (z *Summarizer) Each(after record.JobID, f func(*Summary) bool) (err error) {
 	defer record.Catch(&err)
 	it := z.v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})

@@ -188,7 +188,7 @@ func (g *SlotGroup) accepts(prefetch bool) bool {
 
 // ChooseForSpeculation chooses the slot group for a speculative attempt: the one with the most idle
 // slots, then the oldest session. It returns nil if none is idle. An item is often slow because of
-// its worker, so the session holder, which runs the first attempt, is chosen only if no other
+// its worker, so the session that runs the first attempt (holder) is chosen only if no other
 // offers the kind.
 func (d *Dispatcher) ChooseForSpeculation(q *Queue, kind uint32, holder uint64) *SlotGroup {
 	var best, same *SlotGroup

@@ -37,9 +37,9 @@ func (d *Dispatcher) matchShared() bool {
 	return true
 }
 
-// oldestWithShared returns the earliest by place among best and the next tasks of the sessions with
-// shared slots. Without it, dedicated slots would use up a limit that spans queues before any
-// shared slot is considered.
+// oldestWithShared compares the given pick with the next task of each session that has a free
+// shared slot, and returns the one that is first in line. Without it, dedicated slots would use up
+// a limit that spans queues before any shared slot is considered.
 func (d *Dispatcher) oldestWithShared(best *pick) *pick {
 	for _, s := range d.freeSharedSessions() {
 		if g, l, i := d.nextForShared(s); g != nil {

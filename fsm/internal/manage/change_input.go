@@ -75,7 +75,7 @@ func changeTaskInput(t *txn.Tx, j *job.Job, name string, input job.Value) *refus
 }
 
 // mayChangeInput refuses to change the input of a step that still depends on its current one: the
-// step is running, has started on the input as a list, waits for a signal whose subject comes from
+// step is running, has begun to process it as a list, waits for a signal whose subject comes from
 // it, or may have to be compensated with it.
 func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	s, sp := &j.Steps[i], &j.Plan.Steps[i]
