@@ -81,7 +81,7 @@ func (v *View) NextDueMS() (due int64) {
 	return meta.Earliest(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
 }
 
-// StoredGraph returns the graph with a hash, which must exist.
+// StoredGraph returns the graph with the given hash, which must exist.
 func (v *View) StoredGraph(h record.GraphHash) *dag.Graph { return v.M.Graphs.Get(v.Disk, h) }
 
 // Incidents returns the internal errors up to the view's index.

@@ -217,9 +217,9 @@ func (t Tx) wait(a *progress, at int64) {
 	t.releaseWaiting(a) // if the jobs have ended and are only stopping, nothing else would wake it
 }
 
-// HoldingJob is the oldest unfinished job that blocks a schedule's runs under its overlap policy.
-// It is shown to users because the cause is easy to miss: a job that keeps failing is unfinished
-// too, and its next attempt may be days away.
+// HoldingJob is the oldest job that blocks a schedule's runs under its overlap policy: it is
+// unfinished, or being compensated. It is shown to users because the cause is easy to miss: a job
+// that keeps failing is unfinished too, and its next attempt may be days away.
 type HoldingJob struct {
 	Job     record.JobID
 	SinceMS int64            // when the job was created

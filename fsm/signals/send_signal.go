@@ -166,9 +166,9 @@ func (t Tx) targetJob(c *fsmpb.SendSignal) (*kernel.Job, *kernel.Refusal) {
 	return j, nil
 }
 
-// receiver finds the step that will receive the next signal with a name. If a step is waiting for
-// it now, waits is true and i is that step. If no step can ever receive the signal, receiver
-// returns a refusal.
+// receiver finds the step that will receive the next signal with the given name. If a step is
+// waiting for it now, waits is true and i is that step. If no step can ever receive the signal,
+// receiver returns a refusal.
 func (t Tx) receiver(j *kernel.Job, name string) (i uint32, waits bool, r *kernel.Refusal) {
 	var names []string
 	finished, later := false, false

@@ -56,7 +56,7 @@ func (s *Set) Find(secret string, now int64) (t Token, ok bool) {
 	return *found, true
 }
 
-// Named returns the token with a name.
+// Named returns the token with the given name.
 func (s *Set) Named(name string) (t Token, ok bool) {
 	if found := s.all[name]; found != nil {
 		return *found, true

@@ -101,7 +101,7 @@ func boolByte(b bool) byte {
 
 // progress is the state of a step that compensates child jobs.
 type progress struct {
-	started, finished     uint64       // children whose compensation was requested, and has ended
+	started, finished     uint64       // how many children's compensations were requested, and how many have ended
 	startedAt, finishedAt dag.Cursor   // the matching positions in the step's input
 	reverted              bool         // a child that had succeeded was compensated
 	stuck, lost           uint64       // children whose failed compensation can, and cannot, be retried

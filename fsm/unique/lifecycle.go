@@ -102,8 +102,8 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return nil
 	}
-	// An ended job that still holds the key is being compensated, and package undo rejects its
-	// retry.
+	// An ended job that still holds the key is either draining or being compensated. In the second
+	// case package undo rejects its retry.
 	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
 		return kernel.Refuse(kernel.CodeExists,
 			"job %s has the unique key %q by now: let it end, or cancel it, before this one runs again",

@@ -81,7 +81,7 @@ type errorScanner struct {
 	g    *dag.Graph
 	next record.TaskRef
 	more bool // next is valid
-	seen bool // next and more have been computed for step at
+	seen bool // the fields next and more have been computed for the step in the field at
 	at   uint32
 }
 

@@ -51,7 +51,7 @@ func (l *Limit) Same(c *fsmpb.Limit) bool {
 	return l.Namespace == c.Namespace && l.Scope == c.Scope && l.Name == c.Name && l.Per == c.PerPartition && l.Kind == c.Kind
 }
 
-// limitByID returns the limit with an ID, or nil.
+// limitByID returns the limit with the given ID, or nil.
 func (d *Dispatcher) limitByID(id uint32) *Limit {
 	i, ok := slices.BinarySearchFunc(d.Limits, id, func(l *Limit, id uint32) int { return cmp.Compare(l.ID, id) })
 	if !ok {

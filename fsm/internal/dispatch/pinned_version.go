@@ -117,7 +117,7 @@ func (d *Dispatcher) AddPin(namespace, version string) uint32 {
 	return b.ID
 }
 
-// Pin counts one more job that is pinned to the version with an ID.
+// Pin counts one more job that is pinned to the version with the given ID.
 func (d *Dispatcher) Pin(id uint32) {
 	b := d.names.pins[id]
 	b.Jobs++
