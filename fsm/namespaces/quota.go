@@ -20,7 +20,7 @@ type Quota struct {
 type namespace struct {
 	name string
 	Quota
-	id       uint64 // identifies its timer; before version 5, shared by those that one entry created
+	id       uint64 // identifies its timer; before version 5, namespaces created in one entry share it
 	arrival  uint64 // theoretical arrival time of the rate limiter (GCRA), in units of 1/Rate ms
 	deletion        // zero unless the namespace is being deleted
 

@@ -56,8 +56,8 @@ func (a *progress) inOtherPass(at int64) bool {
 	return slices.ContainsFunc(a.passes, func(p pass) bool { return p.from <= at && at <= p.to })
 }
 
-// findNext sets next to the first run after last that has not been handled. It merges any pass that
-// it reaches into the current one.
+// findNext sets a.next to the first run after a.last that has not been handled. It merges any pass
+// that it reaches into the current one.
 func (a *progress) findNext(s *schedule) {
 	a.next = s.after(a.last)
 	for i := 0; i < len(a.passes); {
@@ -75,7 +75,7 @@ func (a *progress) findNext(s *schedule) {
 // WallSetBack starts a scan that adjusts all schedules to a wall clock that was set back.
 func (t Tx) WallSetBack() { t.SetTimer(t.Now, record.DutySetBack, record.TaskRef{}) }
 
-// FireSetBack continues that scan with the schedules whose IDs follow after.
+// FireSetBack continues that scan with the schedules whose IDs follow the given one.
 func (t Tx) FireSetBack(after ScheduleID) {
 	var ids []ScheduleID
 	t.Ascend(append(keyProgress(after), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {

@@ -19,8 +19,8 @@ type InUse struct {
 }
 
 // InUse groups the unfinished jobs of a namespace and workflow ("" for any) by graph and pinned
-// version. It scans from the newest job, and stops early when over returns true. The result whole
-// reports whether it scanned all jobs.
+// version. It scans from the newest job, and stops early when over() returns true. The second
+// result reports whether it scanned all jobs.
 func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse, whole bool, err error) {
 	type key struct {
 		graph   record.GraphHash
@@ -45,8 +45,8 @@ func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse,
 }
 
 // BoundTo returns up to limit unfinished jobs that are pinned to a version ("" for those not
-// pinned), newest first, starting after an ID. It stops early when over returns true. The ID next
-// is where to continue, or zero at the end.
+// pinned), newest first, starting after the given ID. It stops early when over() returns true. The
+// second result is where to continue, or zero at the end.
 //
 // Ended jobs that may be retried are included, because otherwise their retry would wait for workers
 // that are gone.
@@ -62,9 +62,9 @@ func (v View) BoundTo(
 	return ids, next, err
 }
 
-// eachUnfinished calls f for the unfinished jobs, newest ID first, until f returns false or over
-// returns true. It returns the ID at which to continue, or zero at the end. With rerunnable, it
-// includes the ended jobs that may be retried.
+// eachUnfinished calls f for the unfinished jobs, newest ID first, until f returns false or over()
+// returns true. It returns the ID at which to continue, or zero at the end. If rerunnable is set,
+// it includes the ended jobs that may be retried.
 func (v View) eachUnfinished(
 	namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*kernel.Job, *dag.Graph) bool,
 ) (next record.JobID, err error) {

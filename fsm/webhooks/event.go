@@ -39,7 +39,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 }
 
-// failure returns the error with which task at failed its job.
+// failure returns the error with which the given task failed its job.
 func (t Tx) failure(at record.TaskRef) *fsmpb.Error {
 	b := t.Get(record.KeyAttempt(at, kernel.StepErrorNumber))
 	if tk := t.Task(t.Job(at.Job), at); b == nil && tk != nil {
