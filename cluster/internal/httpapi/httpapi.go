@@ -7,15 +7,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	_ "embed"
 	"encoding/json"
 	"errors"
 	"io"
 	"mime"
 	"net/http"
-	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -36,8 +33,7 @@ const Path = "/v1/"
 var OpenAPI []byte
 
 const (
-	inlineMax = 256 << 10 // larger values are uploaded in chunks of this size
-	bodyMax   = 65 << 20  // the largest value, and room for the rest of the request
+	bodyMax = 65 << 20 // the largest value, and room for the rest of the request
 	// largeBodiesMax limits the requests above smallBody that are in memory at once.
 	largeBodiesMax = 4
 	smallBody      = 1 << 20
@@ -139,26 +135,22 @@ func (h *handler) value(ctx context.Context, namespace string, doc json.RawMessa
 	if len(doc) == 0 {
 		doc = json.RawMessage("null")
 	}
-	if len(doc) <= inlineMax {
+	if len(doc) <= wire.MaxInline {
 		return &apiv1.Value{Inline: doc}, nil
 	}
 	namespace = cmp.Or(namespace, "default")
 	if !dag.ValidName(namespace) { // it goes into a header
 		return nil, invalid("namespace must be a name of 1 to 255 letters, digits and ._/-")
 	}
-	blob := &apiv1.Blob{Id: make([]byte, 16), Size: uint64(len(doc))}
-	sums, index := sha256.New(), uint32(0)
-	_, _ = rand.Read(blob.Id) // never fails
-	for chunk := range slices.Chunk(doc, inlineMax) {
-		req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: blob.Id, Index: index, Data: chunk, Result: result})
+	id, sum, err := wire.Upload(doc, func(id []byte, index uint32, chunk []byte) error {
+		req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: index, Data: chunk, Result: result})
 		req.Header().Set(wire.NamespaceHeader, namespace)
-		if _, err := h.api.PutChunk(ctx, req); err != nil {
-			return nil, err
-		}
-		sum := sha256.Sum256(chunk)
-		sums.Write(sum[:])
-		index++
+		_, err := h.api.PutChunk(ctx, req)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
-	blob.Sha256 = sums.Sum(nil)
+	blob := &apiv1.Blob{Id: id, Size: uint64(len(doc)), Sha256: sum}
 	return &apiv1.Value{Blob: blob}, nil
 }
