@@ -119,5 +119,6 @@ func line(fset *token.FileSet, node any) string {
 		l, _, _ = strings.Cut(l, "//")
 		words = append(words, strings.Fields(l)...)
 	}
-	return strings.Join(words, " ")
+	// Where a signature is broken into lines does not matter.
+	return strings.NewReplacer("( ", "(", ", )", ")").Replace(strings.Join(words, " "))
 }

@@ -53,7 +53,7 @@
 //   - Apply is deterministic: an entry's effect depends only on the state and the entry, never on a
 //     clock, a cache or the order of a Go map.
 //   - The effect of an existing entry never changes. New behavior starts at a new cluster version,
-//     and the old behavior stays beside it (meta/version.go).
-//   - An entry has a budget of work, and leaves what exceeds it to the next entry (txn/budget.go).
+//     and the old behavior stays beside it (package meta).
+//   - An entry has a budget of work, and leaves what exceeds it to the next entry (package txn).
 //   - The store holds whole entries only, together with the index of the last one (commit.go).
 package kernel

@@ -52,8 +52,8 @@ func enter() int {
 	if *fanfold == "" {
 		dir, _ := os.MkdirTemp("", "proxies")
 		defer os.RemoveAll(dir)
-		args := append([]string{"build", "-o", dir}, buildflags.For(buildflags.Tags(false))...)
-		if out, err := exec.Command("go", append(args, "../../cmd/fanfold")...).CombinedOutput(); err != nil {
+		build := append([]string{"build", "-o", dir}, buildflags.For(buildflags.Tags(false))...)
+		if out, err := exec.Command("go", append(build, "../../cmd/fanfold")...).CombinedOutput(); err != nil {
 			fmt.Printf("%v: %s", err, out)
 			return 1
 		}

@@ -45,7 +45,7 @@ func (j *Job) FailureTolerated(i uint32) bool {
 	return s.State == record.TaskSkipped && (s.Attempts+s.Crashes > 0 || s.Marked(MarkPassedOver))
 }
 
-// A select (dag/select.go) commits to a case when the case's guard, the wait that begins it,
+// A select (dag/race_select.go) commits to a case when the case's guard, the wait that begins it,
 // succeeds. The other guards are then closed: they stay WAITING until the race ends, but receive no
 // signal and do not time out. Skipping them instead would start any step of their cases that
 // depends on them only through After.
