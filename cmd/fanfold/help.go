@@ -1,10 +1,6 @@
 package main
 
-import (
-	"strings"
-
-	"github.com/spf13/cobra"
-)
+import "github.com/spf13/cobra"
 
 // usageTemplate differs from cobra's in two ways. It wraps flag descriptions, and it does not list
 // the aliases of top-level commands, which are mechanical plurals such as "devs".
@@ -49,14 +45,5 @@ func addSection(root *cobra.Command, title string, commands []*cobra.Command) {
 	for _, cmd := range commands {
 		cmd.GroupID = title
 		root.AddCommand(cmd)
-	}
-}
-
-func addExamples(cmd *cobra.Command) {
-	if lines := examples[cmd.CommandPath()]; lines != nil {
-		cmd.Example = "  " + strings.Join(lines, "\n  ")
-	}
-	for _, sub := range cmd.Commands() {
-		addExamples(sub)
 	}
 }

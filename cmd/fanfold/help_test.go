@@ -27,16 +27,14 @@ var (
 )
 
 func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
-	var paths []string
 	for _, cmd := range listed(newRoot(nil, nil, nil)) {
 		path := cmd.CommandPath()
-		paths = append(paths, path)
 		if n := len(cmd.Short); n == 0 || n > 80 {
 			t.Errorf("%s: the summary has %d characters, want 1 to 80", path, n)
 		}
 		lines := exampleCommand.FindAllStringSubmatch(strings.ReplaceAll(cmd.Example, "\\\n", ""), -1)
 		if len(lines) == 0 {
-			t.Errorf("%s has no example: add one to help_examples.go", path)
+			t.Errorf("%s has no example: set its Example field with cli.Examples", path)
 		}
 		for _, line := range lines {
 			words := exampleWord.FindAllString(line[1], -1)
@@ -58,11 +56,6 @@ func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
 			case found.Use == found.Name() && found.Flags().NArg() > 0:
 				t.Errorf("fanfold %s: %s has no such subcommand", line[1], found.CommandPath())
 			}
-		}
-	}
-	for path := range examples {
-		if !slices.Contains(paths, path) {
-			t.Errorf("help_examples.go has an example of %q, which is not a command", path)
 		}
 	}
 }

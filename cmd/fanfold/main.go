@@ -71,13 +71,17 @@ func newRoot(in io.Reader, out, errOut io.Writer) *cobra.Command {
 	a := cli.New(buildVersion(), in, out, errOut)
 	root := cli.Group("fanfold", "Fanfold is a durable workflow engine and task queue in one binary",
 		versionCmd(a), exitCodesCmd(a))
+	root.Example = cli.Examples(
+		"fanfold dev",
+		`fanfold submit --task email.send -i '{"to":"ann@example.com"}'`,
+		"fanfold job list",
+	)
 	addSection(root, "Run", runcmd.Commands(a))
 	addSection(root, "Jobs", jobcmd.Commands(a))
 	addSection(root, "Queues and schedules", queuecmd.Commands(a))
 	addSection(root, "Cluster", clustercmd.Commands(a))
 	addSection(root, "Testing", benchcmd.Commands(a))
 	a.Install(root)
-	addExamples(root)
 	root.SetUsageTemplate(usageTemplate)
 	root.Version = versionText()
 	root.SetVersionTemplate("{{.Version}}\n")
@@ -86,9 +90,10 @@ func newRoot(in io.Reader, out, errOut io.Writer) *cobra.Command {
 
 func exitCodesCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "exit-codes",
-		Short: "List the exit codes",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "exit-codes",
+		Short:   "List the exit codes",
+		Example: cli.Examples("fanfold exit-codes"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			return a.Printer().Value(exit.Codes, func(rows *output.Rows) {
 				for _, code := range exit.Codes {

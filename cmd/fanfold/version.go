@@ -15,9 +15,10 @@ import (
 
 func versionCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "version",
+		Short:   "Print the version",
+		Example: cli.Examples("fanfold version"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			return a.Printer().Value(map[string]string{"version": versionText()},
 				func(rows *output.Rows) { rows.Add(versionText()) })

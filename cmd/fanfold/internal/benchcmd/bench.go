@@ -27,7 +27,8 @@ func benchCmd(a *cli.App) *cobra.Command {
 		Long: `Starts nodes as separate processes with empty data directories, runs the workloads, and removes
 the nodes. The client and the worker run in this process, so server CPU time covers only the
 nodes. "all" runs every workload except neighbours, failover and backlog.`,
-		Args: cobra.ArbitraryArgs,
+		Example: cli.Examples("fanfold bench submit drain --nodes 3"),
+		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
 				args = bench.All()

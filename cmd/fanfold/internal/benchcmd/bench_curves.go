@@ -28,7 +28,8 @@ NAME.json to --dir. Points that fail or exceed the time limit are listed without
 "all" runs every curve except ` + strings.Join(long, ", ") + `.
 
 --to extends or shortens a curve. "backlog --to 10000000" and "length" (30 minutes) are slow.`,
-		Args: cobra.ArbitraryArgs,
+		Example: cli.Examples("fanfold bench curves payload --dir curves"),
+		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
 				args = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(long, name) })

@@ -38,7 +38,8 @@ baseline is the duckdb command (5,000,000 orders at the default size). The strea
 compare ` + "`fanfold mapreduce`" + ` with the shell pipeline of the same commands and sort --parallel=2: a
 word count, a log analysis in Python and a join in awk. Nodes and workers run as separate
 processes with temporary data.`,
-		Args: cobra.ArbitraryArgs,
+		Example: cli.Examples("fanfold bench data words --size 256"),
+		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
 				args = names

@@ -20,6 +20,8 @@ func Commands(a *cli.App) []*cobra.Command {
 // chaosCmd embeds the jepsen-lite commands, and passes on their exit codes.
 func chaosCmd() *cobra.Command {
 	cmd := chaos.Command("chaos", "chaos")
+	cmd.Example = cli.Examples("fanfold chaos run --nemesis kill", "fanfold chaos sim --seeds 100")
+	addChaosExamples(cmd)
 	for _, sub := range cmd.Commands() {
 		run := sub.RunE
 		if run == nil {
@@ -35,4 +37,23 @@ func chaosCmd() *cobra.Command {
 		}
 	}
 	return cmd
+}
+
+// addChaosExamples gives examples to the descendants of cmd, which jepsen-lite declares.
+func addChaosExamples(cmd *cobra.Command) {
+	examples := map[string]string{
+		"bugbank": "fanfold chaos bugbank --bug nofence",
+		"plant":   "fanfold chaos bugbank plant nofence",
+		"digest":  "fanfold chaos digest results",
+		"list":    "fanfold chaos list",
+		"matrix":  "fanfold chaos matrix --tier smoke --dir results",
+		"run":     "fanfold chaos run --workload submit --nemesis kill --time 1m",
+		"sim":     "fanfold chaos sim --seeds 1000",
+	}
+	for _, sub := range cmd.Commands() {
+		if line, ok := examples[sub.Name()]; ok {
+			sub.Example = cli.Examples(line)
+		}
+		addChaosExamples(sub)
+	}
 }

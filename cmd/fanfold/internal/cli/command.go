@@ -23,6 +23,29 @@ func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	return parent
 }
 
+// Examples formats command lines for a command's Example field, which --help and the command
+// reference show. Every command needs one, and TestHelp_EveryCommandHasAValidExample parses them.
+func Examples(lines ...string) string { return "  " + strings.Join(lines, "\n  ") }
+
+// Keys of the annotations that relate a command to the dashboard. Without one,
+// TestDashboard_HasAControlForEachVerb expects a command such as `job pause` to have the action
+// "job.pause".
+const (
+	ControlKey   = "dashboard-control"
+	NoControlKey = "no-dashboard-control"
+)
+
+// DashboardControl returns the annotations of a command whose counterpart in the dashboard is not
+// named after it. The control is an action, such as "job.delete", or a page, such as "page jobs".
+func DashboardControl(control string) map[string]string {
+	return map[string]string{ControlKey: control}
+}
+
+// NoDashboardControl returns the annotations of a command that has no counterpart in the dashboard.
+func NoDashboardControl(reason string) map[string]string {
+	return map[string]string{NoControlKey: reason}
+}
+
 // Args wraps check so that wrong arguments are a usage error that shows the command's syntax.
 func Args(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {

@@ -20,7 +20,11 @@ func auditCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "List the audit log: who changed what, when and from where",
-		Args:  cli.Args(cobra.NoArgs),
+		Example: cli.Examples(
+			"fanfold audit --since 24h",
+			"fanfold audit --call PauseQueue --text mail",
+		),
+		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			client, err := a.Client()
 			if err != nil {

@@ -50,6 +50,10 @@ profile or role), and AWS_ENDPOINT_URL selects a compatible server.
 
 With --data, the backup is taken from a stopped node's data directory, including its whole log.
 Use this to recover when a majority of the nodes have lost their disks.`,
+		Example: cli.Examples(
+			"fanfold backup fanfold.backup",
+			"fanfold backup /backups/ --follow --keep 48 --key-file /etc/fanfold/backup.key",
+		),
 		Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			to, name, err := openBackups(a, args[0], f.keyFile, f.files)
@@ -208,9 +212,10 @@ func backupVerifyCmd(a *cli.App) *cobra.Command {
 	var from restorePoint
 	var scratch string
 	cmd := &cobra.Command{
-		Use:   "verify FILE|DIR",
-		Short: "Verify a backup by restoring it to a temporary directory",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "verify FILE|DIR",
+		Short:   "Verify a backup by restoring it to a temporary directory",
+		Example: cli.Examples("fanfold backup verify /backups/ --key-file /etc/fanfold/backup.key"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, err := os.MkdirTemp(scratch, "fanfold-verify-*")
 			if err != nil {

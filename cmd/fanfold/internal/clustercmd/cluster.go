@@ -16,16 +16,22 @@ import (
 )
 
 func clusterCmd(a *cli.App) *cobra.Command {
-	return cli.Group("cluster", "Inspect the cluster and manage its membership", clusterStatusCmd(a),
+	cmd := cli.Group("cluster", "Inspect the cluster and manage its membership", clusterStatusCmd(a),
 		clusterHashCmd(a), clusterAddCmd(a),
 		clusterRemoveCmd(a), clusterReplaceCmd(a), clusterTransferCmd(a), clusterBudgetCmd(a), clusterUpgradeCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold cluster status",
+		"fanfold cluster replace n3 --by n4",
+	)
+	return cmd
 }
 
 func clusterStatusCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "status",
-		Short: "Show the nodes, leader, log position and counters",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "status",
+		Short:   "Show the nodes, leader, log position and counters",
+		Example: cli.Examples("fanfold cluster status --watch"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -126,7 +132,11 @@ func clusterBudgetCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use:   "budget [jobs=N][,bytes=SIZE] | none",
 		Short: "Show or set the cluster-wide quota on jobs and bytes",
-		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		Example: cli.Examples(
+			"fanfold cluster budget",
+			"fanfold cluster budget jobs=10000000,bytes=100GB",
+		),
+		Args: cli.Args(cobra.MaximumNArgs(1)),
 		Long: `Without an argument, shows the quota (budget) and its usage: the number of unfinished jobs, and
 the size of the inputs and results of all jobs, including finished ones. Submissions over the
 quota are rejected with OVER_BUDGET.`,
@@ -159,14 +169,17 @@ quota are rejected with OVER_BUDGET.`,
 }
 
 func clusterUpgradeCmd(a *cli.App) *cobra.Command {
-	return cli.Group("upgrade", "Manage rolling upgrades", clusterUpgradeFinishCmd(a))
+	cmd := cli.Group("upgrade", "Manage rolling upgrades", clusterUpgradeFinishCmd(a))
+	cmd.Example = cli.Examples("fanfold cluster upgrade finish")
+	return cmd
 }
 
 func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "finish",
-		Short: "Enable new features once all nodes are upgraded (irreversible)",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "finish",
+		Short:   "Enable new features once all nodes are upgraded (irreversible)",
+		Example: cli.Examples("fanfold cluster upgrade finish"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {

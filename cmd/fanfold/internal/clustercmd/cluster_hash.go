@@ -22,9 +22,10 @@ const hashWaitMS = 30_000
 
 func clusterHashCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "hash",
-		Short: "Verify that all nodes have the same state hash",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "hash",
+		Short:   "Verify that all nodes have the same state hash",
+		Example: cli.Examples("fanfold cluster hash"),
+		Args:    cli.Args(cobra.NoArgs),
 		Long: "Writes a marker to the log, and compares the state hash that each node computes at that index.\n" +
 			"Exits with 74 if the hashes differ.",
 		RunE: func(cmd *cobra.Command, _ []string) error {

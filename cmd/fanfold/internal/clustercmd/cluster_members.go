@@ -18,9 +18,10 @@ import (
 
 func clusterAddCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "add ID=RAFT/API",
-		Short: "Add a node to the cluster",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "add ID=RAFT/API",
+		Short:   "Add a node to the cluster",
+		Example: cli.Examples("fanfold cluster add n4=10.0.0.4:7401/10.0.0.4:7400"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			peer, err := cli.ParsePeer(args[0])
 			if err != nil {
@@ -39,9 +40,10 @@ func clusterAddCmd(a *cli.App) *cobra.Command {
 
 func clusterRemoveCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "remove ID",
-		Short: "Permanently remove a node from the cluster",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "remove ID",
+		Short:   "Permanently remove a node from the cluster",
+		Example: cli.Examples("fanfold cluster remove n3"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -56,9 +58,10 @@ func clusterRemoveCmd(a *cli.App) *cobra.Command {
 
 func clusterTransferCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "transfer [ID]",
-		Short: "Transfer leadership to another node",
-		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		Use:     "transfer [ID]",
+		Short:   "Transfer leadership to another node",
+		Example: cli.Examples("fanfold cluster transfer n2"),
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -84,9 +87,10 @@ func clusterReplaceCmd(a *cli.App) *cobra.Command {
 	var by string
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use:   "replace ID --by ID|ADDRESS",
-		Short: "Replace a failed node with a new one",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "replace ID --by ID|ADDRESS",
+		Short:   "Replace a failed node with a new one",
+		Example: cli.Examples("fanfold cluster replace n3 --by n4"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		Long: `Waits until the new node, started with --join and an empty data directory, has caught up, and
 then removes the old node. --by is the new node's ID or API address. If the new node reuses the
 old ID or address, the old node is removed first.

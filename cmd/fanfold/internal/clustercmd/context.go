@@ -18,8 +18,13 @@ import (
 )
 
 func contextCmd(a *cli.App) *cobra.Command {
-	return cli.Group("context", "Manage contexts: named connection settings for clusters", contextListCmd(a),
+	cmd := cli.Group("context", "Manage contexts: named connection settings for clusters", contextListCmd(a),
 		contextSetCmd(a), contextUseCmd(a), contextDeleteCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold context set prod --address 10.0.0.1:7400",
+		"fanfold context use prod",
+	)
+	return cmd
 }
 
 type contextRow struct {
@@ -31,9 +36,10 @@ type contextRow struct {
 
 func contextListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List contexts; * marks the current one",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "list",
+		Short:   "List contexts; * marks the current one",
+		Example: cli.Examples("fanfold context list"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -60,9 +66,10 @@ func contextListCmd(a *cli.App) *cobra.Command {
 
 func contextSetCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]",
-		Short: "Create or update a context; the first one becomes current",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]",
+		Short:   "Create or update a context; the first one becomes current",
+		Example: cli.Examples("fanfold context set prod --address 10.0.0.1:7400,10.0.0.2:7400 --tls certs/alice"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -123,9 +130,10 @@ func currentTarget(file contexts.File) string {
 
 func contextUseCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "use NAME",
-		Short: "Set the current context",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "use NAME",
+		Short:   "Set the current context",
+		Example: cli.Examples("fanfold context use prod"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -142,9 +150,10 @@ func contextUseCmd(a *cli.App) *cobra.Command {
 
 func contextDeleteCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "delete NAME",
-		Short: "Delete a context, without affecting its cluster",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "delete NAME",
+		Short:   "Delete a context, without affecting its cluster",
+		Example: cli.Examples("fanfold context delete staging"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {

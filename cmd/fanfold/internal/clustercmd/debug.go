@@ -14,8 +14,10 @@ import (
 )
 
 func debugCmd(a *cli.App) *cobra.Command {
-	return cli.Group("debug", "Collect diagnostics, and inspect or repair a stopped node", debugReplayCmd(a),
+	cmd := cli.Group("debug", "Collect diagnostics, and inspect or repair a stopped node", debugReplayCmd(a),
 		debugSkipCmd(a), debugBundleCmd(a))
+	cmd.Example = cli.Examples("fanfold debug bundle")
+	return cmd
 }
 
 func debugReplayCmd(a *cli.App) *cobra.Command {
@@ -26,7 +28,8 @@ func debugReplayCmd(a *cli.App) *cobra.Command {
 		Long: "Applies the whole log of a stopped node to an empty in-memory state, and prints the state hash at\n" +
 			"each marker written by `fanfold cluster hash`. The hashes must match those that the nodes reported.\n" +
 			"Replay needs the log from its first entry, so run the node with --trailing-logs larger than the log.",
-		Args: cli.Args(cobra.NoArgs),
+		Example: cli.Examples("fanfold debug replay --data /var/lib/fanfold"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cli.Required(cmd, "data"); err != nil {
 				return err
@@ -70,7 +73,8 @@ on each, and only then restart them: a node that applied the entry would diverge
 A node that has not received the entry needs no change, because it gets the amended entry.
 
 The entry's commands are skipped; with --timer, one timer is skipped instead. Nothing else is lost.`,
-		Args: cli.Args(cobra.ExactArgs(1)),
+		Example: cli.Examples("fanfold debug skip --data /var/lib/fanfold 48213"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "data"); err != nil {
 				return err

@@ -33,9 +33,10 @@ func debugBundleCmd(a *cli.App) *cobra.Command {
 	var logs []string
 	var data string
 	cmd := &cobra.Command{
-		Use:   "bundle [FILE]",
-		Short: "Collect a support bundle, without secrets",
-		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		Use:     "bundle [FILE]",
+		Short:   "Collect a support bundle, without secrets",
+		Example: cli.Examples("fanfold debug bundle support.tar.gz --log /var/log/fanfold.log"),
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		Long: "Writes a .tar.gz archive with each node's status and metrics, the queues, limits and workers, and\n" +
 			"the output of `fanfold doctor`. It contains queue and task names, but no inputs, results, headers,\n" +
 			"task logs, keys or certificates. --log adds the tail of a node's log file.",

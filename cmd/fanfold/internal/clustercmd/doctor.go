@@ -45,9 +45,10 @@ const (
 func doctorCmd(a *cli.App) *cobra.Command {
 	var data string
 	cmd := &cobra.Command{
-		Use:   "doctor [--data DIR]",
-		Short: "Diagnose problems with the cluster and this machine",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "doctor [--data DIR]",
+		Short:   "Diagnose problems with the cluster and this machine",
+		Example: cli.Examples("fanfold doctor --data /var/lib/fanfold"),
+		Args:    cli.Args(cobra.NoArgs),
 		Long: `Checks the cluster from this machine: name resolution, ports, certificates, clock skew, versions
 and replication lag. Also checks this machine's fsync latency, free disk space and open file limit;
 --data selects the disk. Changes nothing. Exits with 1 if a check fails.`,

@@ -17,15 +17,22 @@ import (
 )
 
 func namespaceCmd(a *cli.App) *cobra.Command {
-	return cli.Group("namespace", "Manage namespaces and their quotas", namespaceListCmd(a), namespaceShowCmd(a),
+	cmd := cli.Group("namespace", "Manage namespaces and their quotas", namespaceListCmd(a), namespaceShowCmd(a),
 		namespaceSetCmd(a), namespaceDeleteCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold namespace list",
+		"fanfold namespace set eu --slots 50",
+	)
+	return cmd
 }
 
 func namespaceListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List namespaces with their usage and quotas",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "list",
+		Short:       "List namespaces with their usage and quotas",
+		Example:     cli.Examples("fanfold namespace list"),
+		Annotations: cli.DashboardControl("page namespaces"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -74,9 +81,11 @@ func rateText(r *apiv1.SubmitRate) string {
 
 func namespaceShowCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "show NAME",
-		Short: "Show a namespace's contents, usage and quotas",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:         "show NAME",
+		Short:       "Show a namespace's contents, usage and quotas",
+		Example:     cli.Examples("fanfold namespace show eu"),
+		Annotations: cli.DashboardControl("page namespaces"),
+		Args:        cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := getNamespace(a, cmd, args[0])
 			if err != nil {
@@ -112,7 +121,11 @@ func namespaceSetCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set NAME [--jobs N] [--bytes SIZE] [--rate N/PERIOD] [--slots N]",
 		Short: "Set a namespace's quotas",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Example: cli.Examples(
+			"fanfold namespace set eu --jobs 100000 --bytes 10GB --rate 500/1s --slots 50",
+			"fanfold namespace set eu --rate none",
+		),
+		Args: cli.Args(cobra.ExactArgs(1)),
 		Long: `Sets a namespace's quotas. Quotas that you omit are unchanged; the value none removes one.
 
 Submissions over --jobs or --bytes are rejected. Submissions over --rate are told when to retry,
@@ -171,9 +184,10 @@ which clients do automatically. Tasks over --slots wait.`,
 func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use:   "delete NAME [--yes]",
-		Short: "Permanently delete a namespace and everything in it",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "delete NAME [--yes]",
+		Short:   "Permanently delete a namespace and everything in it",
+		Example: cli.Examples("fanfold namespace delete staging"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		Long: "Shows the namespace's contents, asks you to confirm its name, and then deletes everything in it:\n" +
 			"jobs (including running ones) and their results, schedules, webhooks, batches, limits and\n" +
 			"quotas. The namespace accepts no new work from then on. Deletion runs in the background;\n" +

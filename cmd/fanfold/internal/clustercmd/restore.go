@@ -39,7 +39,8 @@ nodes as usual.
 The result is a new cluster that knows nothing of what happened after the backup: jobs that
 finished since then run again, and jobs submitted since then are lost. Stop the remaining nodes
 of the old cluster first, or both clusters will run the same jobs.`,
-		Args: cli.Args(cobra.ExactArgs(1)),
+		Example: cli.Examples("fanfold restore /backups/ --data /var/lib/fanfold --id n1 --until=-10m"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if err := cli.Required(cmd, "data"); err != nil {
 				return err

@@ -20,8 +20,10 @@ import (
 const defaultValidity = 365 * 24 * time.Hour
 
 func tlsCmd(a *cli.App) *cobra.Command {
-	return cli.Group("tls", "Manage mutual TLS certificates for nodes and clients", tlsInitCmd(a), tlsAddCmd(a),
+	cmd := cli.Group("tls", "Manage mutual TLS certificates for nodes and clients", tlsInitCmd(a), tlsAddCmd(a),
 		tlsRenewCmd(a), tlsRotateCmd(a), tlsListCmd(a))
+	cmd.Example = cli.Examples("fanfold tls init certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3")
+	return cmd
 }
 
 func tlsInitCmd(a *cli.App) *cobra.Command {
@@ -33,7 +35,8 @@ func tlsInitCmd(a *cli.App) *cobra.Command {
 		Long: `Creates a certificate authority in DIR, and a subdirectory for each node and client to pass to
 --tls. HOST is a DNS name or IP address that clients use to reach the node; localhost is always
 added. Keep ca.key private: no node needs it.`,
-		Args: cli.Args(cobra.MinimumNArgs(2)),
+		Example: cli.Examples("fanfold tls init certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3,n3.example.com --client alice,ci"),
+		Args:    cli.Args(cobra.MinimumNArgs(2)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			members, err := parseMembers(args[1:], clients)
 			if err != nil {
@@ -66,9 +69,10 @@ func tlsAddCmd(a *cli.App) *cobra.Command {
 	var clients []string
 	var validity time.Duration
 	cmd := &cobra.Command{
-		Use:   "add DIR [NODE=HOST[,HOST...]]...",
-		Short: "Issue certificates for more nodes, clients or hosts",
-		Args:  cli.Args(cobra.MinimumNArgs(1)),
+		Use:     "add DIR [NODE=HOST[,HOST...]]...",
+		Short:   "Issue certificates for more nodes, clients or hosts",
+		Example: cli.Examples("fanfold tls add certs n4=10.0.0.4 --client bob"),
+		Args:    cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			members, err := parseMembers(args[1:], clients)
 			if err != nil {
@@ -92,9 +96,10 @@ func tlsAddCmd(a *cli.App) *cobra.Command {
 func tlsRenewCmd(a *cli.App) *cobra.Command {
 	var validity time.Duration
 	cmd := &cobra.Command{
-		Use:   "renew DIR",
-		Short: "Renew all certificates with the same CA",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "renew DIR",
+		Short:   "Renew all certificates with the same CA",
+		Example: cli.Examples("fanfold tls renew certs --lives 90d"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -121,7 +126,8 @@ func tlsRotateCmd(a *cli.App) *cobra.Command {
 reissue all certificates with the new CA; stop trusting the old CA, which closes the connections
 that relied on it. After each step, copy the directories to their machines and run the command
 again.`,
-		Args: cli.Args(cobra.ExactArgs(1)),
+		Example: cli.Examples("fanfold tls rotate certs"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -149,9 +155,10 @@ again.`,
 
 func tlsListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list DIR",
-		Short: "List a CA's certificates and their expiry dates",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "list DIR",
+		Short:   "List a CA's certificates and their expiry dates",
+		Example: cli.Examples("fanfold tls list certs"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {

@@ -16,8 +16,13 @@ import (
 )
 
 func tokenCmd(a *cli.App) *cobra.Command {
-	return cli.Group("token", "Manage API tokens and their roles (RBAC)", tokenListCmd(a),
+	cmd := cli.Group("token", "Manage API tokens and their roles (RBAC)", tokenListCmd(a),
 		tokenCreateCmd(a), tokenRevokeCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold token create ci --role submit",
+		"fanfold token list",
+	)
+	return cmd
 }
 
 func tokenCreateCmd(a *cli.App) *cobra.Command {
@@ -27,7 +32,12 @@ func tokenCreateCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]",
 		Short: "Create a token and print its secret once",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Example: cli.Examples(
+			"export FANFOLD_TOKEN=$(fanfold token create root --role admin)",
+			"fanfold token create ci --role submit --expires-in 30d",
+			"fanfold token create mailer --role work --namespace eu,us --queue mail",
+		),
+		Args: cli.Args(cobra.ExactArgs(1)),
 		Long: `Creates a token and prints its secret to stdout. The secret cannot be shown again, because the
 cluster stores only its SHA-256 hash. Creating the first token turns on authentication for every
 caller, so it must be an admin token that never expires.
@@ -66,9 +76,10 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 
 func tokenListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List tokens, without their secrets",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "list",
+		Short:   "List tokens, without their secrets",
+		Example: cli.Examples("fanfold token list"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -96,9 +107,10 @@ func tokenListCmd(a *cli.App) *cobra.Command {
 
 func tokenRevokeCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "revoke NAME",
-		Short: "Revoke a token, effective within seconds",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "revoke NAME",
+		Short:   "Revoke a token, effective within seconds",
+		Example: cli.Examples("fanfold token revoke ci"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {

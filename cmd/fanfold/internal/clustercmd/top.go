@@ -34,9 +34,10 @@ func topCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	var meter glance.Meter
 	cmd := &cobra.Command{
-		Use:   "top",
-		Short: "Show throughput, the longest queues and the busiest workers",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "top",
+		Short:   "Show throughput, the longest queues and the busiest workers",
+		Example: cli.Examples("fanfold top --watch"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {

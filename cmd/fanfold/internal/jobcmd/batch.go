@@ -18,9 +18,14 @@ import (
 )
 
 func batchCmd(a *cli.App) *cobra.Command {
-	return cli.Group("batch", "Manage batches: groups of jobs with completion callbacks", batchCreateCmd(a),
+	cmd := cli.Group("batch", "Manage batches: groups of jobs with completion callbacks", batchCreateCmd(a),
 		batchCloseCmd(a), batchReopenCmd(a), batchCancelCmd(a),
 		batchShowCmd(a), batchListCmd(a), batchJobsCmd(a), batchPurgeCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold batch create --on-success report.send",
+		"fanfold batch list",
+	)
+	return cmd
 }
 
 // onBatch returns a command whose argument is a batch ID.
@@ -33,9 +38,10 @@ func batchCreateCmd(a *cli.App) *cobra.Command {
 	var success, complete, death, data, queue string
 	var expires, retain time.Duration
 	cmd := &cobra.Command{
-		Use:   "create [--on-success TASK] [--on-complete TASK] [--on-death TASK]",
-		Short: "Create an open batch and print its ID",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "create [--on-success TASK] [--on-complete TASK] [--on-death TASK]",
+		Short:   "Create an open batch and print its ID",
+		Example: cli.Examples("fanfold batch create --name import --on-success report.send --on-death oncall.page"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if request.Id == "" {
 				request.Id = ulid.Make().String()
@@ -93,21 +99,25 @@ func batchCreateCmd(a *cli.App) *cobra.Command {
 }
 
 func batchCloseCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "close ID", "Close a batch to new jobs, so that it can complete",
+	cmd := onBatch(a, "close ID", "Close a batch to new jobs, so that it can complete",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CloseBatch,
 				&apiv1.CloseBatchRequest{Id: id, Namespace: namespace})
 			return a.Done(err, "batch %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples("fanfold batch close 01M84AC5AW7AVHF4PS1D9WG8T9")
+	return cmd
 }
 
 func batchReopenCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "reopen ID", "Reopen a closed batch that still has unfinished jobs",
+	cmd := onBatch(a, "reopen ID", "Reopen a closed batch that still has unfinished jobs",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReopenBatch,
 				&apiv1.ReopenBatchRequest{Id: id, Namespace: namespace})
 			return a.Done(err, "batch %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples("fanfold batch reopen 01M84AC5AW7AVHF4PS1D9WG8T9")
+	return cmd
 }
 
 func batchCancelCmd(a *cli.App) *cobra.Command {
@@ -118,21 +128,25 @@ func batchCancelCmd(a *cli.App) *cobra.Command {
 				&apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
 			return a.Done(err, "batch %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples("fanfold batch cancel 01M84AC5AW7AVHF4PS1D9WG8T9 --reason 'wrong input file'")
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the jobs")
 	return cmd
 }
 
 func batchPurgeCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "purge ID", "Delete a finished batch, but not its jobs",
+	cmd := onBatch(a, "purge ID", "Delete a finished batch, but not its jobs",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeBatch,
 				&apiv1.PurgeBatchRequest{Id: id, Namespace: namespace})
 			return a.Done(err, "batch %s deleted", id)
 		})
+	cmd.Example = cli.Examples("fanfold batch purge 01M84AC5AW7AVHF4PS1D9WG8T9")
+	cmd.Annotations = cli.DashboardControl("batch.delete")
+	return cmd
 }
 
 func batchShowCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "show ID", "Show a batch's state, job counts and callbacks",
+	cmd := onBatch(a, "show ID", "Show a batch's state, job counts and callbacks",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBatch,
 				&apiv1.GetBatchRequest{Id: id, Namespace: namespace})
@@ -158,14 +172,19 @@ func batchShowCmd(a *cli.App) *cobra.Command {
 				}
 			})
 		})
+	cmd.Example = cli.Examples("fanfold batch show 01M84AC5AW7AVHF4PS1D9WG8T9")
+	cmd.Annotations = cli.DashboardControl("page batch")
+	return cmd
 }
 
 func batchListCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListBatchesRequest
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List batches, newest first",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "list",
+		Short:       "List batches, newest first",
+		Example:     cli.Examples("fanfold batch list --state OPEN"),
+		Annotations: cli.DashboardControl("page batches"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -218,6 +237,8 @@ func batchJobsCmd(a *cli.App) *cobra.Command {
 				}
 			})
 		})
+	cmd.Example = cli.Examples("fanfold batch jobs 01M84AC5AW7AVHF4PS1D9WG8T9 --state FAILURE")
+	cmd.Annotations = cli.DashboardControl("page batch")
 	cmd.Flags().StringVar(&state, "state", "", "only jobs in this state: RUNNING, SUCCESS, FAILURE or CANCELED")
 	userinput.CountVar(cmd.Flags(), &limit, "limit", 100, "omit the flag for the default of 100",
 		"maximum number of jobs to list")

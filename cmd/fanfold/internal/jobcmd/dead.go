@@ -16,8 +16,13 @@ import (
 )
 
 func deadCmd(a *cli.App) *cobra.Command {
-	return cli.Group("dead", "Inspect, retry and discard jobs in the dead-letter queue", deadListCmd(a),
+	cmd := cli.Group("dead", "Inspect, retry and discard jobs in the dead-letter queue", deadListCmd(a),
 		deadGroupsCmd(a), deadRetryCmd(a), deadDiscardCmd(a), deadRedrivesCmd(a), deadStopCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold dead groups",
+		"fanfold dead retry --queue mail --since 24h",
+	)
+	return cmd
 }
 
 // deadFlags are the flags that select dead jobs.
@@ -57,9 +62,11 @@ func deadListCmd(a *cli.App) *cobra.Command {
 	var f deadFlags
 	var request apiv1.ListDeadRequest
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List jobs in the dead-letter queue, newest first",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "list",
+		Short:       "List jobs in the dead-letter queue, newest first",
+		Example:     cli.Examples("fanfold dead list --queue mail --since 24h"),
+		Annotations: cli.DashboardControl("page deadjobs"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			client, err := a.Client()
 			if err != nil {
@@ -97,9 +104,11 @@ func ago(ms int64) string {
 func deadGroupsCmd(a *cli.App) *cobra.Command {
 	var f deadFlags
 	cmd := &cobra.Command{
-		Use:   "groups",
-		Short: "Group dead jobs by error, largest group first",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "groups",
+		Short:       "Group dead jobs by error, largest group first",
+		Example:     cli.Examples("fanfold dead groups --since 24h"),
+		Annotations: cli.DashboardControl("page dead"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {

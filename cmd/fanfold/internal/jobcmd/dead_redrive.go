@@ -30,6 +30,10 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 			"background, oldest first, at --rate. The command prints the redrive's ID; see `fanfold dead " +
 			"redrives`\n" +
 			"and `fanfold dead stop`.",
+		Example: cli.Examples(
+			"fanfold dead retry 01M84AC5AW7AVHF4PS1D9WG8T9",
+			"fanfold dead retry --workflow order --rate 10/s --wait",
+		),
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
@@ -67,9 +71,10 @@ func deadDiscardCmd(a *cli.App) *cobra.Command {
 	var all bool
 	var rate, reason string
 	cmd := &cobra.Command{
-		Use:   "discard [ID] [--all | FILTER] --reason TEXT",
-		Short: "Permanently delete one dead job, or all that match a filter",
-		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		Use:     "discard [ID] [--all | FILTER] --reason TEXT",
+		Short:   "Permanently delete one dead job, or all that match a filter",
+		Example: cli.Examples("fanfold dead discard --queue mail --until 30d --reason 'too old to send'"),
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "reason"); err != nil {
 				return err
@@ -201,9 +206,11 @@ func countDeadJobs(ctx context.Context, client *apiclient.Client, namespace stri
 func deadRedrivesCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use:   "redrives",
-		Short: "List running redrives and the last 100 finished ones",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "redrives",
+		Short:       "List running redrives and the last 100 finished ones",
+		Example:     cli.Examples("fanfold dead redrives"),
+		Annotations: cli.DashboardControl("page dead"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -232,7 +239,7 @@ func deadRedrivesCmd(a *cli.App) *cobra.Command {
 }
 
 func deadStopCmd(a *cli.App) *cobra.Command {
-	return a.OnName("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions,
+	cmd := a.OnName("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions,
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive,
 				&apiv1.StopRedriveRequest{Id: id, Namespace: namespace})
@@ -247,4 +254,6 @@ func deadStopCmd(a *cli.App) *cobra.Command {
 				}
 			})
 		})
+	cmd.Example = cli.Examples("fanfold dead stop 01M84AC5AW7AVHF4PS1D9WG8T9")
+	return cmd
 }

@@ -28,6 +28,10 @@ func explainCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) { explainTable(rows, answer) })
 		})
+	cmd.Example = cli.Examples(
+		"fanfold explain 01M84AC5",
+		"fanfold explain 01M84AC5 --step resize --shard 17",
+	)
 	cmd.Flags().StringVar(&step, "step", "", "step to explain (default: the most relevant step)")
 	shard.Register(cmd, "task of --step to explain")
 	return cmd

@@ -14,10 +14,15 @@ import (
 )
 
 func jobCmd(a *cli.App) *cobra.Command {
-	return cli.Group("job", "Inspect and manage jobs", jobListCmd(a), jobShowCmd(a), jobWatchCmd(a), jobResultCmd(a),
+	cmd := cli.Group("job", "Inspect and manage jobs", jobListCmd(a), jobShowCmd(a), jobWatchCmd(a), jobResultCmd(a),
 		jobTableCmd(a), jobTasksCmd(a), jobAttemptsCmd(a), jobLogsCmd(a), jobSavedCmd(a), jobViewCmd(a),
-		jobStartCmd(a), jobRetryNowCmd(a), jobPauseCmd(a), jobHoldCmd(a), jobResumeCmd(a), jobSetCmd(a),
-		jobChangeCmd(a), jobBindCmd(a), jobCancelCmd(a), jobRetryCmd(a), jobForkCmd(a), jobPurgeCmd(a))
+		jobRetryCmd(a), jobForkCmd(a))
+	cmd.AddCommand(jobControlCmds(a)...)
+	cmd.Example = cli.Examples(
+		"fanfold job list --state FAILURE",
+		"fanfold job show 01M84AC5",
+	)
+	return cmd
 }
 
 // onJob returns a command whose argument is a job ID or a unique prefix of one.

@@ -14,6 +14,22 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
+// jobControlCmds returns the subcommands of `fanfold job` in this file. --help sorts them by name.
+func jobControlCmds(a *cli.App) []*cobra.Command {
+	return []*cobra.Command{
+		jobStartCmd(a),
+		jobRetryNowCmd(a),
+		jobPauseCmd(a),
+		jobHoldCmd(a),
+		jobResumeCmd(a),
+		jobSetCmd(a),
+		jobBindCmd(a),
+		jobChangeCmd(a),
+		jobCancelCmd(a),
+		jobPurgeCmd(a),
+	}
+}
+
 func jobStartCmd(a *cli.App) *cobra.Command {
 	var startAt string
 	var runIn time.Duration
@@ -37,6 +53,10 @@ func jobStartCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Done(err, "job %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples(
+		"fanfold job start 01M84AC5",
+		"fanfold job start 01M84AC5 --run-in 2h",
+	)
 	userinput.NonEmptyVar(cmd.Flags(), &startAt, "start-at", "",
 		`new start time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
 	userinput.DurationVar(cmd.Flags(), &runIn, "run-in", 0, "new start time, as a delay from now")
@@ -44,12 +64,15 @@ func jobStartCmd(a *cli.App) *cobra.Command {
 }
 
 func jobRetryNowCmd(a *cli.App) *cobra.Command {
-	return onJob(a, "retry-now ID", "End the backoff of a job's tasks that wait to retry",
+	cmd := onJob(a, "retry-now ID", "End the backoff of a job's tasks that wait to retry",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryNow,
 				&apiv1.RetryNowRequest{Id: id, Namespace: namespace})
 			return a.Done(err, "job %s: tasks that were backing off and are queued again: %d", id, answer.GetTasks())
 		})
+	cmd.Example = cli.Examples("fanfold job retry-now 01M84AC5")
+	cmd.Annotations = cli.DashboardControl("job.now")
+	return cmd
 }
 
 func jobPauseCmd(a *cli.App) *cobra.Command {
@@ -60,6 +83,7 @@ func jobPauseCmd(a *cli.App) *cobra.Command {
 				&apiv1.PauseJobRequest{Id: id, Namespace: namespace, Reason: reason})
 			return a.Done(err, "job %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples("fanfold job pause 01M84AC5 --reason 'payment provider is down'")
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the job")
 	return cmd
 }
@@ -75,18 +99,21 @@ func jobHoldCmd(a *cli.App) *cobra.Command {
 				&apiv1.PauseJobRequest{Id: id, Namespace: namespace, Before: before, Reason: reason})
 			return a.Done(err, "job %s is %s and will pause before step %s", id, answer.GetState(), before)
 		})
+	cmd.Example = cli.Examples("fanfold job hold 01M84AC5 --before ship")
 	cmd.Flags().StringVar(&before, "before", "", "step to pause before (required)")
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the job")
 	return cmd
 }
 
 func jobResumeCmd(a *cli.App) *cobra.Command {
-	return onJob(a, "resume ID", "Resume a paused job",
+	cmd := onJob(a, "resume ID", "Resume a paused job",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeJob,
 				&apiv1.ResumeJobRequest{Id: id, Namespace: namespace})
 			return a.Done(err, "job %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples("fanfold job resume 01M84AC5")
+	return cmd
 }
 
 func jobSetCmd(a *cli.App) *cobra.Command {
@@ -109,6 +136,8 @@ func jobSetCmd(a *cli.App) *cobra.Command {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetMap, req)
 			return a.Done(err, "map %s of job %s updated", step, id)
 		})
+	cmd.Example = cli.Examples("fanfold job set 01M84AC5 --step resize --max-parallel 50")
+	cmd.Annotations = cli.DashboardControl("map.set")
 	cmd.Flags().StringVar(&step, "step", "", "name of the map step (required)")
 	userinput.CountVar(cmd.Flags(), &parallel, "max-parallel", 0, "to stop all items, use `fanfold job pause`",
 		"maximum number of items running or waiting for a retry, up to 10,000")
@@ -128,6 +157,7 @@ func jobBindCmd(a *cli.App) *cobra.Command {
 				&apiv1.BindJobRequest{Id: id, Namespace: namespace, Version: version})
 			return a.Done(err, "job %s is pinned to %s", id, versionName(version))
 		})
+	cmd.Example = cli.Examples("fanfold job bind 01M84AC5 --to v2")
 	cmd.Flags().StringVar(&version, "to", "", "worker version to pin the job to; '' unpins it")
 	return cmd
 }
@@ -151,6 +181,7 @@ func jobChangeCmd(a *cli.App) *cobra.Command {
 				&apiv1.ChangeInputRequest{Id: id, Namespace: namespace, Step: step, Input: value})
 			return a.Done(err, "job %s is %s; tasks that start from now on get the new input", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples(`fanfold job change 01M84AC5 -i '{"order":42}'`)
 	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin")
 	cmd.Flags().StringVar(&step, "step", "", "override the input of this step only")
 	return cmd
@@ -164,15 +195,19 @@ func jobCancelCmd(a *cli.App) *cobra.Command {
 				&apiv1.CancelJobRequest{Id: id, Namespace: namespace, Reason: reason})
 			return a.Done(err, "job %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples("fanfold job cancel 01M84AC5 --reason 'duplicate order'")
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the job")
 	return cmd
 }
 
 func jobPurgeCmd(a *cli.App) *cobra.Command {
-	return onJob(a, "purge ID", "Delete a finished job and its results",
+	cmd := onJob(a, "purge ID", "Delete a finished job and its results",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeJob,
 				&apiv1.PurgeJobRequest{Id: id, Namespace: namespace})
 			return a.Done(err, "job %s deleted", id)
 		})
+	cmd.Example = cli.Examples("fanfold job purge 01M84AC5")
+	cmd.Annotations = cli.DashboardControl("job.delete")
+	return cmd
 }

@@ -25,7 +25,13 @@ func jobListCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List jobs, newest first",
-		Args:  cli.Args(cobra.NoArgs),
+		Example: cli.Examples(
+			"fanfold job list --state FAILURE --workflow order",
+			"fanfold job list --state RETRY --queue mail --since 1h",
+			"fanfold job list --where customer=acme -o json",
+		),
+		Annotations: cli.DashboardControl("page jobs"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {

@@ -43,6 +43,8 @@ func jobLogsCmd(a *cli.App) *cobra.Command {
 			}
 			return printLogs(cmd.Context(), a, client, &request, follow)
 		})
+	cmd.Example = cli.Examples("fanfold job logs 01M84AC5 --follow --level warn")
+	cmd.Annotations = cli.DashboardControl("page task")
 	cmd.Flags().StringVar(&request.Step, "step", "", "only log lines of this step")
 	shard.Register(cmd, "only log lines of this task")
 	cmd.Flags().StringVar(&level, "level", "", "minimum level: debug, info, warn or error")

@@ -57,6 +57,8 @@ func jobResultCmd(a *cli.App) *cobra.Command {
 			}
 			return printResult(ctx, a, client, answer)
 		})
+	cmd.Example = cli.Examples("fanfold job result 01M84AC5 --wait --timeout 1m")
+	cmd.Annotations = cli.DashboardControl("page job")
 	cmd.Flags().StringVar(&step, "step", "", "print the result of this finished step instead")
 	cmd.Flags().BoolVar(&partial, "partial", false, "print the results so far of an unfinished map (requires --step)")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the job to finish")
@@ -232,7 +234,7 @@ func encodedNote(doc []byte) string {
 const watchIntervalMS = 200
 
 func jobWatchCmd(a *cli.App) *cobra.Command {
-	return onJob(a, "watch ID", "Follow a job's progress until it finishes",
+	cmd := onJob(a, "watch ID", "Follow a job's progress until it finishes",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			ctx := cmd.Context()
 			display := progress.New(a.Out)
@@ -263,4 +265,7 @@ func jobWatchCmd(a *cli.App) *cobra.Command {
 			display.Note("job " + id + " is " + last.GetState())
 			return jobError(last)
 		})
+	cmd.Example = cli.Examples("fanfold job watch 01M84AC5")
+	cmd.Annotations = cli.DashboardControl("page job")
+	return cmd
 }

@@ -31,6 +31,10 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
 				&apiv1.RetryJobRequest{Id: id, Namespace: namespace})
 			return a.Done(err, "job %s is %s", id, answer.GetState())
 		})
+	cmd.Example = cli.Examples(
+		"fanfold job retry 01M84AC5 --dry-run",
+		"fanfold job retry 01M84AC5",
+	)
 	cmd.Long = `Retries a failed or canceled job under the same ID. --dry-run lists one action for each step:
 
   KEEP    The step succeeded, and its result is reused.
@@ -101,6 +105,10 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
 		})
+	cmd.Example = cli.Examples(
+		"fanfold job fork 01M84AC5 --from ship --dry-run",
+		"fanfold job fork 01M84AC5 --from ship",
+	)
 	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. The original job is
 not changed. Without --from, every step runs again.
 

@@ -18,7 +18,7 @@ import (
 )
 
 func jobShowCmd(a *cli.App) *cobra.Command {
-	return onJob(a, "show ID", "Show a job and its steps",
+	cmd := onJob(a, "show ID", "Show a job and its steps",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
 				&apiv1.GetJobRequest{Id: id, Namespace: namespace})
@@ -37,6 +37,9 @@ func jobShowCmd(a *cli.App) *cobra.Command {
 				}
 			})
 		})
+	cmd.Example = cli.Examples("fanfold job show 01M84AC5")
+	cmd.Annotations = cli.DashboardControl("page job")
+	return cmd
 }
 
 func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus) {

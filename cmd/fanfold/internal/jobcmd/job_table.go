@@ -62,6 +62,11 @@ func jobTableCmd(a *cli.App) *cobra.Command {
 			}
 			return err
 		})
+	cmd.Example = cli.Examples(
+		"fanfold job table 01M84AC5 --limit 10",
+		"fanfold job table 01M84AC5 --format csv",
+	)
+	cmd.Annotations = cli.NoDashboardControl("it reads the data store, to which nodes have no access")
 	cmd.Long = `Prints the rows of a map-reduce's table from the data store, which this machine must be able to
 reach. The table is the job's result, or else that of its only map-reduce. Rows are in key order;
 those of ` + "`fanfold mapreduce`" + ` are the reducers' lines.`

@@ -37,6 +37,8 @@ func jobTasksCmd(a *cli.App) *cobra.Command {
 				}
 			})
 		})
+	cmd.Example = cli.Examples("fanfold job tasks 01M84AC5 --state DEAD")
+	cmd.Annotations = cli.DashboardControl("page job")
 	cmd.Flags().StringVar(&request.Step, "step", "", "only tasks of this step")
 	cmd.Flags().StringVar(&request.State, "state", "",
 		"only tasks in this state: PENDING, STARTED, RETRY, SUCCESS, DEAD or CANCELED")
@@ -91,6 +93,8 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 			}
 			return err
 		})
+	cmd.Example = cli.Examples("fanfold job attempts 01M84AC5 --step charge --stacks")
+	cmd.Annotations = cli.DashboardControl("page task")
 	cmd.Flags().StringVar(&request.Step, "step", "", "only attempts of this step")
 	shard.Register(cmd, "only attempts of this task of --step")
 	cmd.Flags().BoolVar(&stacks, "stacks", false, "also print the stack traces of panics")
@@ -120,6 +124,8 @@ func jobSavedCmd(a *cli.App) *cobra.Command {
 				}
 			})
 		})
+	cmd.Example = cli.Examples("fanfold job saved 01M84AC5 --step import")
+	cmd.Annotations = cli.DashboardControl("page task")
 	cmd.Flags().StringVar(&request.Step, "step", "", "step name (optional if the job has one step)")
 	shard.Register(cmd, "task of --step")
 	return cmd
@@ -154,6 +160,8 @@ func jobViewCmd(a *cli.App) *cobra.Command {
 				}
 			})
 		})
+	cmd.Example = cli.Examples("fanfold job view 01M84AC5 --name status")
+	cmd.Annotations = cli.DashboardControl("page job")
 	cmd.Flags().StringVar(&name, "name", "", "print only the view with this name")
 	return cmd
 }

@@ -18,7 +18,9 @@ import (
 )
 
 func signalCmd(a *cli.App) *cobra.Command {
-	return cli.Group("signal", "Send signals to running workflows", signalSendCmd(a), signalLinkCmd(a))
+	cmd := cli.Group("signal", "Send signals to running workflows", signalSendCmd(a), signalLinkCmd(a))
+	cmd.Example = cli.Examples("fanfold signal send approved --job 01M84AC5 -i true")
+	return cmd
 }
 
 func signalSendCmd(a *cli.App) *cobra.Command {
@@ -30,6 +32,11 @@ func signalSendCmd(a *cli.App) *cobra.Command {
 		Long: `Sends a value to the first step that is waiting for the named signal. Address a specific job, or
 use --about to reach whichever job is waiting on that subject, such as an order or a customer. A
 signal that arrives early is buffered.`,
+		Example: cli.Examples(
+			"fanfold signal send approved --job 01M84AC5 -i true",
+			`fanfold signal send order.paid --about 1042 -i '{"amount":30}'`,
+		),
+		Annotations:       cli.DashboardControl("job.signal"),
 		Args:              cli.Args(cobra.ExactArgs(1)),
 		ValidArgsFunction: a.CompleteSignal(),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -85,6 +92,11 @@ func signalLinkCmd(a *cli.App) *cobra.Command {
 		Long: `Prints the URL of a page with one button per answer. Anyone who has the URL can use it once,
 without a token, to send the signal to the job. Opening the page changes nothing, so the link is
 safe to send by email.`,
+		Example: cli.Examples(
+			`fanfold signal link expense.decided --job 01M84AC5 --for ann --asks 'Train ticket, 30 EUR?' \`,
+			`  --answer 'Approve={"yes":true}' --answer 'Reject={"yes":false}'`,
+		),
+		Annotations:       cli.DashboardControl("link.create"),
 		Args:              cli.Args(cobra.ExactArgs(1)),
 		ValidArgsFunction: a.CompleteSignal(),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -44,6 +44,10 @@ form, or - for stdin. With --task, the job is a single task. The input is JSON, 
 
 With --wait, the command waits for the job and prints its result, and the exit code reports the
 outcome.`,
+		Example: cli.Examples(
+			`fanfold submit --task email.send -i '{"to":"ann@example.com"}' --run-in 10m`,
+			"fanfold submit order.json -i @order-1042.json --key order-1042 --wait",
+		),
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()

@@ -16,7 +16,9 @@ import (
 )
 
 func workflowCmd(a *cli.App) *cobra.Command {
-	return cli.Group("workflow", "Manage workflow versions and pinned jobs", workflowVersionsCmd(a), workflowRollCmd(a))
+	cmd := cli.Group("workflow", "Manage workflow versions and pinned jobs", workflowVersionsCmd(a), workflowRollCmd(a))
+	cmd.Example = cli.Examples("fanfold workflow versions")
+	return cmd
 }
 
 func workflowVersionsCmd(a *cli.App) *cobra.Command {
@@ -25,7 +27,11 @@ func workflowVersionsCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "versions [WORKFLOW]",
 		Short: "List the versions that unfinished jobs use, and their workers",
-		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		Example: cli.Examples(
+			"fanfold workflow versions order",
+			"fanfold workflow versions --until-drained v1",
+		),
+		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -94,9 +100,10 @@ func printVersions(a *cli.App, answer *apiv1.ListVersionsResponse) error {
 func workflowRollCmd(a *cli.App) *cobra.Command {
 	var request apiv1.RollJobsRequest
 	cmd := &cobra.Command{
-		Use:   "roll [WORKFLOW] --from VERSION --to VERSION",
-		Short: "Move jobs that are pinned to one version to another",
-		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		Use:     "roll [WORKFLOW] --from VERSION --to VERSION",
+		Short:   "Move jobs that are pinned to one version to another",
+		Example: cli.Examples("fanfold workflow roll order --from v1 --to v2"),
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("from") || !cmd.Flags().Changed("to") {
 				return exit.Usagef("--from and --to are required; '' means unpinned, so that any worker may run the job")

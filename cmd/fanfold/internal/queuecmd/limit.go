@@ -17,16 +17,23 @@ import (
 )
 
 func limitCmd(a *cli.App) *cobra.Command {
-	return cli.Group("limit", "Manage rate limits and concurrency limits", limitListCmd(a),
+	cmd := cli.Group("limit", "Manage rate limits and concurrency limits", limitListCmd(a),
 		limitSetCmd(a), limitDeleteCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold limit set queue mail --rate 100/1m",
+		"fanfold limit list",
+	)
+	return cmd
 }
 
 func limitListCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List limits and their current usage",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "list",
+		Short:       "List limits and their current usage",
+		Example:     cli.Examples("fanfold limit list"),
+		Annotations: cli.DashboardControl("page limits"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -91,7 +98,11 @@ func limitSetCmd(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N)",
 		Short: "Create or update a rate limit or concurrency limit",
-		Args:  cli.Args(cobra.ExactArgs(2)),
+		Example: cli.Examples(
+			"fanfold limit set queue mail --rate 100/1m --burst 10",
+			"fanfold limit set task report.build --concurrency 2 --per-partition",
+		),
+		Args: cli.Args(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limit, err := f.limit(args)
 			if err != nil {
@@ -159,9 +170,10 @@ func (f *limitFlags) identity(args []string) (*apiv1.Limit, error) {
 func limitDeleteCmd(a *cli.App) *cobra.Command {
 	var f limitFlags
 	cmd := &cobra.Command{
-		Use:   "delete (queue|task) NAME --kind (rate|window|concurrency)",
-		Short: "Delete a limit",
-		Args:  cli.Args(cobra.ExactArgs(2)),
+		Use:     "delete (queue|task) NAME --kind (rate|window|concurrency)",
+		Short:   "Delete a limit",
+		Example: cli.Examples("fanfold limit delete queue mail --kind rate"),
+		Args:    cli.Args(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "kind"); err != nil {
 				return err

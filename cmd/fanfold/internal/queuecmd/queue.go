@@ -16,17 +16,24 @@ import (
 )
 
 func queueCmd(a *cli.App) *cobra.Command {
-	return cli.Group("queue", "Inspect and manage queues", queueListCmd(a), queueShowCmd(a), queueSetCmd(a),
+	cmd := cli.Group("queue", "Inspect and manage queues", queueListCmd(a), queueShowCmd(a), queueSetCmd(a),
 		queuePauseCmd(a), queueResumeCmd(a),
 		queueDrainCmd(a), queueUndrainCmd(a), queuePurgeCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold queue list",
+		"fanfold queue pause mail",
+	)
+	return cmd
 }
 
 func queueListCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List queues with their backlog, running tasks and free slots",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "list",
+		Short:       "List queues with their backlog, running tasks and free slots",
+		Example:     cli.Examples("fanfold queue list --watch"),
+		Annotations: cli.DashboardControl("page queues"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -65,7 +72,7 @@ func onQueue(a *cli.App, use, short string, do func(*cobra.Command, *apiclient.C
 }
 
 func queueShowCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "show", "Show a queue's tasks, settings and job counts",
+	cmd := onQueue(a, "show", "Show a queue's tasks, settings and job counts",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetQueue,
 				&apiv1.GetQueueRequest{Name: name})
@@ -74,6 +81,9 @@ func queueShowCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(answer.GetQueue(), func(rows *output.Rows) { queueTable(rows, answer.GetQueue()) })
 		})
+	cmd.Example = cli.Examples("fanfold queue show mail")
+	cmd.Annotations = cli.DashboardControl("page queue")
+	return cmd
 }
 
 func queueTable(rows *output.Rows, q *apiv1.Queue) {
@@ -109,46 +119,54 @@ func queueTable(rows *output.Rows, q *apiv1.Queue) {
 }
 
 func queuePauseCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "pause", "Pause a queue: running tasks finish, and no new tasks start",
+	cmd := onQueue(a, "pause", "Pause a queue: running tasks finish, and no new tasks start",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseQueue,
 				&apiv1.PauseQueueRequest{Name: name})
 			return a.Done(err, "queue %s is paused", name.GetQueue())
 		})
+	cmd.Example = cli.Examples("fanfold queue pause mail")
+	return cmd
 }
 
 func queueResumeCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "resume", "Resume a paused queue",
+	cmd := onQueue(a, "resume", "Resume a paused queue",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeQueue,
 				&apiv1.ResumeQueueRequest{Name: name})
 			return a.Done(err, "queue %s resumed", name.GetQueue())
 		})
+	cmd.Example = cli.Examples("fanfold queue resume mail")
+	return cmd
 }
 
 func queueDrainCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "drain", "Drain a queue: reject new jobs and finish the existing ones",
+	cmd := onQueue(a, "drain", "Drain a queue: reject new jobs and finish the existing ones",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DrainQueue,
 				&apiv1.DrainQueueRequest{Name: name})
 			return a.Done(err, "queue %s is draining: new jobs are rejected", name.GetQueue())
 		})
+	cmd.Example = cli.Examples("fanfold queue drain mail")
+	return cmd
 }
 
 func queueUndrainCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "undrain", "Let a drained queue accept new jobs again",
+	cmd := onQueue(a, "undrain", "Let a drained queue accept new jobs again",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.UndrainQueue,
 				&apiv1.UndrainQueueRequest{Name: name})
 			return a.Done(err, "queue %s accepts new jobs", name.GetQueue())
 		})
+	cmd.Example = cli.Examples("fanfold queue undrain mail")
+	return cmd
 }
 
 // purgePollInterval is how often `queue purge` checks for completion.
 const purgePollInterval = 50 * time.Millisecond
 
 func queuePurgeCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "purge", "Clear a queue: cancel its jobs that have not started",
+	cmd := onQueue(a, "purge", "Clear a queue: cancel its jobs that have not started",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			ctx := cmd.Context()
 			if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PurgeQueue, &apiv1.PurgeQueueRequest{Name: name}); err != nil {
@@ -168,4 +186,6 @@ func queuePurgeCmd(a *cli.App) *cobra.Command {
 				}
 			}
 		})
+	cmd.Example = cli.Examples("fanfold queue purge mail")
+	return cmd
 }

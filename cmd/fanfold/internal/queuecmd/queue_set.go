@@ -41,6 +41,10 @@ func queueSetCmd(a *cli.App) *cobra.Command {
 				&apiv1.SetQueueRequest{Name: name, Settings: settings})
 			return a.Done(err, "queue %s updated", name.GetQueue())
 		})
+	cmd.Example = cli.Examples(
+		"fanfold queue set mail --keep success:age=1d --budget jobs=1000000",
+		"fanfold queue set mail --weight acme=5",
+	)
 	cmd.Long = `Changes a queue's settings, and creates the queue if necessary. Settings that you omit are
 unchanged.
 

@@ -15,9 +15,14 @@ import (
 )
 
 func scheduleCmd(a *cli.App) *cobra.Command {
-	return cli.Group("schedule", "Manage cron and interval schedules", scheduleSetCmd(a), scheduleListCmd(a),
+	cmd := cli.Group("schedule", "Manage cron and interval schedules", scheduleSetCmd(a), scheduleListCmd(a),
 		scheduleShowCmd(a), schedulePreviewCmd(a),
 		schedulePauseCmd(a), scheduleResumeCmd(a), scheduleTriggerCmd(a), scheduleBackfillCmd(a), scheduleDeleteCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold schedule set cleanup --every 10m --task db.cleanup",
+		"fanfold schedule list",
+	)
+	return cmd
 }
 
 // onSchedule returns a command whose argument is a schedule name.
@@ -28,9 +33,11 @@ func onSchedule(a *cli.App, use, short string, do cli.NameAction) *cobra.Command
 func scheduleListCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListSchedulesRequest
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List schedules",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "list",
+		Short:       "List schedules",
+		Example:     cli.Examples("fanfold schedule list"),
+		Annotations: cli.DashboardControl("page schedules"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -97,7 +104,7 @@ func listNote(s *apiv1.ScheduleStatus) string {
 }
 
 func scheduleShowCmd(a *cli.App) *cobra.Command {
-	return onSchedule(a, "show NAME", "Show a schedule and its recent runs",
+	cmd := onSchedule(a, "show NAME", "Show a schedule and its recent runs",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetSchedule,
 				&apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
@@ -106,6 +113,9 @@ func scheduleShowCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) { showSchedule(rows, answer.GetSchedule()) })
 		})
+	cmd.Example = cli.Examples("fanfold schedule show nightly")
+	cmd.Annotations = cli.DashboardControl("page schedule")
+	return cmd
 }
 
 func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {

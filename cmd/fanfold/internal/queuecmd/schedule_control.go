@@ -22,26 +22,31 @@ func schedulePauseCmd(a *cli.App) *cobra.Command {
 				&apiv1.PauseScheduleRequest{Namespace: namespace, Name: name, Note: note})
 			return a.Done(err, "schedule %s is paused", name)
 		})
+	cmd.Example = cli.Examples("fanfold schedule pause nightly --note 'database migration'")
 	cmd.Flags().StringVar(&note, "note", "", "note to record on the schedule")
 	return cmd
 }
 
 func scheduleResumeCmd(a *cli.App) *cobra.Command {
-	return onSchedule(a, "resume NAME", "Resume a paused schedule from the current time",
+	cmd := onSchedule(a, "resume NAME", "Resume a paused schedule from the current time",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeSchedule,
 				&apiv1.ResumeScheduleRequest{Namespace: namespace, Name: name})
 			return a.Done(err, "schedule %s resumed", name)
 		})
+	cmd.Example = cli.Examples("fanfold schedule resume nightly")
+	return cmd
 }
 
 func scheduleDeleteCmd(a *cli.App) *cobra.Command {
-	return onSchedule(a, "delete NAME", "Delete a schedule, but not its jobs",
+	cmd := onSchedule(a, "delete NAME", "Delete a schedule, but not its jobs",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteSchedule,
 				&apiv1.DeleteScheduleRequest{Namespace: namespace, Name: name})
 			return a.Done(err, "schedule %s deleted", name)
 		})
+	cmd.Example = cli.Examples("fanfold schedule delete nightly")
+	return cmd
 }
 
 func scheduleTriggerCmd(a *cli.App) *cobra.Command {
@@ -69,6 +74,7 @@ func scheduleTriggerCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
 		})
+	cmd.Example = cli.Examples("fanfold schedule trigger nightly")
 	cmd.Flags().StringVar(&tick, "tick", "",
 		"scheduled time to pass to the job, in the schedule's time zone (default: now)")
 	return cmd
@@ -113,6 +119,7 @@ func scheduleBackfillCmd(a *cli.App) *cobra.Command {
 				rows.Add(total.GetCreated(), total.GetExisting())
 			})
 		})
+	cmd.Example = cli.Examples("fanfold schedule backfill nightly --from=-7d")
 	cmd.Flags().StringVar(&from, "from", "", "start of the range (inclusive), in the schedule's time zone")
 	cmd.Flags().StringVar(&to, "to", "-1s", "end of the range (exclusive), which must not be in the future")
 	return cmd

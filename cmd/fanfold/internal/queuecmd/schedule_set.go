@@ -34,6 +34,10 @@ func scheduleSetCmd(a *cli.App) *cobra.Command {
 When you update a schedule, settings that you omit are unchanged. New timing takes effect from
 now; repeating the same timing does not affect runs that are already due. A paused schedule
 stays paused.`,
+		Example: cli.Examples(
+			"fanfold schedule set nightly --cron '0 3 * * *' --zone Europe/Berlin --task report.build",
+			"fanfold schedule set cleanup --every 10m --task db.cleanup",
+		),
 		Args: cronArgs(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
@@ -156,9 +160,11 @@ func schedulePreviewCmd(a *cli.App) *cobra.Command {
 	var namespace, from string
 	var count uint32
 	cmd := &cobra.Command{
-		Use:   "preview (NAME | --cron EXPR [--zone ZONE] | --every DURATION)",
-		Short: "List the next run times of a schedule or cron expression",
-		Args:  cronArgs(cobra.MaximumNArgs(1)),
+		Use:         "preview (NAME | --cron EXPR [--zone ZONE] | --every DURATION)",
+		Short:       "List the next run times of a schedule or cron expression",
+		Example:     cli.Examples("fanfold schedule preview --cron '0 9 * * MON-FRI' --zone America/New_York"),
+		Annotations: cli.DashboardControl("page schedule"),
+		Args:        cronArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			adHoc := times.cron != "" || times.every != 0
 			if adHoc == (len(args) == 1) {

@@ -19,8 +19,13 @@ import (
 )
 
 func webhookCmd(a *cli.App) *cobra.Command {
-	return cli.Group("webhook", "Manage incoming and outgoing webhooks", webhookSourceCmd(a),
+	cmd := cli.Group("webhook", "Manage incoming and outgoing webhooks", webhookSourceCmd(a),
 		webhookEndpointCmd(a), webhookDeliveryCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold webhook source set github --scheme github --secret @secret.txt --task ci.build",
+		"fanfold webhook endpoint set alerts --url https://example.com/hooks --event job.failure",
+	)
+	return cmd
 }
 
 // hookName builds the API name of a source or an endpoint.
@@ -35,12 +40,13 @@ func endpointName(namespace, name string) *apiv1.WebhookName {
 }
 
 // webhookChange returns the command that pauses, resumes or deletes a source or an endpoint.
-func webhookChange(a *cli.App, verb, short, done string, of hookName) *cobra.Command {
+func webhookChange(a *cli.App, verb, short, done string, of hookName, example string) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use:   verb + " NAME",
-		Short: short,
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     verb + " NAME",
+		Short:   short,
+		Example: cli.Examples(example),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {

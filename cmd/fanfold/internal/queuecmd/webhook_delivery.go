@@ -16,16 +16,19 @@ import (
 )
 
 func webhookDeliveryCmd(a *cli.App) *cobra.Command {
-	return cli.Group("delivery", "Inspect and replay outgoing webhook deliveries", webhookDeliveryListCmd(a),
+	cmd := cli.Group("delivery", "Inspect and replay outgoing webhook deliveries", webhookDeliveryListCmd(a),
 		webhookDeliveryShowCmd(a), webhookDeliveryReplayCmd(a))
+	cmd.Example = cli.Examples("fanfold webhook delivery list alerts --state FAILED")
+	return cmd
 }
 
 func webhookDeliveryListCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListDeliveriesRequest
 	cmd := &cobra.Command{
-		Use:   "list ENDPOINT",
-		Short: "List an endpoint's deliveries, newest first",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "list ENDPOINT",
+		Short:   "List an endpoint's deliveries, newest first",
+		Example: cli.Examples("fanfold webhook delivery list alerts --state FAILED"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -66,9 +69,10 @@ func nextAttemptText(d *apiv1.Delivery) string {
 func webhookDeliveryShowCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use:   "show ID",
-		Short: "Show a delivery and its body",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "show ID",
+		Short:   "Show a delivery and its body",
+		Example: cli.Examples(`fanfold webhook delivery show "$DELIVERY_ID"`),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -102,9 +106,10 @@ func webhookDeliveryReplayCmd(a *cli.App) *cobra.Command {
 	var namespace, endpoint string
 	var since time.Duration
 	cmd := &cobra.Command{
-		Use:   "replay (ID | --failed ENDPOINT [--since 24h])",
-		Short: "Redeliver one delivery, or all failed ones, with the same ID",
-		Args:  cli.Args(cobra.MaximumNArgs(1)),
+		Use:     "replay (ID | --failed ENDPOINT [--since 24h])",
+		Short:   "Redeliver one delivery, or all failed ones, with the same ID",
+		Example: cli.Examples("fanfold webhook delivery replay --failed alerts --since 24h"),
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (endpoint != "") {
 				return exit.Usagef("replay takes either a delivery ID or --failed ENDPOINT")

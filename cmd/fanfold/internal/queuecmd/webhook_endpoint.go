@@ -16,12 +16,17 @@ import (
 )
 
 func webhookEndpointCmd(a *cli.App) *cobra.Command {
-	return cli.Group("endpoint", "Manage outgoing webhooks: endpoints that receive job events",
+	cmd := cli.Group("endpoint", "Manage outgoing webhooks: endpoints that receive job events",
 		webhookEndpointSetCmd(a), webhookEndpointListCmd(a),
-		webhookChange(a, "pause", "Pause an endpoint; new deliveries are queued", "is paused", endpointName),
-		webhookChange(a, "resume", "Resume an endpoint that was paused, or disabled by a 410", "is active", endpointName),
+		webhookChange(a, "pause", "Pause an endpoint; new deliveries are queued", "is paused", endpointName,
+			"fanfold webhook endpoint pause alerts"),
+		webhookChange(a, "resume", "Resume an endpoint that was paused, or disabled by a 410", "is active", endpointName,
+			"fanfold webhook endpoint resume alerts"),
 		webhookEndpointTestCmd(a),
-		webhookChange(a, "delete", "Delete an endpoint and its deliveries", "is deleted", endpointName))
+		webhookChange(a, "delete", "Delete an endpoint and its deliveries", "is deleted", endpointName,
+			"fanfold webhook endpoint delete alerts"))
+	cmd.Example = cli.Examples("fanfold webhook endpoint list")
+	return cmd
 }
 
 func webhookEndpointSetCmd(a *cli.App) *cobra.Command {
@@ -40,7 +45,8 @@ returns 2xx.
 A new endpoint gets a generated secret, which is printed once; use --secret to supply your own.
 With --rotate, a new secret becomes the primary one, and deliveries are also signed with the
 previous secret.`,
-		Args: cli.Args(cobra.ExactArgs(1)),
+		Example: cli.Examples("fanfold webhook endpoint set alerts --url https://example.com/hooks --event job.failure"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "url"); err != nil {
 				return err
@@ -103,7 +109,7 @@ func hasEndpoint(known *apiv1.ListWebhooksResponse, name string) bool {
 }
 
 func webhookEndpointListCmd(a *cli.App) *cobra.Command {
-	return webhookList(a, "endpoints", func(answer *apiv1.ListWebhooksResponse) {
+	cmd := webhookList(a, "endpoints", func(answer *apiv1.ListWebhooksResponse) {
 		answer.Sources = nil
 		noteEndpoints(a, answer.GetEndpoints())
 	}, func(rows *output.Rows, answer *apiv1.ListWebhooksResponse) {
@@ -115,6 +121,8 @@ func webhookEndpointListCmd(a *cli.App) *cobra.Command {
 				p.GetPending(), p.GetDelivered(), p.GetFailed(), lastAttemptText(p.GetLastStatus(), p.GetLastError()))
 		}
 	})
+	cmd.Example = cli.Examples("fanfold webhook endpoint list")
+	return cmd
 }
 
 // noteEndpoints warns on standard error about endpoints that miss events.
@@ -134,9 +142,10 @@ func noteEndpoints(a *cli.App, endpoints []*apiv1.WebhookEndpointStatus) {
 func webhookEndpointTestCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use:   "test NAME",
-		Short: "Send a webhook.test event and print the delivery ID",
-		Args:  cli.Args(cobra.ExactArgs(1)),
+		Use:     "test NAME",
+		Short:   "Send a webhook.test event and print the delivery ID",
+		Example: cli.Examples("fanfold webhook endpoint test alerts"),
+		Args:    cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {

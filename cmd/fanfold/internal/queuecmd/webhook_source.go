@@ -18,11 +18,16 @@ import (
 )
 
 func webhookSourceCmd(a *cli.App) *cobra.Command {
-	return cli.Group("source", "Manage incoming webhooks: sources that start jobs or send signals",
+	cmd := cli.Group("source", "Manage incoming webhooks: sources that start jobs or send signals",
 		webhookSourceSetCmd(a), webhookSourceListCmd(a),
-		webhookChange(a, "pause", "Pause a source; senders are told to retry later", "is paused", sourceName),
-		webhookChange(a, "resume", "Resume a paused source", "is active", sourceName),
-		webhookChange(a, "delete", "Delete a source, but not its jobs", "is deleted", sourceName))
+		webhookChange(a, "pause", "Pause a source; senders are told to retry later", "is paused", sourceName,
+			"fanfold webhook source pause github"),
+		webhookChange(a, "resume", "Resume a paused source", "is active", sourceName,
+			"fanfold webhook source resume github"),
+		webhookChange(a, "delete", "Delete a source, but not its jobs", "is deleted", sourceName,
+			"fanfold webhook source delete github"))
+	cmd.Example = cli.Examples("fanfold webhook source list")
+	return cmd
 }
 
 func webhookSourceSetCmd(a *cli.App) *cobra.Command {
@@ -47,7 +52,8 @@ body as its input.
 Secrets are stored in the cluster's state and never shown. Without --secret, the existing
 secrets are kept. With --rotate, the given secret becomes the primary one and the previous one
 stays valid.`,
-		Args: cli.Args(cobra.RangeArgs(1, 2)),
+		Example: cli.Examples("fanfold webhook source set github --scheme github --secret @secret.txt --task ci.build"),
+		Args:    cli.Args(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if source.Signal == "" || len(args) > 1 && task == "" {
 				graph, err := a.ReadGraph(task, queue, args[1:])
@@ -97,7 +103,7 @@ stays valid.`,
 }
 
 func webhookSourceListCmd(a *cli.App) *cobra.Command {
-	return webhookList(a, "sources", func(answer *apiv1.ListWebhooksResponse) { answer.Endpoints = nil },
+	cmd := webhookList(a, "sources", func(answer *apiv1.ListWebhooksResponse) { answer.Endpoints = nil },
 		func(rows *output.Rows, answer *apiv1.ListWebhooksResponse) {
 			rows.Add("SOURCE", "STATE", "SCHEME", "RUNS", "EVENTS", "SECRETS", "RECEIVED", "DUPLICATES", "LAST")
 			for _, s := range answer.GetSources() {
@@ -106,6 +112,8 @@ func webhookSourceListCmd(a *cli.App) *cobra.Command {
 					s.GetSecrets(), s.GetReceived(), s.GetDuplicates(), output.Age(s.GetLastMs(), time.Now()))
 			}
 		})
+	cmd.Example = cli.Examples("fanfold webhook source list")
+	return cmd
 }
 
 // sourceAction describes what a source does with its messages.

@@ -178,16 +178,19 @@ func settingNames(flags *pflag.FlagSet) (names []string) {
 }
 
 func configCmd(a *cli.App) *cobra.Command {
-	return cli.Group("config", "Inspect a node's configuration", configPrintCmd(a))
+	cmd := cli.Group("config", "Inspect a node's configuration", configPrintCmd(a))
+	cmd.Example = cli.Examples("fanfold config print --config /etc/fanfold.yaml")
+	return cmd
 }
 
 func configPrintCmd(a *cli.App) *cobra.Command {
 	server := serverCmd(a)
 	names := settingNames(server.Flags())
 	cmd := &cobra.Command{
-		Use:   "print [FLAG...]",
-		Short: "Print the effective server configuration and its sources",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "print [FLAG...]",
+		Short:   "Print the effective server configuration and its sources",
+		Example: cli.Examples("fanfold config print --config /etc/fanfold.yaml"),
+		Args:    cli.Args(cobra.NoArgs),
 		Long: "Accepts the flags of `fanfold server`, and prints each setting with its value and source: a\n" +
 			"flag, an environment variable, a line of the configuration file, or the default.",
 		RunE: func(cmd *cobra.Command, _ []string) error {

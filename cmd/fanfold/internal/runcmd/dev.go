@@ -59,6 +59,13 @@ whether every acknowledged job is still there. A lost job exits with 1.
 With --demo, runs a word count and an inverted index over the text files under PATH (default:
 the Go source tree), kills a process partway through, and compares the results with those of
 independent programs. Any difference exits with 1.`,
+		Example: cli.Examples(
+			"fanfold dev --open",
+			"fanfold dev --sample --open",
+			"fanfold dev --nodes 3 --data cluster",
+			"fanfold dev --nodes 3 --chaos --seed 42",
+			"fanfold dev --nodes 3 --demo ./docs",
+		),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && !f.demo {
 				return exit.Usagef("a path argument requires --demo")

@@ -76,9 +76,10 @@ func devWorkerCmd(a *cli.App) *cobra.Command {
 	var ttl, pause time.Duration
 	var withParent bool
 	cmd := &cobra.Command{
-		Use:   "worker",
-		Short: "Run a worker for the demo's tasks",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:     "worker",
+		Short:   "Run a worker for the demo's tasks",
+		Example: cli.Examples("fanfold dev worker --slots 4"),
+		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
 			if withParent {

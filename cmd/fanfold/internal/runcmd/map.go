@@ -42,6 +42,11 @@ used. A single argument that contains spaces is run by sh, with the inputs quote
 
 Only the stdout of successful attempts is printed. If the command exits with 75, it runs again
 later. 65 fails the input permanently. Any other nonzero code is a failure that is retried.`,
+		Example: cli.Examples(
+			"fanfold map --input 'scans/*.png' --output thumbs --ext jpg -- convert {in} -resize 200 {out}",
+			"ls *.log | fanfold map -j 4 -- gzip",
+			"fanfold map -k --tag ./simulate {1} {2} ::: 1 2 3 ::: small large",
+		),
 		Args:                  cli.Args(cobra.MinimumNArgs(1)),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

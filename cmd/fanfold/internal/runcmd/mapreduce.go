@@ -37,6 +37,10 @@ numbers that follow it. A line reporter:counter:GROUP,NAME,AMOUNT on stderr adds
 Only successful attempts count. After Ctrl-C, a crash or a failure, the same command line resumes,
 unless an input or a script has changed. Progress is stored in an embedded node until the work is
 complete, or in the cluster selected by --address, --context or the environment.`,
+		Example: cli.Examples(
+			"fanfold mapreduce --input 'logs/**/*.gz' --mapper 'cut -f 3' --reducer count",
+			"fanfold mapreduce --input logs --mapper ./parse.py --reducer 'uniq -c' --output counts",
+		),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return nil

@@ -35,6 +35,11 @@ func serverCmd(a *cli.App) *cobra.Command {
 			"the first start; after that, membership is read from the data directory.\n\n" +
 			"Every flag can also be set in a file (--config) or an environment variable. `fanfold config\n" +
 			"print` shows the effective configuration.",
+		Example: cli.Examples(
+			"fanfold server --id n1 --data /var/lib/fanfold",
+			`fanfold server --id n4 --data /var/lib/fanfold --api 10.0.0.4:7400 --raft 10.0.0.4:7401 \`,
+			"  --tls certs/n4 --join 10.0.0.1:7400",
+		),
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := resolveSettings(cmd.Flags(), names); err != nil {

@@ -24,15 +24,22 @@ import (
 )
 
 func workerCmd(a *cli.App) *cobra.Command {
-	return cli.Group("worker", "List workers, or run one", workerListCmd(a), workerExecCmd(a), workerWatchCmd(a))
+	cmd := cli.Group("worker", "List workers, or run one", workerListCmd(a), workerExecCmd(a), workerWatchCmd(a))
+	cmd.Example = cli.Examples(
+		"fanfold worker list",
+		"fanfold worker exec --task thumbnail -- python3 thumbnail.py",
+	)
+	return cmd
 }
 
 func workerListCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use:   "list",
-		Short: "List connected workers and their slots",
-		Args:  cli.Args(cobra.NoArgs),
+		Use:         "list",
+		Short:       "List connected workers and their slots",
+		Example:     cli.Examples("fanfold worker list"),
+		Annotations: cli.DashboardControl("page workers"),
+		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -83,6 +90,8 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 			"With --allow-commands, the worker instead runs the commands that `fanfold map` and\n" +
 			"`fanfold mapreduce` submit with --remote. Anyone who can submit jobs to the cluster can then run\n" +
 			"any command as this worker's user.",
+		Example:     cli.Examples("fanfold worker exec --task thumbnail --slots 4 -- python3 thumbnail.py"),
+		Annotations: cli.NoDashboardControl("it runs a worker on the local machine"),
 		Args: cli.Args(func(cmd *cobra.Command, args []string) error {
 			if allow {
 				return cobra.NoArgs(cmd, args)

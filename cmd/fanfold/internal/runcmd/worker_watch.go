@@ -31,7 +31,9 @@ written are skipped until they settle. The job's input is {"path": ..., "size": 
 The cluster schedule NAME triggers each scan, and this worker performs it until interrupted. For
 high availability, run it on several machines that see the same files. A pattern such as
 s3://BUCKET/PREFIX/*.png watches a bucket.`,
-		Args: cli.Args(cobra.RangeArgs(2, 3)),
+		Example:     cli.Examples("fanfold worker watch inbox '/srv/scans/*.png' --task thumbnail"),
+		Annotations: cli.NoDashboardControl("it runs a worker on the local machine"),
+		Args:        cli.Args(cobra.RangeArgs(2, 3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !dag.ValidName(args[0]) {
 				return exit.Usagef("invalid name %q: a name is 1 to 255 characters from A-Z a-z 0-9 . _ / -", args[0])
