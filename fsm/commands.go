@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"math"
 	"reflect"
 	"sync"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -28,43 +30,44 @@ import (
 )
 
 // commands lists everything that a log entry can contain. A node stops at a command that has no row
-// here, because skipping it would make its state diverge.
+// here, because skipping it would make its state diverge. A new row must therefore state its
+// version gate with since.
 var commands = []command{
 	// Jobs.
 	row(deferrable, (*fsmpb.Command).GetSubmitJob, submitJob),
 	core(inOrder, (*fsmpb.Command).GetPutChunk, payload.PutChunk),
 	core(deferrable, (*fsmpb.Command).GetCancelJob, manage.CancelJob),
 	core(deferrable, (*fsmpb.Command).GetRetryJob, manage.RetryJob),
-	core(deferrable, (*fsmpb.Command).GetStartJob, manage.StartJob),
+	core(deferrable, (*fsmpb.Command).GetStartJob, manage.StartJob).since(meta.VersionStartJob),
 	core(deferrable, (*fsmpb.Command).GetPurgeJob, manage.PurgeJob),
-	core(deferrable, (*fsmpb.Command).GetPauseJob, manage.PauseJob),
-	core(deferrable, (*fsmpb.Command).GetBindJob, manage.BindJob),
-	feature(deferrable, (*fsmpb.Command).GetChangeInput, unique.In, unique.Tx.ChangeInput),
-	core(inOrder, (*fsmpb.Command).GetSetMap, manage.SetMap),
+	core(deferrable, (*fsmpb.Command).GetPauseJob, manage.PauseJob).since(meta.VersionSteer),
+	core(deferrable, (*fsmpb.Command).GetBindJob, manage.BindJob).since(meta.VersionSteer),
+	feature(deferrable, (*fsmpb.Command).GetChangeInput, unique.In, unique.Tx.ChangeInput).since(meta.VersionSteer),
+	core(inOrder, (*fsmpb.Command).GetSetMap, manage.SetMap).since(meta.VersionSteer),
 
 	// Worker sessions.
 	core(inOrder, (*fsmpb.Command).GetOpenSession, worker.OpenSession),
 	core(inOrder, (*fsmpb.Command).GetCloseSession, worker.CloseSession),
 	core(inOrder, (*fsmpb.Command).GetDrainSession, worker.DrainSession),
 	core(inOrder, (*fsmpb.Command).GetSetPrefetch, worker.SetPrefetch),
-	core(inOrder, (*fsmpb.Command).GetSetConnected, worker.SetConnected),
-	core(inOrder, (*fsmpb.Command).GetAnnounce, worker.Announce),
+	core(inOrder, (*fsmpb.Command).GetSetConnected, worker.SetConnected).since(meta.VersionConnected),
+	core(inOrder, (*fsmpb.Command).GetAnnounce, worker.Announce).since(meta.VersionAnnounce),
 
 	// Reports about tasks.
 	core(inOrder, (*fsmpb.Command).GetCompleteTask, worker.CompleteTask),
-	core(inOrder, (*fsmpb.Command).GetCompleteItems, worker.CompleteItems),
+	core(inOrder, (*fsmpb.Command).GetCompleteItems, worker.CompleteItems).since(meta.VersionItems),
 	core(inOrder, (*fsmpb.Command).GetFailTask, worker.FailTask),
 	core(inOrder, (*fsmpb.Command).GetReleaseTask, worker.ReleaseTask),
 	core(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
 	core(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),
-	core(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob),
+	core(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob).since(meta.VersionSteer),
 	feature(inOrder, (*fsmpb.Command).GetLogTask, tasklog.In, tasklog.Tx.LogTask),
 
 	// The cluster.
 	core(inOrder, (*fsmpb.Command).GetInitCluster, manage.InitCluster),
 	core(inOrder, (*fsmpb.Command).GetFinishUpgrade, manage.FinishUpgrade),
 	core(inOrder, (*fsmpb.Command).GetHashState, manage.HashState),
-	feature(inOrder, (*fsmpb.Command).GetSetNodeRemoved, tokens.In, tokens.Tx.SetNodeRemoved),
+	feature(inOrder, (*fsmpb.Command).GetSetNodeRemoved, tokens.In, tokens.Tx.SetNodeRemoved).since(meta.VersionRemovedNodes),
 
 	// Queues, limits and quotas.
 	feature(inOrder, (*fsmpb.Command).GetSetQueue, queues.In, queues.Tx.SetQueue),
@@ -79,7 +82,7 @@ var commands = []command{
 
 	// Schedules.
 	feature(inOrder, (*fsmpb.Command).GetSetSchedule, schedules.In, schedules.Tx.SetSchedule),
-	feature(inOrder, (*fsmpb.Command).GetSetZones, schedules.In, schedules.Tx.SetZones),
+	feature(inOrder, (*fsmpb.Command).GetSetZones, schedules.In, schedules.Tx.SetZones).since(meta.VersionZones),
 	feature(inOrder, (*fsmpb.Command).GetDeleteSchedule, schedules.In, schedules.Tx.DeleteSchedule),
 	feature(inOrder, (*fsmpb.Command).GetPauseSchedule, schedules.In, schedules.Tx.PauseSchedule),
 	feature(deferrable, (*fsmpb.Command).GetTriggerSchedule, schedules.In, schedules.Tx.TriggerSchedule),
@@ -105,18 +108,18 @@ var commands = []command{
 	feature(inOrder, (*fsmpb.Command).GetReplayDelivery, webhooks.In, webhooks.Tx.ReplayDelivery),
 
 	// Tokens and the audit log.
-	feature(inOrder, (*fsmpb.Command).GetSetToken, tokens.In, tokens.Tx.SetToken),
-	feature(inOrder, (*fsmpb.Command).GetDeleteToken, tokens.In, tokens.Tx.DeleteToken),
-	row(inOrder, (*fsmpb.Command).GetNote, note),
+	feature(inOrder, (*fsmpb.Command).GetSetToken, tokens.In, tokens.Tx.SetToken).since(meta.VersionTokens),
+	feature(inOrder, (*fsmpb.Command).GetDeleteToken, tokens.In, tokens.Tx.DeleteToken).since(meta.VersionTokens),
+	row(inOrder, (*fsmpb.Command).GetNote, note).since(meta.VersionAudit),
 
 	// Namespaces.
-	feature(inOrder, (*fsmpb.Command).GetSetNamespace, namespaces.In, namespaces.Tx.SetNamespace),
-	feature(inOrder, (*fsmpb.Command).GetDeleteNamespace, namespaces.In, namespaces.Tx.DeleteNamespace),
+	feature(inOrder, (*fsmpb.Command).GetSetNamespace, namespaces.In, namespaces.Tx.SetNamespace).since(meta.VersionNamespaces),
+	feature(inOrder, (*fsmpb.Command).GetDeleteNamespace, namespaces.In, namespaces.Tx.DeleteNamespace).since(meta.VersionNamespaces),
 
 	// Signals and approval links.
-	feature(deferrable, (*fsmpb.Command).GetSendSignal, signals.In, signals.Tx.SendSignal),
-	feature(deferrable, (*fsmpb.Command).GetCreateLink, signals.In, signals.Tx.CreateLink),
-	feature(inOrder, (*fsmpb.Command).GetUseLink, signals.In, signals.Tx.UseLink),
+	feature(deferrable, (*fsmpb.Command).GetSendSignal, signals.In, signals.Tx.SendSignal).since(meta.VersionSignals),
+	feature(deferrable, (*fsmpb.Command).GetCreateLink, signals.In, signals.Tx.CreateLink).since(meta.VersionSignals),
+	feature(inOrder, (*fsmpb.Command).GetUseLink, signals.In, signals.Tx.UseLink).since(meta.VersionSignals),
 }
 
 func submitJob(t *kernel.Tx, c *fsmpb.SubmitJob) kernel.Answer {
@@ -149,17 +152,22 @@ const (
 type command struct {
 	message  proto.Message // a nil pointer of the command's type
 	ordering ordering
+	gate     uint32 // the cluster version from which it may be proposed; 0 for any
 	run      func(*kernel.Tx, *fsmpb.Command) kernel.Answer
 }
 
 // row declares a command whose handler takes the transaction of the features.
 func row[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*kernel.Tx, M) kernel.Answer) command {
-	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(t, get(c)) }}
+	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer {
+		return run(t, get(c))
+	}}
 }
 
 // core declares a command whose handler is a function in fsm/internal.
 func core[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn.Tx, M) kernel.Answer) command {
-	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(&t.Tx, get(c)) }}
+	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer {
+		return run(&t.Tx, get(c))
+	}}
 }
 
 // feature declares a command whose handler is a method of a feature's transaction type T. The
@@ -167,7 +175,16 @@ func core[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn
 func feature[M proto.Message, T any](
 	o ordering, get func(*fsmpb.Command) M, in func(*kernel.Tx) T, run func(T, M) kernel.Answer,
 ) command {
-	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(in(t), get(c)) }}
+	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer {
+		return run(in(t), get(c))
+	}}
+}
+
+// since returns the row with the version gate from which its command may be proposed. It does not
+// affect how the command is applied.
+func (c command) since(gate uint32) command {
+	c.gate = gate
+	return c
 }
 
 // commandsByKind indexes commands by the Go type of Command.Kind. It is built on first use, so that
@@ -189,6 +206,17 @@ var commandsByKind = sync.OnceValue(func() map[reflect.Type]*command {
 
 // commandOf returns the row of a command, or nil if this binary does not know its kind.
 func commandOf(c *fsmpb.Command) *command { return commandsByKind()[reflect.TypeOf(c.Kind)] }
+
+// RequiredVersion returns the cluster version from which commands of c's kind may be proposed, or 0
+// if any version will do. No version suffices for an unknown kind. A field that was added to the
+// command later has its own gate, which the proposer must check too.
+func RequiredVersion(c *fsmpb.Command) uint32 {
+	cmd := commandOf(c)
+	if cmd == nil {
+		return math.MaxUint32
+	}
+	return cmd.gate
+}
 
 // Run applies one command, and records its caller in the audit log.
 func (features) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {

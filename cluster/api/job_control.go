@@ -14,6 +14,39 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
+// Parts of the error for a call that the cluster's version does not support yet.
+const (
+	changingJob  = "pausing or changing a job"
+	needsUpgrade = " requires a finished cluster upgrade: run `fanfold cluster upgrade finish`"
+)
+
+// proposeJobCommand proposes a command on one job, and returns its answer and log index. It rejects
+// the call until the cluster has the version that the command's row in fsm/commands.go states. The
+// action, such as "purging a job", is the subject of that error.
+func (s *server) proposeJobCommand(
+	ctx context.Context, eng *engine.Engine, action string, c *fsmpb.Command,
+) (fsm.Answer, uint64, error) {
+	if err := s.requireVersion(fsm.RequiredVersion(c), action+needsUpgrade); err != nil {
+		return fsm.Answer{}, 0, err
+	}
+	return eng.JobCommand(ctx, c)
+}
+
+// controlledJob is jobIn followed by requireJobControl. It serves forking and pinning, which do not
+// go through proposeJobCommand. It checks fsm.VersionSteer only, so a new command must not use it.
+func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
+	job, err := s.jobIn(id, namespace)
+	if err == nil {
+		err = s.requireJobControl()
+	}
+	return job, err
+}
+
+// requireJobControl rejects a call until the cluster's version supports pausing and changing jobs.
+func (s *server) requireJobControl() error {
+	return s.requireVersion(fsm.VersionSteer, changingJob+needsUpgrade)
+}
+
 var _ = declare("CancelJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})
 
 func (s *server) CancelJob(
@@ -29,7 +62,8 @@ func (s *server) CancelJob(
 				return nil, err
 			}
 			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason()}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, "canceling a job",
+				&fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
 			return &apiv1.CancelJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -46,7 +80,8 @@ func (s *server) RetryJob(
 				return nil, err
 			}
 			c := &fsmpb.RetryJob{Job: id[:]}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, "retrying a job",
+				&fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
 			return &apiv1.RetryJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -65,14 +100,9 @@ func (s *server) StartJob(
 			if err := convert.CheckTimestamp("not_before_ms", q.GetNotBeforeMs()); err != nil {
 				return nil, err
 			}
-			err = s.requireVersion(fsm.VersionStartJob,
-				"starting a job early or rescheduling it requires a finished cluster "+
-					"upgrade: run `fanfold cluster upgrade finish`")
-			if err != nil {
-				return nil, err
-			}
 			c := &fsmpb.StartJob{Job: id[:], NotBeforeMs: q.GetNotBeforeMs(), StartInMs: q.GetStartInMs()}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, "starting a job early or rescheduling it",
+				&fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
 			return &apiv1.StartJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -89,7 +119,8 @@ func (s *server) PurgeJob(
 				return nil, err
 			}
 			c := &fsmpb.PurgeJob{Job: id[:]}
-			_, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: c}})
+			_, index, err := s.proposeJobCommand(ctx, eng, "purging a job",
+				&fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: c}})
 			return &apiv1.PurgeJobResponse{Index: index}, err
 		})
 }
@@ -105,13 +136,14 @@ func (s *server) RetryNow(
 			if err != nil {
 				return nil, err
 			}
-			err = s.requireVersion(fsm.VersionRetryNow,
-				"ending a backoff requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
-			if err != nil {
+			// The field Retries is newer than its command, so it has its own gate.
+			const action = "ending a backoff"
+			if err := s.requireVersion(fsm.VersionRetryNow, action+needsUpgrade); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.StartJob{Job: id[:], Retries: true}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, action,
+				&fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
 			return &apiv1.RetryNowResponse{Tasks: a.Count, Index: index}, err
 		})
 }
@@ -126,12 +158,13 @@ func (s *server) PauseJob(
 			if len(q.GetReason()) > convert.ReasonMax {
 				return nil, convert.TooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), convert.ReasonMax)
 			}
-			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
 			c := &fsmpb.PauseJob{Job: id[:], Before: q.GetBefore(), Reason: q.GetReason()}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
+				&fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
 			return &apiv1.PauseJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -143,12 +176,13 @@ func (s *server) ResumeJob(
 ) (*connect.Response[apiv1.ResumeJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeJobRequest) (*apiv1.ResumeJobResponse, error) {
-			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
 			c := &fsmpb.PauseJob{Job: id[:], Resume: true}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
+				&fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
 			return &apiv1.ResumeJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
@@ -163,29 +197,15 @@ func (s *server) SetMap(
 			if q.MaxParallel == nil && q.Tolerate == nil {
 				return nil, convert.Invalid("max_parallel or tolerate is required")
 			}
-			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
 			c := &fsmpb.SetMap{Job: id[:], Step: q.GetStep(), MaxParallel: q.MaxParallel, Tolerate: q.Tolerate}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SetMap{SetMap: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
+				&fsmpb.Command{Kind: &fsmpb.Command_SetMap{SetMap: c}})
 			return &apiv1.SetMapResponse{State: a.State.String(), Index: index}, err
 		})
-}
-
-// controlledJob is jobIn followed by requireJobControl.
-func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
-	job, err := s.jobIn(id, namespace)
-	if err == nil {
-		err = s.requireJobControl()
-	}
-	return job, err
-}
-
-// requireJobControl rejects a call until the cluster's version supports pausing and changing jobs.
-func (s *server) requireJobControl() error {
-	return s.requireVersion(fsm.VersionSteer,
-		"pausing or changing a job requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 }
 
 var _ = declare("ChangeInput", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
@@ -200,12 +220,13 @@ func (s *server) ChangeInput(
 			if err != nil {
 				return nil, err
 			}
-			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
 			c := &fsmpb.ChangeInput{Job: id[:], Step: q.GetStep(), Input: input}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
+			a, index, err := s.proposeJobCommand(ctx, eng, changingJob,
+				&fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
 			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index}, err
 		})
 }

@@ -1,6 +1,5 @@
-// Package manage implements the commands by which users and operators change an existing job:
-// CancelJob, PauseJob, StartJob, RetryJob, ChangeInput, SetMap, BindJob and PurgeJob. It also
-// purges jobs at the end of their retention, and has the commands for the cluster as a whole
+// Package manage implements the commands by which users and operators change an existing job. It
+// also purges jobs at the end of their retention, and has the commands for the cluster as a whole
 // (cluster.go). It has no state of its own; its functions work on a *txn.Tx.
 //
 // A command can be applied twice if its first reply was lost. Its comment lists the codes with
