@@ -94,7 +94,8 @@ func (s *Step) withDefaults(d Options, unset []string) Options {
 	if open("partition_by") && s.Kind == StepTask {
 		fill(&o.PartitionBy, d.PartitionBy)
 	}
-	// Steps with types come from the Go SDK, in which a retry policy replaces the whole policy.
+	// Steps with types come from the Go SDK, where a step's retry policy replaces the default
+	// policy entirely instead of field by field.
 	if s.Types != "" && !o.Retry.IsZero() {
 		return o
 	}

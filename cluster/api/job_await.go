@@ -378,7 +378,8 @@ func finalResult(v *fsm.View, id fsm.JobID, namespace string) (*apiv1.JobResult,
 
 var _ = declare("PollJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
-// PollJobs is one round of AwaitJobs.
+// PollJobs is the long-polling form of AwaitJobs. It returns the first batch of results, or none if
+// the wait times out.
 func (s *server) PollJobs(
 	ctx context.Context, req *connect.Request[apiv1.PollJobsRequest],
 ) (*connect.Response[apiv1.AwaitJobsResponse], error) {

@@ -287,7 +287,7 @@ const (
 	// stoppingVersion is the cluster version from which a canceled job counts as running until its
 	// worker has released it.
 	stoppingVersion = 5
-	// stopNoticeMS is how long after that a waiting run may start.
+	// stopNoticeMS is the longest delay between that release and the start of a waiting run.
 	stopNoticeMS = 50
 )
 
@@ -306,7 +306,8 @@ func (held tickLeases) follow(e ledger.Entry) {
 	}
 }
 
-// stopping reports whether a worker still runs a job of the schedule that has ended.
+// stopping reports whether one of the schedule's jobs has ended while a worker still holds its
+// lease.
 func (s *schedule) stopping() bool {
 	for _, l := range s.leases {
 		if !s.running[l.tick] {

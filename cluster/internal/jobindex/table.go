@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	// entryBytes is an entry and its share of the tree.
+	// entryBytes is the estimated memory use of one entry, including its share of the B-tree.
 	entryBytes = 72
-	// growBy is how many jobs are added between checks of the deadline or of the page.
+	// growBy is how many jobs one call of grow adds at most. Between calls, the caller checks
+	// whether its deadline has passed or its page is full.
 	growBy = 4096
 )
 

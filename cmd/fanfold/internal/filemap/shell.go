@@ -46,7 +46,7 @@ var (
 	shells        = []string{"sh", "bash", "dash", "ash", "ksh", "zsh"}
 )
 
-// siteAfter returns the context at the end of the first part of a script.
+// siteAfter returns the context of a placeholder, given the text of the script that precedes it.
 func siteAfter(script string) site {
 	var s site
 	frames := []*frame{{}}
