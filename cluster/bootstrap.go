@@ -247,7 +247,8 @@ func (i *instance) initClusterID(ctx context.Context) error {
 	}
 	var id [transport.ClusterIDLen / 2]byte
 	rand.Read(id[:])
-	entry, err := fsm.EncodeEntry(0, fsm.FoundCluster(id, i.bootstrapVersion(ctx))) // cluster time starts with the engine
+	// The timestamp is 0, because cluster time starts with the engine's first entry.
+	entry, err := fsm.EncodeEntry(0, fsm.FoundCluster(id, i.bootstrapVersion(ctx)))
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ type Node struct {
 	progress      applyProgress
 	diskLow       atomic.Bool                 // this node's disk has no room for new jobs
 	intake        atomic.Pointer[fsm.Refusal] // why new jobs are rejected; nil if they are accepted
-	intakeLimit   atomic.Pointer[intakeLimit] // see disk_space.go
+	intakeLimit   atomic.Pointer[intakeLimit] // when new jobs start to be rejected for lack of disk space
 	disk          atomic.Pointer[diskSample]  // nil if the disk's size is unknown
 	rejected      atomic.Uint64               // requests rejected for lack of disk space
 	caughtUp      atomic.Bool                 // this node has caught up with the leader since it started

@@ -84,7 +84,7 @@ func (d *slowDisk) StoreLogs(logs []*raft.Log) error {
 	return d.LogStore.StoreLogs(logs)
 }
 
-// slowWorld starts a cluster with slowDisks.
+// slowWorld starts a cluster in which each node has a slowDisk.
 func slowWorld(t *testing.T, ids ...string) (w *world, leader *testNode, disks map[string]*slowDisk) {
 	w, disks = newWorld(t, ids...), map[string]*slowDisk{}
 	for _, id := range ids {

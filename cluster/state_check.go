@@ -123,7 +123,7 @@ func (n *Node) compareHashes(ctx context.Context) error {
 // hashPoll is what the voters said of one index.
 type hashPoll struct {
 	majority  string   // the hash that more than half of all voters have; "" = none
-	different []string // voters known to have another hash than this node
+	different []string // voters whose hash is known to differ from this node's
 }
 
 // pollVoters collects hashes until a majority agrees, or every voter has answered or timed out.

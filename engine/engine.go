@@ -136,23 +136,23 @@ type Engine struct {
 	received  delivery
 	lanes     [classes][]*lane // the non-empty lanes, in order of service
 	dequeued  []dequeued       // scratch space of fill
-	senders   senders          // lanes.go
-	throttle  throttle         // throttle.go
-	inFlight  []*entry         // proposed, oldest first; at most Depth plus the throttled ones
-	proposed  uint64           // entries proposed in this term
-	settled   uint64           // entries applied in this term
-	doneC     chan outcome     // has room for every entry in flight, so a send never blocks
-	verifiedC chan error       // results of VerifyLeader; capacity 1, as one runs at a time
-	timer     *time.Timer      // the next liveness check or deadline
-	reliable  <-chan struct{}  // the latest result of Config.Calm
-	due       dueTimes         // ticker.go
-	sessions  sessions         // sessions.go
-	watched   registry         // waiter.go
-	reads     reads            // read.go
-	meter     rateMeter        // group_commit.go
-	packer    fsm.Packer       // packs proposed entries
-	dirty     []*Stream        // streams with something new in their outbox
-	verifyCtx context.Context  // Run's context, for calls of VerifyLeader
+	senders   senders
+	throttle  throttle
+	inFlight  []*entry        // proposed, oldest first; at most Depth plus the throttled ones
+	proposed  uint64          // entries proposed in this term
+	settled   uint64          // entries applied in this term
+	doneC     chan outcome    // has room for every entry in flight, so a send never blocks
+	verifiedC chan error      // results of VerifyLeader; capacity 1, as one runs at a time
+	timer     *time.Timer     // the next liveness check or deadline
+	reliable  <-chan struct{} // the latest result of Config.Calm
+	due       dueTimes
+	sessions  sessions
+	watched   registry
+	reads     reads
+	meter     rateMeter
+	packer    fsm.Packer      // packs proposed entries
+	dirty     []*Stream       // streams with something new in their outbox
+	verifyCtx context.Context // Run's context, for calls of VerifyLeader
 }
 
 // New checks the configuration. It starts nothing.

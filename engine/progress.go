@@ -20,7 +20,7 @@ type Progress struct {
 type progressBoard struct {
 	mu         sync.Mutex // guards the fields below
 	all        map[fsm.Fence]Progress
-	heartbeats map[fsm.Fence]*taskHeartbeat // task_heartbeat.go
+	heartbeats map[fsm.Fence]*taskHeartbeat // attempts with a heartbeat timeout
 }
 
 // Progress records the progress of an attempt. At most twice as many attempts are kept as the

@@ -252,7 +252,7 @@ func (d *dashboard) rejectCrossSite(w http.ResponseWriter, r *http.Request) {
 
 // csrfToken returns the request's CSRF token, and sets the cookie if there is none. The token is in
 // both the cookie and the page's forms (double submit). Nodes store no tokens, because a proxy may
-// send a form to another node than the one that served the page.
+// send a form to a node other than the one that served the page.
 func csrfToken(w http.ResponseWriter, r *http.Request) string {
 	const name = "fanfold-form"
 	if c, err := r.Cookie(name); err == nil && c.Value != "" {

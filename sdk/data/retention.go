@@ -40,7 +40,8 @@ type hold struct {
 	job       string
 }
 
-// holdOf returns the hold of a job in the cluster and namespace that returned known.
+// holdOf returns a job's hold. known is the KnownJobs response that names its cluster and
+// namespace.
 func holdOf(known *sdk.KnownJobs, job string) hold {
 	sum := sha256.Sum256([]byte(known.Namespace))
 	return hold{known.ClusterId, hex.EncodeToString(sum[:8]), job}

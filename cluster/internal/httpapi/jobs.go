@@ -70,7 +70,8 @@ type jobFailure struct {
 	Type    string `json:"type"`
 }
 
-// result responds with a job's result itself. Anything else has another status than 200.
+// result serves a job's result as the body of a 200 response. An unfinished job gets 202, and a
+// failed or canceled one gets 422.
 func (h *handler) result(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	wait, err := strconv.ParseUint(cmp.Or(query.Get("waitMs"), "0"), 10, 63)
@@ -97,7 +98,9 @@ func (h *handler) result(w http.ResponseWriter, r *http.Request) {
 		out := &startedWriter{ResponseWriter: w}
 		err := h.api.CopyValue(r.Context(), &apiv1.ReadValueRequest{Id: q.Id, Namespace: q.Namespace, What: &apiv1.ReadValueRequest_Result{Result: true}}, out)
 		if err != nil && out.started {
-			panic(http.ErrAbortHandler) // the client must not take a part for the whole
+			// Abort the response, so that the client cannot mistake a truncated result for a
+			// complete one.
+			panic(http.ErrAbortHandler)
 		} else if err != nil {
 			WriteError(w, infoOf(err))
 		}

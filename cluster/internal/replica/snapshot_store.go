@@ -35,7 +35,7 @@ type SnapshotStore struct {
 const stateSnapshot = "state" // ID of the only snapshot that List returns
 
 // NewSnapshotStore returns the store of one Raft instance. It registers outgoing snapshots in
-// CatchUps, and aborts them when down is closed. Both may be nil if only List is used.
+// catchUps, and aborts them when down is closed. Both may be nil if only List is used.
 func NewSnapshotStore(r *Replica, catchUps *CatchUps, down <-chan struct{}) *SnapshotStore {
 	return &SnapshotStore{replica: r, fs: r.dir.FS, catchUps: catchUps, down: down}
 }

@@ -59,8 +59,8 @@ func (t *timeline) values(slice int) Values {
 // warmUp returns how long a load runs before a measurement of the given span starts.
 func warmUp(span time.Duration) time.Duration { return min(span/4, 2*time.Second) }
 
-// runClosedLoop runs concurrent clients until the timeline ends. Each client calls one repeatedly,
-// and the duration of each call is recorded in t.
+// runClosedLoop runs concurrent clients until the timeline ends. Each client calls the given
+// function in a loop, and the duration of each call is recorded in t.
 func runClosedLoop(ctx context.Context, clients int, t *timeline, one func(ctx context.Context, client, i int) error) error {
 	group, inner := errgroup.WithContext(ctx)
 	end := t.end()

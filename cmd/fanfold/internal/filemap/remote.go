@@ -167,7 +167,8 @@ func (e *remoteExecutor) reopen(ctx context.Context, id string, doc []byte) (key
 	if err != nil {
 		return nil, false, err
 	}
-	current = len(e.outdated) == 0 && status.GetHeaders()[commandHeader] == string(e.command) // --timeout may differ
+	// Compare the commands too, because a resumed run may have a different --timeout.
+	current = len(e.outdated) == 0 && status.GetHeaders()[commandHeader] == string(e.command)
 	return keys, current, e.collect(ctx, id)
 }
 

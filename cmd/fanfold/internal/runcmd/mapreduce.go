@@ -118,7 +118,8 @@ func checkMapReduce(cmd *cobra.Command, c *streaming.Config, splitSize string) e
 			return exit.Usagef("invalid --input %q: name files, because tasks cannot split standard input or read it again", pattern)
 		}
 	}
-	for _, name := range []string{"mapper", "combiner", "reducer", "output"} { // probably an unset shell variable
+	// Reject empty values, which probably come from an unset shell variable.
+	for _, name := range []string{"mapper", "combiner", "reducer", "output"} {
 		if flag := cmd.Flags().Lookup(name); flag.Changed && strings.TrimSpace(flag.Value.String()) == "" {
 			return exit.Usagef("--%s is empty: omit the flag for its default", name)
 		}
