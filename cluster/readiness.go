@@ -109,7 +109,9 @@ func (n *Node) catchUpAfterStart(ctx context.Context) error {
 		if leader, known := n.LeaderAPI(); known && needsTarget {
 			peer, err := n.fetchPeerStatus(ctx, leader)
 			switch i := n.instance.Load(); {
-			case err == nil && peer.id != n.cfg.NodeID: // a newly elected node leads once it has applied its log
+			// A newly elected node is Raft's leader before Leading reports it, which happens once
+			// it has applied its log. It must not take its own index as the target meanwhile.
+			case err == nil && peer.id != n.cfg.NodeID:
 				lastSeen = time.Now()
 				c = catchUpTarget{peer.applied, lastSeen}
 			case err != nil && i != nil && time.Since(lastSeen) > leaderAPITimeout:

@@ -50,8 +50,9 @@ func (s *server) PutChunk(
 		})
 }
 
-// uploadNamespace returns the namespace that an upload is charged to: the one that the caller
-// names, or the first of its scope if it names another. It returns "" for none.
+// uploadNamespace returns the namespace that an upload counts against for fair scheduling. That is
+// the one that the caller names or, if it is outside the token's scope, the first one in the scope.
+// It returns "" for none.
 func uploadNamespace(a *authz.Actor, named string) string {
 	if a != nil && len(a.Scope.Namespaces) > 0 && !a.Scope.HasNamespace(named) {
 		return a.Scope.Namespaces[0]

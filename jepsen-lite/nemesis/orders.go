@@ -30,8 +30,9 @@ func leaderOrAny(ctx context.Context, s *site.Site, r *rand.Rand) (*site.Node, e
 	return s.AwaitLeader(ctx)
 }
 
-// ordered returns a strike that sends the orders from choose, and clears them on healing. Its
-// effect is the sum of count over the nodes' effects in between.
+// ordered returns a strike that sends the fault orders that choose returns, and clears them on
+// healing. It reports as its effect how much the counter that count selects has grown meanwhile,
+// summed over the nodes.
 func ordered(choose func(context.Context, *site.Site, *rand.Rand) (map[*site.Node]inside.Order, error), count func(inside.Effects) int64, what string) strike {
 	return func(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 		orders, err := choose(ctx, s, r)
@@ -92,7 +93,7 @@ func giveFatal(ctx context.Context, n *site.Node, o inside.Order) error {
 }
 
 // healFatal returns the heal function for disk faults that make nodes exit. It checks that each
-// exit code names the failed store, and restarts the node by calling again.
+// exit code names the failed store. The function again restarts a node that has exited.
 func healFatal(s *site.Site, orders map[*site.Node]inside.Order, again func(context.Context, *site.Node) error) func(ctx context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		var seen []string

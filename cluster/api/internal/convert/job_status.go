@@ -93,7 +93,8 @@ func pauseStatus(h *fsm.HaltView) *apiv1.PauseStatus {
 	return &apiv1.PauseStatus{SinceMs: h.SinceMS, Reason: h.Reason, At: h.At, Before: h.Before}
 }
 
-// AddActivity describes what a job is doing, preferring its steps in a queue and of a task.
+// AddActivity adds what a job is doing to its status. It prefers the active steps that have the
+// given queue and task; "" matches any.
 func AddActivity(to *apiv1.JobStatus, v *fsm.View, id fsm.JobID, queue, task string) error {
 	a, err := v.Activity(id, queue, task)
 	to.Queue, to.Partition = a.Queue, ValidUTF8(a.Partition)

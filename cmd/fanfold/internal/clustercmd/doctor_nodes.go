@@ -67,7 +67,8 @@ func nodeProbes(s apiclient.Survey) []apiclient.Probe {
 		id := m.Node.GetId()
 		given := slices.ContainsFunc(s.Given,
 			func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
-		// A node of release 0.2 does not relay: it answers for itself.
+		// Check the responding node's ID: a node of release 0.2 returns its own status instead of
+		// relaying the probe to the member.
 		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || m.Err != nil && m.Node.GetReachable()) {
 			all = append(all, m.Probe)
 		}

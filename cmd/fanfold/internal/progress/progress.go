@@ -34,7 +34,8 @@ type Bar struct {
 	Done  uint64
 	Total uint64 // 0 if not known yet
 	Note  string
-	// Detail is like Note, but changes too often to deserve a line of its own without a terminal.
+	// Detail is like Note, for text that changes often. Without a terminal, a change of Detail
+	// alone does not print a new line.
 	Detail string
 	// Fraction, if positive, fills the bar instead of Done.
 	Fraction float64
