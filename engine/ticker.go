@@ -21,8 +21,8 @@ func (e *Engine) stamp() (s stamp) {
 	return s
 }
 
-// past returns the last complete millisecond. An entry's stamp is up to one millisecond older than
-// the entry.
+// past returns the last complete millisecond. Due times derive from stamps, which are rounded down,
+// so comparing them with the current millisecond could fire a timer up to 1 ms early.
 func past(nowUS int64) int64 { return (nowUS - 999) / 1000 }
 
 // append appends the header of an entry to data.
@@ -46,7 +46,7 @@ func (s stamp) ahead() int64 {
 // commands, is therefore proposed only if no other entry will do that, or to record a step of the
 // wall time.
 type dueTimes struct {
-	nextMS int64 // the next timer by the newest result, in elapsed time; 0 if there is none
+	nextMS int64 // when the next timer is due, in elapsed time; 0 if there is none
 	more   bool  // the newest result left work over
 	last   stamp // of the newest entry proposed
 }

@@ -48,7 +48,7 @@ func alertsOf(ns string, s *apiv1.ClusterStatusResponse, queues []*apiv1.Queue, 
 	}
 	for _, t := range tasks {
 		n := t.GetStates()["PENDING"]
-		// A queue without workers is the better explanation for its tasks.
+		// Skip this alert if a queue has no workers: that queue's alert explains the wait better.
 		if n > 0 && !unserved && !slices.ContainsFunc(workers, func(w *apiv1.Worker) bool { return runs(w, t.GetName()) }) {
 			all = append(all, alert{
 				true, "No worker runs task " + t.GetName(), format.Plural(n, "job") + " waiting.",

@@ -14,8 +14,8 @@ import (
 )
 
 // Nemesis is one kind of fault. Strike injects it and returns a description of the target. The heal
-// function removes the fault and describes its observed effect. An empty effect makes the run
-// inconclusive.
+// function removes the fault and describes its observed effect, or returns "" for none. A run is
+// inconclusive if one of its nemeses never had an effect.
 type Nemesis struct {
 	Name string
 	// About is a one-line description.

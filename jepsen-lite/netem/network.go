@@ -33,8 +33,8 @@ func New() *Network {
 	return &Network{routes: map[route]*direction{}, doors: map[door]*proxy{}}
 }
 
-// Door returns the address of the proxy through which host from reaches target, an address of host
-// to. It starts the proxy on first use.
+// Door returns the address of a proxy that carries one host's connections to another. from and to
+// name the hosts, and target is the address to connect to. It starts the proxy on first use.
 func (n *Network) Door(from, to, target string) (string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

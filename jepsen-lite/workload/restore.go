@@ -75,8 +75,9 @@ func fenceIn(ctx context.Context, c *sdk.Client, id string) (string, error) {
 	return strconv.FormatUint(fence, 10), err
 }
 
-// settleRestore fetches every job's result from both clusters. The original goes first, so that it
-// has issued all its fencing tokens.
+// settleRestore fetches every job's result from the original cluster, and then restores the last
+// backup. In that order, the original has issued all its fencing tokens before the restored cluster
+// issues any.
 func settleRestore(ctx context.Context, l *Load) error {
 	if err := awaitAll(l, func(id string) error {
 		_, err := l.Do("settle", "await", id, "", func() (string, error) { return fenceIn(ctx, l.Client, id) })

@@ -13,8 +13,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// run runs the filter, or copies in to out if it is nil. An error of in or out takes precedence
-// over the filter's result, because the filter either failed as a consequence or ignored it.
+// run runs the filter, or copies the input to the output if f is nil. A read or write error takes
+// precedence over the filter's result, because the filter either failed as a consequence or ignored
+// it.
 func (f Filter) run(ctx context.Context, in *lines.Reader, out *lines.Writer) (err error) {
 	if f == nil {
 		_, err = in.WriteTo(out)

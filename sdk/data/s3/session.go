@@ -125,7 +125,8 @@ func (s *session) reload(ctx context.Context, rejected *client) bool {
 	if err != nil || fresh.credentials == nil {
 		return false
 	}
-	before, _ := rejected.credentials.Retrieve(ctx) // on failure, any credentials differ
+	// If this fails, before is empty, and any new credentials count as different.
+	before, _ := rejected.credentials.Retrieve(ctx)
 	after, err := fresh.credentials.Retrieve(ctx)
 	if err != nil || after.AccessKeyID == before.AccessKeyID && after.SecretAccessKey == before.SecretAccessKey &&
 		after.SessionToken == before.SessionToken {
