@@ -76,8 +76,8 @@ func (e *Engine) SetWebhook(ctx context.Context, c *fsmpb.SetWebhook) (created b
 	return a.Created, index, err
 }
 
-// ChangeWebhook pauses, resumes, tests or deletes a webhook source or endpoint; test is the
-// delivery of a test.
+// ChangeWebhook pauses, resumes, tests or deletes a webhook source or endpoint. When it tests an
+// endpoint, it returns the delivery that it created.
 func (e *Engine) ChangeWebhook(ctx context.Context, c *fsmpb.ChangeWebhook) (test fsm.DeliveryRef, index uint64, err error) {
 	a, index, err := e.executeOne(ctx, urgent, &fsmpb.Command{Kind: &fsmpb.Command_ChangeWebhook{ChangeWebhook: c}})
 	return a.Delivery, index, err

@@ -104,7 +104,8 @@ func (p profiler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = (&deadlineWriter{w, http.NewResponseController(w)}).Write(profile.Bytes())
 }
 
-// writeProfile returns the HTTP status for its error.
+// writeProfile writes the profile that r requests to w. status is the HTTP status to respond with
+// if err is not nil.
 func writeProfile(w *bytes.Buffer, r *http.Request) (status int, err error) {
 	switch name := r.PathValue("name"); name {
 	case "heap", "allocs", "goroutine":

@@ -148,7 +148,7 @@ func (s *server) pinQueues(a *authz.Actor, namespace string, graph *[]byte) []st
 		*graph = s.graphs.pinned(*graph, convert.NamespaceOrDefault(namespace), s.host.Machine().Declarations())
 		if s.graphs.check(*graph) == nil {
 			if v, _ := s.graphs.lookup(*graph); v.open {
-				*graph, _ = dag.ScopePlans(*graph, a.Scope.Queues) // it has just been decoded
+				*graph, _ = dag.ScopePlans(*graph, a.Scope.Queues) // cannot fail: the graph was just checked
 			}
 		}
 	}

@@ -156,7 +156,8 @@ func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Vau
 }
 
 func backupOfDisk(ctx context.Context, a *cli.App, data string, to *backupstore.Vault, name string) (from string, size int64, err error) {
-	// next to the backup, where there is room; for a bucket, in the temporary directory
+	// Create the scratch directory next to the backup, where there is room. For a bucket, to.Dir is
+	// "", which selects the temporary directory.
 	scratch, err := os.MkdirTemp(to.Dir, ".backup-*")
 	if err != nil {
 		return "", 0, err
