@@ -41,7 +41,8 @@ func (n *Node) changesAfter(after uint64) (changes []byte, err error) {
 	return changes, nil
 }
 
-// noteBackup records a request of a continuous backup, and the index that it confirms unless 0.
+// noteBackup records that a continuous backup has made a request. index is the last entry that the
+// backup confirms to have stored, or 0 if it confirms none.
 func (n *Node) noteBackup(index uint64) {
 	n.backupActive.Store(true)
 	if index > 0 {

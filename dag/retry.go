@@ -18,7 +18,8 @@ const (
 	DefaultJitterPercent = 10
 )
 
-// WithDefaults returns the options with every zero field filled.
+// WithDefaults returns the options with the Default constants in place of zero fields. Fields
+// without such a constant stay zero.
 func (o Options) WithDefaults() Options {
 	fill(&o.Queue, DefaultQueue)
 	fill(&o.Priority, DefaultPriority)
@@ -28,8 +29,8 @@ func (o Options) WithDefaults() Options {
 	return o
 }
 
-// WithDefaults returns the policy with every zero field filled, except FirstMS, where 0 selects the
-// default curve.
+// WithDefaults returns the policy with the Default constants in place of zero fields. FirstMS has
+// none, because 0 selects the default curve.
 func (r Retry) WithDefaults() Retry {
 	fill(&r.MaxAttempts, DefaultMaxAttempts)
 	fill(&r.CrashLimit, DefaultCrashLimit)

@@ -55,8 +55,8 @@ func (d *dashboard) history(ctx context.Context, q url.Values, request *apiv1.Ge
 	return v, nil
 }
 
-// Jobs returns the address of the jobs behind a chart, at the point that starts at a time. With
-// time 0 it lacks the times, which the chart's script adds.
+// Jobs returns the URL that lists the jobs behind the chart's point that starts at atMS. If atMS is
+// 0, the URL has no time range, and the chart's script adds one.
 func (v *historyView) Jobs(c chart.Chart, atMS int64) string {
 	f := v.jobs
 	f.Errors = c.Errors
@@ -69,7 +69,7 @@ func (v *historyView) Jobs(c chart.Chart, atMS int64) string {
 // Listed returns the marks to spell out.
 func (v *historyView) Listed() []chart.Mark { return v.Marks[max(0, len(v.Marks)-maxMarksListed):] }
 
-// totalOf returns the last ten minutes of a queue or a task.
+// totalOf returns the totals of a queue or a task over the last ten minutes.
 func totalOf(all []*apiv1.HistoryTotal, queue, task string) *apiv1.HistoryTotal {
 	for _, t := range all {
 		if t.GetQueue() == queue && t.GetTask() == task {

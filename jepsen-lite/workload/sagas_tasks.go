@@ -124,7 +124,8 @@ var (
 
 	confirmSlot = sdk.NewTask("chaos.confirm", func(_ context.Context, r receipt) (receipt, error) { return r, mayFail() }, tokenPolicy)
 
-	// shipOrder fails more often than the others: then everything, children included, had succeeded.
+	// shipOrder fails more often than the other tasks, to test the compensation of an order whose
+	// other steps and child jobs have all succeeded.
 	shipOrder = sdk.NewTask("chaos.ship", func(_ context.Context, p parts) (receipt, error) {
 		if rand.IntN(4) == 0 {
 			return receipt{}, sdk.Permanent(errors.New("no courier"))

@@ -79,8 +79,8 @@ func (r *runner) warnMissing(inputs int) {
 	}
 }
 
-// printReady prints the outputs that are ready once in has an outcome: its own or, with
-// --keep-order, all up to the first unfinished input.
+// printReady is called when an input has an outcome. It prints that input's output or, with
+// --keep-order, all outputs up to the first unfinished input.
 func (r *runner) printReady(in *input) error {
 	if !r.started {
 		return nil
