@@ -225,7 +225,8 @@ func (n *Node) reclaimSpace(ctx context.Context) error {
 		}
 		free, urgent := uint64(math.MaxUint64), false
 		if d := n.disk.Load(); d != nil {
-			free, urgent = d.free, d.free < 2*d.reserve // before submissions are rejected
+			// Become urgent at twice the reserve, before submissions are rejected.
+			free, urgent = d.free, d.free < 2*d.reserve
 		}
 		err := n.replica.Machine().Reclaim(ctx, free, urgent)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, pebble.ErrClosed) && time.Since(warned) > reclaimWarnInterval {

@@ -81,8 +81,8 @@ func ruleOf(r *http.Request, pages string) authz.Rule {
 	return authz.Rule{Roles: authz.Admin, Scope: authz.Cluster}
 }
 
-// needsNoToken reports what needs no token: probes, signed messages, and what is the same in every
-// cluster.
+// needsNoToken reports whether a request is exempt from authentication: a probe, a signed message,
+// or a request for static content that is the same in every cluster.
 func needsNoToken(r *http.Request, pages string) bool {
 	return needsNoCertificate(r) || r.URL.Path == "/" || r.URL.Path == "/openapi.json" || isReflection(r.URL.Path) ||
 		pages != "" && strings.HasPrefix(r.URL.Path, pages+"assets/")

@@ -48,7 +48,7 @@ func openFile(ctx context.Context, path string) (io.ReadCloser, error) {
 	return store.Read(ctx, name, 0, -1)
 }
 
-// save copies from into a new local file, and closes from.
+// save copies a stream into a new local file, and closes the stream.
 func save(path string, from io.ReadCloser) error {
 	defer from.Close()
 	file, err := os.Create(path)
@@ -59,7 +59,7 @@ func save(path string, from io.ReadCloser) error {
 	return errors.Join(err, file.Close())
 }
 
-// copySum copies from to to, and returns the length and SHA-256 hash of the content.
+// copySum copies a stream, and returns the length and SHA-256 hash of its content.
 func copySum(to io.Writer, from io.Reader) (n int64, hash string, err error) {
 	sum := sha256.New()
 	n, err = io.Copy(io.MultiWriter(to, sum), from)
