@@ -23,8 +23,8 @@ import (
 // method is a method expression of FanfoldClient for a unary call.
 type method[Q, R any] func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Q]) (*connect.Response[R], error)
 
-// onLeader authorizes a unary call, and then runs here if this node leads or forwards the call with
-// there.
+// onLeader authorizes a unary call and runs it on the leader. If this node leads, it calls the
+// handler (here). Otherwise it forwards the call with the client method (there).
 func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], there method[Q, R],
 	here func(context.Context, *engine.Engine, *Q) (*R, error)) (*connect.Response[R], error) {
 	// Check leadership first: authorize leaves some checks to the leader, and the node could be

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// proxy forwards the connections from host a to one address of host b. While the target is down,
-// the proxy stops listening too, so that a gets "connection refused" and knows that nothing was
-// sent. Over a cut link, connections hang instead.
+// proxy forwards the connections from one host to one address of another, the target. While the
+// target is down, the proxy stops listening too, so that the dialer gets "connection refused" and
+// knows that nothing was sent. Over a cut link, connections hang instead.
 type proxy struct {
 	address *net.TCPAddr
 	port    reservation // holds the port while listener is nil
 	target  string
-	there   *direction // from a to b
-	back    *direction // from b to a
+	there   *direction // from the dialer to the target
+	back    *direction // from the target to the dialer
 	done    chan struct{}
 	group   sync.WaitGroup
 

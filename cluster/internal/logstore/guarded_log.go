@@ -23,7 +23,8 @@ type Guard struct {
 const deleteChunk = 2000
 
 // GuardedLog watches every operation, ends the process on any error, and truncates in chunks. It
-// never removes an entry that the state has not flushed, or takes back one that was applied.
+// never compacts an entry that the state has not flushed, and never truncates an applied entry from
+// the tail.
 type GuardedLog struct {
 	raft.LogStore
 	Guard
