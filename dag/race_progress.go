@@ -103,7 +103,7 @@ func (g *Graph) GuardClosed(i StepID, p Progress) bool {
 	return false
 }
 
-// InRace reports whether every path from a step to the job's end leads through a race.
+// InRace reports whether every path from a step to the job's end leads through the given race.
 func (g *Graph) InRace(i, race StepID) bool {
 	for i < race {
 		i = g.RaceOf(i)

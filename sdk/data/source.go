@@ -36,7 +36,7 @@ type Source[In any] struct {
 type Input struct {
 	Format  string       `json:"format"`            // lines, csv, jsonl, files, list, table, or a registered one
 	Pattern string       `json:"pattern,omitempty"` // of files
-	Side    int          `json:"side,omitempty"`    // Both: which of its two fields
+	Side    int          `json:"side,omitempty"`    // set by Both: 1 for Either.A, 2 for Either.B
 	Items   Items        `json:"items,omitzero"`    // of a list
 	Table   *Stored      `json:"table,omitempty"`
 	Options *ReadOptions `json:"options,omitempty"` // set by Source.With
@@ -129,7 +129,8 @@ func (e *Either[A, B]) side(n int) any {
 	return e.B
 }
 
-// target returns the pointer to decode a record into: in itself, or one side of an Either.
+// target returns the pointer to decode a record into: the record itself or, for an Either, the
+// given side.
 func target[In any](in *In, side int) any {
 	if side == 0 {
 		return in

@@ -24,8 +24,8 @@ type Source interface {
 	// State calls keep with a snapshot. If the transfer fails, it may call keep again with another.
 	State(ctx context.Context, keep func(backup.Header, io.Reader) error) error
 	// Changes returns the cluster's ID and log position. If the ID equals cluster, it also returns
-	// entries that follow the index after, or api.ErrLogCut if no node has them any more. kept
-	// tells the cluster that everything up to after can be restored.
+	// entries that follow the given index, or api.ErrLogCut if no node has them any more. kept
+	// tells the cluster that everything up to that index can be restored.
 	Changes(ctx context.Context, cluster string, after uint64, kept bool) (backup.Header, []backup.Change, error)
 }
 
