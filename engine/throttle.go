@@ -16,8 +16,9 @@ import (
 // and for the one before.
 
 const (
-	// maxThrottleDelay is the wait after which throttled work is sped up. A client's attempt times
-	// out after 5 s, and a lease ends 20 s after its timeout.
+	// maxThrottleDelay is the wait after which throttled work is sped up. It must stay below the 5
+	// s after which a client's attempt times out, and below the 20 s that a lease lasts beyond its
+	// task's timeout.
 	maxThrottleDelay = 2 * time.Second
 	// noisyQueueShare divides the queue limit for the submissions of a noisy namespace. With the
 	// whole queue, they would always be overdue.
@@ -91,8 +92,9 @@ func (e *Engine) mayPipelineThrottled() bool {
 	return waiting.commands >= full.commands || waiting.bytes >= full.bytes
 }
 
-// throttledLimit returns the capacity of a throttled entry. It weighs commands like the heaviest
-// that is next in a lane, because one may hold a hundred items of a map.
+// throttledLimit returns the capacity of a throttled entry. One command may hold a hundred items of
+// a map, so it assumes that each is as heavy as those of the heaviest request at the head of a
+// noisy urgent lane.
 func (e *Engine) throttledLimit() load {
 	units, heaviest := e.throttle.turns.Units(), 1
 	for _, l := range e.lanes[urgent] {
