@@ -234,7 +234,7 @@ func (l *Log) DeleteRange(low, high uint64) error {
 	return fmt.Errorf("wal: entries %d to %d are in the middle of %d to %d", low, high, first, last)
 }
 
-// cut removes the entries after index to; 0 removes all.
+// cut removes the entries after the given index; 0 removes all.
 func (l *Log) cut(to uint64) error {
 	h := header{kind: kindCut, startsAppend: true, index: to}
 	if _, _, err := l.append(h.append(l.buf[:0])); err != nil {
@@ -246,7 +246,7 @@ func (l *Log) cut(to uint64) error {
 	return nil
 }
 
-// keepUntil drops the entries after index to from the in-memory index.
+// keepUntil drops the in-memory locations of the entries after the given index.
 func (l *Log) keepUntil(to uint64) {
 	if to < l.first {
 		l.locations = nil
@@ -255,7 +255,8 @@ func (l *Log) keepUntil(to uint64) {
 	l.locations = l.locations[:min(uint64(len(l.locations)), to-l.first+1)]
 }
 
-// dropFront removes the entries before index from. Segments that contain only those become spares.
+// dropFront removes the entries before the given index. Segments that contain only those become
+// spares.
 func (l *Log) dropFront(from uint64) error {
 	if l.o.ReadOnly {
 		return errReadOnly

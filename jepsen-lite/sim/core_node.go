@@ -104,8 +104,8 @@ func (n *coreNode) adopt(leader []coreEntry) error {
 	return nil
 }
 
-// apply applies entries up to index to, in batches of at most together, and returns the results by
-// index.
+// apply applies the entries up to the given index, and returns the results by index. together is
+// the maximum batch size.
 func (n *coreNode) apply(to uint64, together int) (map[uint64]*fsm.Result, error) {
 	results := map[uint64]*fsm.Result{}
 	from := n.applied()

@@ -296,8 +296,8 @@ func (w *coreWorld) applyAll(l *coreNode) {
 	}
 }
 
-// agrees reports whether a node's log matches the committed log up to index to. The caller must
-// hold w.mu.
+// agrees reports whether a node's log matches the committed log up to the given index. The caller
+// must hold w.mu.
 func (w *coreWorld) agrees(n *coreNode, to uint64) bool {
 	return to == 0 || n.log[to-1].term == w.decided[to-1].term
 }

@@ -143,8 +143,8 @@ func (t *stderrBuffer) reason() string {
 // testing.Main. That function exits when it is done, so plans run in a child process. The parent
 // then also survives a panic or deadlock in a simulated node.
 
-// Serve reads plans from in, one JSON object per line, and writes a Result for each to out. It
-// never returns: the process exits at the end of in.
+// Serve reads plans from its input, one JSON object per line, and writes a Result for each to its
+// output. It never returns: the process exits at the end of the input.
 func Serve(in io.Reader, out io.Writer) {
 	testing.Init()
 	if err := flag.CommandLine.Parse([]string{"-test.timeout=0"}); err != nil {

@@ -289,7 +289,7 @@ func fixed(t reflect.Type, get func(unsafe.Pointer) uint64, set func(uint64, uns
 	}
 }
 
-// checkVarint returns an error unless a varint of n bytes took up all of from.
+// checkVarint returns an error unless a varint of n bytes took up the whole input.
 func checkVarint(n int, from []byte) error {
 	if n != len(from) || n == 0 {
 		return fmt.Errorf("%w: a number of %d bytes", spill.ErrDamaged, len(from))

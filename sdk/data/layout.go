@@ -44,7 +44,8 @@ type rowFunc func(row reflect.Value) error
 func (f rowFunc) Write(row reflect.Value) error { return f(row) }
 func (f rowFunc) Close() error                  { return nil }
 
-// rowWriter starts a file of rows of the given type. Write errors may be deferred to to.Flush.
+// rowWriter starts a file of rows of the given type. Write errors may appear only when the
+// bufio.Writer is flushed.
 func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer, error) {
 	if layout == AsJSONLines {
 		documents := json.NewEncoder(to)

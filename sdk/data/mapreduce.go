@@ -49,7 +49,7 @@ func MapReduce[In any, K comparable, V, Out any](name string,
 
 // Sort declares a distributed sort: a [MapReduce] without a reducer. The result has every emitted
 // record in key order, and records with equal keys stay in input order. The result is
-// range-partitioned by sampling the input, which calls each for the sampled records too.
+// range-partitioned by sampling the input, so the mapper is also called for the sampled records.
 func Sort[In any, K comparable, V any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error, opts ...sdk.WorkflowOption,
 ) *Reduction[In, K, V, V] {

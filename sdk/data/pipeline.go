@@ -88,7 +88,8 @@ func Streaming(
 // streamer provides the pipeline of a task.
 type streamer func(ctx context.Context) (Pipeline, error)
 
-// with obtains the task's pipeline, validates it, fills in defaults, calls use, and closes it.
+// with obtains the task's pipeline, validates it, fills in defaults, passes it to the given
+// function, and closes it.
 func (s streamer) with(ctx context.Context, use func(*Pipeline) error) error {
 	p, err := s(ctx)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"unsafe"
 )
 
-// decoder consumes one value of a node from its cursors and stores it at to, which must point to a
-// zero value of the type that the decoder was compiled for.
+// decoder consumes one value of a node from its cursors and stores it through the pointer, which
+// must point to a zero value of the type that the decoder was compiled for.
 type decoder func(to unsafe.Pointer)
 
 var anyType = reflect.TypeFor[any]()

@@ -30,7 +30,7 @@ type Config struct {
 	Workers    int // number of worker processes, each with one slot
 	Rounds     int
 	Bytes      int64    // size of each generated input
-	Again      int      // hard links to the text that "words" reads; lets input exceed the disk
+	Again      int      // number of hard links to the text of "words", for inputs larger than the disk
 	Text       string   // directory of real text files
 	Dir        string   // directory for all files that the benchmark writes
 	WorkerArgs []string // a worker's arguments, without --address

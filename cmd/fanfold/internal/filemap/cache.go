@@ -110,7 +110,8 @@ func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
 	return true, r.succeed(in, result, stdout)
 }
 
-// copy writes a cached output to to. whole reports whether the output exists and matches its hash.
+// copy writes a cached output to the writer. whole reports whether the output exists and matches
+// its hash.
 func (c *resultCache) copy(ctx context.Context, entry cacheEntry, to io.Writer) (size int64, whole bool, err error) {
 	from, err := c.store.Read(ctx, entry.File, 0, -1)
 	if err != nil {

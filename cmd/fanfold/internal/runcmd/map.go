@@ -127,7 +127,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	return cmd
 }
 
-// isTerminal reports whether in is a terminal.
+// isTerminal reports whether the reader is a terminal.
 func isTerminal(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

@@ -14,8 +14,8 @@ import (
 	"unsafe"
 )
 
-// Cell decodes the text of a CSV cell into the zeroed value at to. A null cell leaves the value
-// unchanged. For a string type, a quoted cell is never null.
+// Cell decodes the text of a CSV cell into the zeroed destination. A null cell leaves it unchanged.
+// For a string type, a quoted cell is never null.
 type Cell func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error
 
 // setter decodes text that is known not to be null.

@@ -40,8 +40,8 @@ var (
 	errRange    = errors.New("is out of range")
 )
 
-// set parses text and stores the result at to. It returns errSyntax, errFraction or errRange, which
-// describe turns into a full message.
+// set parses text and stores the result in the destination. It returns errSyntax, errFraction or
+// errRange, which describe turns into a full message.
 func (n *number) set(text []byte, to unsafe.Pointer) error {
 	if n.float {
 		return n.setFloat(text, to)

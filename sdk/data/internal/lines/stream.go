@@ -72,7 +72,7 @@ type Writer struct {
 	err     error
 }
 
-// NewWriter returns a writer that calls each, which must not keep the line.
+// NewWriter returns a writer that passes every line to the given function, which must not keep it.
 func NewWriter(each func(line []byte) error) *Writer { return &Writer{each: each} }
 
 func (w *Writer) Write(block []byte) (int, error) {

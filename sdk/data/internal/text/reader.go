@@ -13,8 +13,8 @@ type File interface {
 	Name() string
 	// Size returns the size that the job was planned with. The file may have grown since.
 	Size() int64
-	// Stream reads from the offset from to the end of the file. to is a hint of where the caller
-	// will stop.
+	// Stream reads from the first offset to the end of the file. The second offset is a hint of
+	// where the caller will stop.
 	Stream(from, to int64) io.ReadCloser
 }
 

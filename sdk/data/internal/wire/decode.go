@@ -83,7 +83,7 @@ func (s *source) time() time.Time {
 	return t.In(time.FixedZone("", int(zone>>1)))
 }
 
-// Read decodes a value into the zeroed memory at p. It keeps no reference to from.
+// Read decodes a value into the zeroed memory at p. It keeps no reference to the encoded bytes.
 func (n *Type) Read(from []byte, p unsafe.Pointer) error {
 	s := source{rest: from}
 	n.read(&s, p)
