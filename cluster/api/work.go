@@ -148,7 +148,9 @@ func (w *workerConn) receive(ctx context.Context, stream *workStream, msg *apiv1
 		msg, err = stream.Receive()
 		if errors.Is(err, io.EOF) {
 			if w.goodbye.Load() {
-				return nil // send still has acknowledgments, and ends with the session
+				// The sending goroutine still has acknowledgments to deliver, and stops when the
+				// session ends.
+				return nil
 			}
 			return errDisconnected
 		} else if err != nil {
@@ -365,7 +367,8 @@ func (w *workerConn) undeliverable(g *fsm.Grant, err error) {
 	}
 	e := &fsmpb.Error{Type: errorUnreadableInput, Message: err.Error()}
 	permanent := errors.Is(err, fsm.ErrUnreadableInput)
-	if !permanent { // this node's disk, or the attempt is over already
+	// Either this node's disk has failed, or the attempt has already ended.
+	if !permanent {
 		e.Message = "the leader could not read the task's input; its log has the details"
 	}
 	if !errors.Is(err, fsm.ErrNotFound) {

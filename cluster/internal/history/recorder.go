@@ -26,7 +26,8 @@ type Recorder struct {
 	recountedMS int64
 }
 
-// Follow starts sampling in a machine, for the entries after an index, unless it has started there.
+// Follow makes m the machine to record, and starts sampling the entries that follow the given
+// index. It does nothing if m is already being recorded.
 func (r *Recorder) Follow(m *fsm.Machine, after uint64) {
 	if m != r.machine {
 		r.machine = m

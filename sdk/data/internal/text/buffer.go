@@ -53,8 +53,8 @@ func (b *buffer) fill() (err error) {
 	return err
 }
 
-// readInto reads until to is full or the stream ends. It avoids io.ReadFull, whose
-// io.ErrUnexpectedEOF could not be told from that of a truncated compressed file.
+// readInto reads until the slice is at its capacity or the stream ends. It avoids io.ReadFull,
+// whose io.ErrUnexpectedEOF could not be told from that of a truncated compressed file.
 func (b *buffer) readInto(to []byte) ([]byte, error) {
 	for len(to) < cap(to) && !b.eof {
 		n, err := b.from.Read(to[len(to):cap(to)])
