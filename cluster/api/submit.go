@@ -137,7 +137,7 @@ func checkSubmit(req *apiv1.SubmitJobsRequest) error {
 	return nil
 }
 
-// submitOf validates one job and converts it, using into for storage.
+// submitOf validates one job and converts it. The result points into the given storage.
 func (s *server) submitOf(j *apiv1.Job, into *submitted) (fsm.JobID, *fsmpb.SubmitJob, error) {
 	var id fsm.JobID
 	var err error

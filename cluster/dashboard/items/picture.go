@@ -72,7 +72,7 @@ func Look(ctx context.Context, api API, job, namespace string, number int, step 
 		q.PageToken = fmt.Sprintf("%d.%d", number, p.first-1)
 	}
 	next, done := uint64(0), step.GetSucceeded()
-	rest := func(to uint64) { // adds the items without records, up to item to
+	rest := func(to uint64) { // adds the items without records that precede the given one
 		n := min(to-next, done)
 		p.add(next, n, Done)
 		p.add(next+n, to-next-n, Waiting)

@@ -64,8 +64,9 @@ func (x *Index) Retrying(namespace, queue, task string, limit int) (ids []fsm.Jo
 	return ids, !last.IsZero(), err
 }
 
-// candidates returns up to n matching jobs below after, and the last ID that it looked at. With
-// end, the index has no more: last is then zero if it holds every job.
+// candidates returns up to n matching jobs whose IDs are below after, and the last ID that it
+// looked at. end reports that the index is exhausted. In that case, last is zero if the index holds
+// every job.
 func (x *Index) candidates(q *Matcher, after fsm.JobID, n int,
 	selects func(*Matcher, *fsm.Summary) bool) (ids []fsm.JobID, last fsm.JobID, end bool, err error) {
 	x.mu.Lock()
