@@ -48,7 +48,7 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 		s.owner = ownerOf(h.Open.GetNamespace(), h.Open.GetWorker(), queues, h.Open.GetKinds())
 	}
 	if n := h.Open.GetSlots(); n > 0 {
-		s.slots = int(n) // shared: those of the queues are weights
+		s.slots = int(n) // the queues share these slots; their own numbers are weights
 	}
 	resumed := false
 	if h.Session != 0 {

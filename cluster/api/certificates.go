@@ -112,7 +112,8 @@ func (s *server) rejectRemovedNodes(next http.Handler) http.Handler {
 	})
 }
 
-// isRemoved also checks the members, because a removal is recorded before it is attempted.
+// isRemoved reports whether a node was removed from the cluster. It also checks the member list,
+// because a removal is recorded before it is attempted.
 func (s *server) isRemoved(id string) bool {
 	return s.host.Machine().NodeRemoved(id) &&
 		!slices.ContainsFunc(s.host.Status().Nodes, func(n NodeStatus) bool { return n.ID == id })

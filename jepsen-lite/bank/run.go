@@ -190,7 +190,8 @@ func (r *Row) take(s *trial.Summary, wanted []string) {
 	r.Why = "none of " + strings.Join(wanted, ", ") + " was broken"
 }
 
-// control runs the cell of a bug without it. An invalid run is repeated with the next seed.
+// control runs a bug's cell with a binary that lacks the bug. An inconclusive run is repeated with
+// the next seed.
 func (c *Config) control(ctx context.Context, binary string, b Bug) (Row, error) {
 	r := Row{Control: true, Cell: b.cell()}
 	for r.Runs < 2 {

@@ -15,7 +15,7 @@ const (
 	// maxValues and maxDepth limit the markup. Larger documents are shown as text.
 	maxValues = 3000
 	maxDepth  = 24
-	// inlineBytes is up to which size a nested list or object stays on one line.
+	// inlineBytes is the maximum size of a nested list or object that stays on one line.
 	inlineBytes = 48
 	// openDepth and openMembers say which lists and objects start unfolded.
 	openDepth   = 2
