@@ -79,7 +79,7 @@ func between(samples []sample, from, to time.Duration) []sample {
 	})
 }
 
-// over returns 0 without values.
+// over summarizes the measure over the samples. It returns 0 if they have no values.
 func (m measure) over(samples []sample) float64 {
 	var all []float64
 	for _, s := range samples {

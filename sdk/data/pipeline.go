@@ -29,7 +29,8 @@ type Pipeline struct {
 	Mapper Filter
 	// CombineFiles runs the mapper once for all the small files of a split.
 	CombineFiles bool
-	// Combiner is run for the sorted output of each split, and its output is sorted in its place.
+	// Combiner is run on the sorted output of each split. Its output is sorted, and replaces that
+	// of the split.
 	Combiner Stage
 	// Reducer is run once for each partition, even an empty one, and reads its lines in order.
 	Reducer Stage

@@ -150,8 +150,8 @@ func (s *search) selects(j *fsm.JobView) bool {
 		(!f.Scheduled || j.StartsMS != 0) && f.Fits(j.Attributes) && (f.PartOf.IsZero() || f.PartOf == j.PartOf)
 }
 
-// scan searches the state for the jobs below after and above until. done reports that the page is
-// full or the deadline has passed.
+// scan searches the state for the jobs with until < ID < after; a zero bound is no bound. done
+// reports that the page is full or the deadline has passed.
 func (s *search) scan(after, until fsm.JobID) (done bool, err error) {
 	var failed error
 	err = s.v.EachKnown(after, func(k *fsm.Known) bool {
