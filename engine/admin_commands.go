@@ -114,8 +114,8 @@ func (e *Engine) HashState(ctx context.Context) (index uint64, err error) {
 	return index, err
 }
 
-// HashRange makes every replica hash about maxBytes of its state, starting at the key from, at the
-// index that is returned. The cluster must be at fsm.VersionRangeHash or later.
+// HashRange makes every replica hash about maxBytes of its state, starting at the given key. It
+// returns the log index at which they do so. The cluster must be at fsm.VersionRangeHash or later.
 func (e *Engine) HashRange(ctx context.Context, from []byte, maxBytes uint64) (index uint64, err error) {
 	_, index, err = e.executeOne(ctx, urgent, &fsmpb.Command{
 		Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{From: from, MaxBytes: maxBytes}},

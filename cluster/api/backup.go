@@ -44,7 +44,7 @@ func (b *backups) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// begin checks that this node is up to date, acquires the semaphore places and sets the headers. If
+// begin checks that this node is up to date, acquires the given semaphore and sets the headers. If
 // ok is false, it has written an error response.
 func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan struct{}) (done func(), ok bool) {
 	h := b.s.host

@@ -32,7 +32,7 @@ type Count struct {
 	Name       string
 	Jobs       uint64
 	States     [fsm.JobCanceled + 1]uint64
-	Activities [fsm.ActivityScheduled + 1]uint64 // the first counts those that have none
+	Activities [fsm.ActivityScheduled + 1]uint64 // index 0 counts the jobs without an activity
 }
 
 func (c *Count) unfinished() uint64 { return c.States[fsm.JobRunning] + c.States[fsm.JobPaused] }

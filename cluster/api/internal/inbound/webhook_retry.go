@@ -52,7 +52,7 @@ func (h *HoldBudget) Reserve(bytes int) (done func(), ok bool) {
 	}, true
 }
 
-// acquire takes a slot of the semaphore room. If there is none and mayWait is set, it waits for up
+// acquire takes a slot of the given semaphore. If there is none and mayWait is set, it waits for up
 // to holdMax.
 func (rc *receiver) acquire(ctx context.Context, room chan struct{}, mayWait bool) bool {
 	select {

@@ -21,7 +21,7 @@ type Chart struct {
 	Series      []Series
 	Top, Middle string // labels of the y axis
 	Tips        string // the values of each point as text, separated by "|"
-	Errors      bool   // its jobs are those that had a failed attempt
+	Errors      bool   // the chart links only to jobs that had a failed attempt
 	// Peak is the highest value, and PeakMS the start of its point. Peak is "" without data.
 	Peak   string
 	PeakMS int64
