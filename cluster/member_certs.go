@@ -15,7 +15,7 @@ import (
 // know a newer member, which may even be the leader, so it asks the members that it knows.
 func (n *Node) isMember(ctx context.Context, id string) error {
 	i := n.instance.Load()
-	for i == nil { // Raft is starting here
+	for i == nil { // Raft is still starting on this node
 		if !sleep(ctx.Done(), 10*time.Millisecond) {
 			return fmt.Errorf("node %s is not yet known as a member: %w", id, ctx.Err())
 		}

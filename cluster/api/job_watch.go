@@ -149,7 +149,8 @@ type runningAttempt interface {
 	GetFence() *apiv1.Fence
 }
 
-// addProgress calls put for each element of all whose attempt has reported progress to the leader.
+// addProgress calls put for each of the given messages whose attempt has reported progress to the
+// leader.
 func addProgress[T runningAttempt](ctx context.Context, eng *engine.Engine, all []T, put func(T, *apiv1.Progress)) error {
 	var sessions []uint64
 	seen := make(map[uint64]bool)

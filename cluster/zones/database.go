@@ -78,7 +78,7 @@ const maxRulesBytes = 64 << 10
 // database lacks, as some systems omit old names, comes from the embedded one.
 func (d Database) Load(name string) (rules []byte, release string, err error) {
 	first, _, _ := strings.Cut(name, "/")
-	// those duplicate the zones, "right" with leap seconds
+	// The directories "posix" and "right" hold copies of the zones, the latter with leap seconds.
 	if d.dir != "" && fs.ValidPath(name) && first != "right" && first != "posix" {
 		rules, err = readStart(filepath.Join(d.dir, filepath.FromSlash(name)), maxRulesBytes)
 		if err == nil && bytes.HasPrefix(rules, []byte("TZif")) {
