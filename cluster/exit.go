@@ -69,7 +69,7 @@ func (n *Node) fail(code int, reason string) {
 	if !n.failed.CompareAndSwap(nil, failure) {
 		return
 	}
-	// The log's reader may itself be blocked on the stalled disk.
+	// Logging may block, because whatever reads the output may be stuck on the stalled disk.
 	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) })
 	n.cfg.Exit(code)
 	n.stop(failure) // reached only in tests, where Exit returns

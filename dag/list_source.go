@@ -15,8 +15,8 @@ type source interface {
 	// size returns the number of bytes that count has read.
 	size() uint64
 
-	// next appends the next item to dst, or returns false at the end. It skips an item of more than
-	// most bytes, and returns nil and true for it.
+	// next appends the next item to dst, or returns false at the end. It skips an item that exceeds
+	// the given number of bytes, and returns nil and true for it.
 	next(dst []byte, most int) ([]byte, bool, error)
 	// taken returns the size in bytes of the item that next last returned or skipped.
 	taken() uint64

@@ -155,7 +155,8 @@ func (h *header) matches(after []byte) bool {
 	return len(after) >= h.size() && crc32.Checksum(after[:h.size()], castagnoli) == h.sum
 }
 
-// entry returns the log entry of a record. It aliases after.
+// entry returns the log entry of a record. The entry aliases the given bytes, which follow the
+// header.
 func (h *header) entry(after []byte) raft.Log {
 	log := raft.Log{Index: h.index, Term: h.term, Type: raft.LogType(h.detail), Data: after[:h.data:h.data]}
 	if h.extras > 0 {

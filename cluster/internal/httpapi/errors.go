@@ -34,7 +34,8 @@ func infoOf(err error) *apiv1.ErrorInfo {
 	return &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN", Message: "the call was interrupted: it is safe to retry"}
 }
 
-// statuses maps error codes to HTTP. Clients may retry 429 and 5xx; the other codes are conflicts.
+// statuses maps error codes to HTTP statuses. A code that is not listed gets 409 Conflict. Clients
+// may retry 429 and 5xx.
 var statuses = map[string]int{
 	"INVALID": http.StatusBadRequest, "UNAUTHENTICATED": http.StatusUnauthorized, "FORBIDDEN": http.StatusForbidden,
 	"NOT_FOUND": http.StatusNotFound, "TOO_LARGE": http.StatusRequestEntityTooLarge,

@@ -36,7 +36,8 @@ type load struct {
 	slowest time.Duration // from submission to result
 }
 
-// underLoad calls during while it continuously runs healthy jobs, each of which must succeed.
+// underLoad calls the given function while it continuously runs healthy jobs, each of which must
+// succeed.
 func underLoad(ctx context.Context, client *sdk.Client, during func(context.Context) error) (*load, error) {
 	l := new(load)
 	g, ctx := errgroup.WithContext(ctx)

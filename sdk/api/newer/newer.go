@@ -76,8 +76,8 @@ func (n *node) need(ctx context.Context, used bool, what string) error {
 	return n.needVersion(ctx, since, used, what)
 }
 
-// needVersion returns an error that names the feature what, if it is used and the node is older
-// than version.
+// needVersion returns an error that names the feature if it is used and the node is older than
+// version.
 func (n *node) needVersion(ctx context.Context, version uint32, used bool, what string) error {
 	if !used || n.version.Load() >= version {
 		return nil

@@ -97,8 +97,8 @@ type Target struct {
 	ID        string   // of a job or batch; a caller outside the namespace gets NOT_FOUND
 }
 
-// Check returns nil if the actor may make a call with rule p on the target at. Every authorization
-// decision is made here. at is nil if the target is not known yet or does not matter.
+// Check returns nil if the actor may make a call with rule p on the given target. Every
+// authorization decision is made here. The target is nil if it is not known yet or does not matter.
 func (a *Actor) Check(p Rule, at *Target) *fsm.Refusal {
 	no := func(why string, args ...any) *fsm.Refusal {
 		return &fsm.Refusal{Code: CodeForbidden, Message: a.Identity.subject() + " " + fmt.Sprintf(why, args...)}

@@ -16,7 +16,7 @@ const featureRounds = 3
 // variant is a drain with one feature enabled.
 type variant struct {
 	name   string
-	before func(ctx context.Context, m *machine) error // may be nil, as may after
+	before func(ctx context.Context, m *machine) error // both hooks may be nil
 	submit func(ctx context.Context, m *machine, first, n int) error
 	after  func(ctx context.Context, m *machine) error
 }

@@ -173,7 +173,7 @@ func (r *row) unquote(text []byte) []byte {
 		return text
 	}
 	to := r.room[:0]
-	if len(text) > blockSize { // a string will share it
+	if len(text) > blockSize { // a long cell becomes a string without a copy, so it needs its own memory
 		to = make([]byte, 0, len(text))
 	}
 	for ; i >= 0; i = bytes.IndexByte(text, '"') {
