@@ -235,8 +235,8 @@ func (g *Graph) Streams(id StepID) bool {
 	return of.Kind == StepMap && !of.Options.Partial()
 }
 
-// Release calls ready, in ascending order, for each step that becomes runnable now that the step
-// done has finished.
+// Release calls ready, in ascending order, for each step that becomes runnable now that the given
+// step has finished.
 //
 // Checking every dependency of every waiting step would traverse the whole graph on each
 // completion. Instead, the caller keeps a count of unfinished dependencies for each step, which

@@ -103,7 +103,7 @@ func renderList(w *bufio.Writer, e *Expr, r Resolver) error {
 	}
 }
 
-// writeItem writes the text before and then the source's next item. At the end of the list it
+// writeItem writes the given prefix and then the source's next item. At the end of the list it
 // writes nothing and returns false. room is a reusable buffer for items.
 func writeItem(w *bufio.Writer, s source, before string, room *[]byte) (ok bool, err error) {
 	chunk, ok := s.(*chunkSource)

@@ -67,7 +67,7 @@ func jobCounts(c *jobindex.Count) *apiv1.JobCounts {
 	}
 	for activity, n := range c.Activities {
 		if n > 0 && activity > 0 {
-			out.States[fsm.Activity(activity).String()] = n // PAUSED is both, with the same count
+			out.States[fsm.Activity(activity).String()] = n // PAUSED is both a state and an activity, with the same count
 		}
 	}
 	return out

@@ -16,7 +16,7 @@ var edges = Texts(
 	`"`, `\`, ",", ":", "[", "]", "{", "}", "<", "/", ".", "*", "&", "=", " ", "\n", "\r\n",
 )
 
-// mutate makes one random change to b, which may splice in a part of other.
+// mutate makes one random change to b, which may splice in a part of the other input.
 func mutate(r *rand.Rand, b, other []byte) []byte {
 	with := edges[r.IntN(len(edges))]
 	if r.IntN(3) == 0 {

@@ -56,8 +56,8 @@ func stamps(e *evidence.Evidence, m marks) evidence.Verdict {
 	return v
 }
 
-// allNodesWereDown reports whether all nodes were down at once before until. The cluster measures
-// such an outage by its wall clocks.
+// allNodesWereDown reports whether all nodes were down at once before the given time. The cluster
+// measures such an outage by its wall clocks.
 func allNodesWereDown(faults []evidence.Fault, until time.Duration) bool {
 	return slices.ContainsFunc(faults, func(f evidence.Fault) bool {
 		return (f.Nemesis == "kill-all" || f.Nemesis == "blackout") && f.Begin <= until
@@ -100,7 +100,8 @@ func recorded(all []event, last func(fsm.JobID) *fsm.JobView) evidence.Verdict {
 // wrongClock matches the clock offset in the Target of a fault.
 var wrongClock = regexp.MustCompile(`clock ([+-]\d+\.\d) s`)
 
-// maxClockOffset returns the largest offset, in ms, that any clock may have had before until.
+// maxClockOffset returns the largest offset, in ms, that any clock may have had before the given
+// time.
 func maxClockOffset(faults []evidence.Fault, until time.Duration) (most int64) {
 	for _, f := range faults {
 		if f.Begin > until {

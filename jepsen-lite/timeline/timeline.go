@@ -27,7 +27,7 @@ type Gap struct {
 // Length is how long the gap is.
 func (g Gap) Length() time.Duration { return g.End - g.Begin }
 
-// Gaps returns the gaps of at least GapLeast between the start of the run and until.
+// Gaps returns the gaps of at least GapLeast between the start of the run and the given time.
 func Gaps(ops []history.Op, faults []evidence.Fault, until time.Duration) (gaps []Gap) {
 	var ends []time.Duration
 	for _, op := range ops {
@@ -74,8 +74,8 @@ type Recovery struct {
 	Done bool `json:"done"`
 }
 
-// Recoveries returns the recovery from each fault that was healed before until. faults must be in
-// time order.
+// Recoveries returns the recovery from each fault that was healed before the given time. faults
+// must be in time order.
 func Recoveries(ops []history.Op, faults []evidence.Fault, until time.Duration) (all []Recovery) {
 	var ends []time.Duration
 	for _, op := range ops {
@@ -131,7 +131,7 @@ type Rate struct {
 	P50, P99, Max time.Duration
 }
 
-// Rates returns a Rate for each bucket of the given width, up to until.
+// Rates returns a Rate for each bucket of the given width, up to the given time.
 func Rates(ops []history.Op, kind string, width, until time.Duration) []Rate {
 	rates := make([]Rate, int((until+width-1)/width))
 	took := make([][]time.Duration, len(rates))

@@ -92,7 +92,7 @@ type sourceSpec struct {
 	Bad        BadRecords
 }
 
-// add makes s the union of s and more. It does not modify the array of s.Inputs.
+// add makes s the union of itself and another source. It does not modify the array of s.Inputs.
 //
 //go:noinline
 func (s *sourceSpec) add(more *sourceSpec) {

@@ -177,8 +177,8 @@ func (w *Watchdog) warn(operation string) {
 	}
 }
 
-// BestEffort waits briefly for do, and then leaves it running. Use it to log before exiting: the
-// log may be on the stalled disk.
+// BestEffort calls the function, waits briefly for it, and then leaves it running. Use it to log
+// before exiting: the log may be on the stalled disk.
 func BestEffort(do func()) {
 	done := make(chan struct{})
 	go func() {

@@ -176,7 +176,7 @@ type Total struct {
 	Version Mark // the latest
 }
 
-// Totals returns those of the queues and tasks of a namespace, by name.
+// Totals returns a Total for each queue and task of a namespace, sorted by name.
 func (s *Store) Totals(namespace string) (all []Total) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 // full by then.
 const scanFirst = 2000
 
-// List returns up to limit jobs below after (zero: the newest), newest first, and the ID after
-// which the next page begins, or zero. The jobs match the filter in v.
+// List returns up to limit jobs older than the given ID (zero: start at the newest), newest first,
+// and the ID after which the next page begins, or zero. The jobs match the filter in v.
 func (x *Index) List(v *fsm.View, f Filter, after fsm.JobID, limit int) (ids []fsm.JobID, next fsm.JobID, err error) {
 	q, z := NewMatcher(x.machine(), f), v.Summarizer()
 	// scan reads up to n jobs from the state, or all if n is negative, and reports whether the list

@@ -58,7 +58,8 @@ func (x *textTable) after(id fsm.JobID) int {
 	return sort.Search(x.jobs, func(i int) bool { return compare(x.entry(i).id, id) < 0 })
 }
 
-// next returns the position of the first job at or after from that contains text, or x.jobs.
+// next returns the position of the first job at or after the given position that contains text, or
+// x.jobs.
 func (x *textTable) next(from int, text string) int {
 	for n := from / partJobs; n < len(x.parts); n++ {
 		p := &x.parts[n]

@@ -55,8 +55,8 @@ func (r *Rounds) Record(by raft.ServerID, a Ack) {
 	r.moved = make(chan struct{})
 }
 
-// Confirm reports whether a majority of the voters, including self, have answered in the round of
-// since or a later one of the same term. If not, moved is closed when the result may have changed.
+// Confirm reports whether a majority of the voters, including self, have answered in the given
+// round or a later one of the same term. If not, moved is closed when the result may have changed.
 func (r *Rounds) Confirm(self raft.ServerID, servers []raft.Server, since Ack) (confirmed bool, moved <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -101,8 +101,8 @@ func (r *reader) compilePresent(n *node, t reflect.Type, tag tag) (decoder, erro
 	return nil, mismatch(n, t)
 }
 
-// elements returns a function that iterates over one list value. It calls each once per element,
-// and each must consume that element.
+// elements returns a function that iterates over one list value. It calls its argument once per
+// element, and that call must consume that element.
 func (r *reader) elements(list *node, first int) func(each func()) {
 	cursors := r.cursorsSince(first)
 	lead := cursors[0]

@@ -41,8 +41,8 @@ func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h ba
 	return h, err
 }
 
-// Newest returns the name of the newest backup taken at or before until, or of the newest of all if
-// until is zero. It returns "" if there is none.
+// Newest returns the name of the newest backup taken at or before the given time, or of the newest
+// of all if that is zero. It returns "" if there is none.
 func (v *Vault) Newest(ctx context.Context, until time.Time) (string, error) {
 	all, err := v.Backups(ctx)
 	for _, name := range slices.Backward(all) {

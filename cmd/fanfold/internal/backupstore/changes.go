@@ -71,10 +71,10 @@ func (v *Vault) readChanges(ctx context.Context, p segment, base backup.Header) 
 	return all, err
 }
 
-// Replay applies the log entries that follow the backup base to m, up to the time until, or all of
-// them if until is zero. It returns the point in time that the state has reached. Missing or
-// damaged entries are an error whose hint says how to restore without them, so that data is never
-// lost silently.
+// Replay applies the log entries that follow the backup base to m, up to the given time, or all of
+// them if that is zero. It returns the point in time that the state has reached. Missing or damaged
+// entries are an error whose hint says how to restore without them, so that data is never lost
+// silently.
 func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, until time.Time) (reached time.Time, err error) {
 	reached = base.Taken
 	segments, err := v.segments(ctx, m.ClusterID())

@@ -110,7 +110,7 @@ func oneWorker(queues map[string]int) fleetConfig {
 	}
 }
 
-// drainOf measures the rate at which a new fleet finishes n queued tasks. The queues in paused hold
+// drainOf measures the rate at which a new fleet finishes n queued tasks. The given queues hold
 // those tasks. They are paused while the fleet connects, so that connecting is not timed, and are
 // paused again at the end. ended is the number of tasks that finished, which may exceed n.
 func (m *machine) drainOf(ctx context.Context, n int, config fleetConfig, paused ...string) (perSecond float64, ended int, err error) {

@@ -79,7 +79,7 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	return m, nil
 }
 
-// startWorker starts the worker with the standard tasks and those in more.
+// startWorker starts the worker with the standard tasks and the given ones.
 func (m *machine) startWorker(ctx context.Context, more ...sdk.Registrable) {
 	ctx, m.cancelWorker = context.WithCancel(ctx)
 	m.workerDone = make(chan error, 1)

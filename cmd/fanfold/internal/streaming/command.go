@@ -121,7 +121,7 @@ func exitError(command string, end *os.ProcessState, stderr string) error {
 // each other.
 const pipeSize = 1 << 20
 
-// withPipes runs cmd with in as its standard input. The functions stdout and stderr run
+// withPipes runs cmd with the given standard input. The functions stdout and stderr run
 // concurrently and must read their streams to the end. runErr is the error from running the
 // command, and err the error from creating the pipes.
 func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (runErr, err error) {

@@ -80,7 +80,7 @@ type timeScanner struct {
 	failed bool
 }
 
-// number consumes between least and most digits.
+// number consumes a run of digits whose length is within the given bounds.
 func (s *timeScanner) number(least, most int) (value int) {
 	n := 0
 	for ; n < most && n < len(s.rest) && s.rest[n]-'0' <= 9; n++ {
