@@ -115,9 +115,9 @@ func (l *List) Next(c Cursor) (item []byte, next Cursor, ok bool, err error) {
 // ErrTooLarge is wrapped by the error for a chunk that exceeds its size limit.
 var ErrTooLarge = errors.New("too large")
 
-// Pass is like Next, but skips over an item of more than most bytes: it returns nil for that item
-// and does not hold it in memory. chunk limits the size in bytes of an item made by Chunk, which no
-// document's size limits. 0 means no limit.
+// Pass is like Next, but skips over an item that exceeds the given number of bytes: it returns nil
+// for that item and does not hold it in memory. chunk limits the size in bytes of an item made by
+// Chunk, which no document's size limits. 0 means no limit.
 func (l *List) Pass(c Cursor, most int, chunk uint64) (item []byte, next Cursor, ok bool, err error) {
 	for s, ok := l.src.(*chunkSource); ok; s, ok = s.of.(*chunkSource) {
 		s.maxBytes = chunk

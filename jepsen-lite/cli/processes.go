@@ -33,7 +33,7 @@ const segmentBytes = 1 << 20
 // walOpener returns a function that opens a write-ahead log on the given file system.
 type walOpener = func(vfs.FS) func(dir string) (cluster.LogStores, error)
 
-// withArchive wraps open so that compacted entries are saved in the directory kept, unless that is
+// withArchive wraps open so that compacted entries are saved in the given directory, unless that is
 // "".
 func withArchive(kept string, open func(string) (cluster.LogStores, error)) func(string) (cluster.LogStores, error) {
 	if kept == "" {

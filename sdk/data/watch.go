@@ -63,9 +63,9 @@ const (
 //	worker.Register(inbox, Thumbnail)
 //	err := inbox.Schedule(ctx, client, data.Files("scans/*.png"), sdk.Schedule{Name: "inbox", Every: 10 * time.Second})
 //
-// Pass once to Submit. It is an idempotency key that gives every matching file exactly one job,
-// including files that existed before the first scan. A file counts as new if its path, size or
-// modification time has changed, or if start returned an error for it.
+// start must pass the option that it receives to Submit. It is an idempotency key that gives every
+// matching file exactly one job, including files that existed before the first scan. A file counts
+// as new if its path, size or modification time has changed, or if start returned an error for it.
 //
 // The task must run on a worker that can see the files. If it cannot list them, for example because
 // a directory is not mounted, it retries every minute.

@@ -69,7 +69,7 @@ func Run(ctx context.Context, dir string, command []string, out io.Writer) (err 
 	return r.round(ctx, "after a restart of all nodes", pause)
 }
 
-// round calls during under load, and then checks the load's latency and every node.
+// round calls the given function under load, and then checks the load's latency and every node.
 func (r *run) round(ctx context.Context, name string, during func(context.Context) error) error {
 	worker := sdk.NewWorker(r.client, sdk.WorkerConfig{Queues: map[string]int{"default": submitters}, Logger: slog.New(slog.DiscardHandler)})
 	worker.Register(increment)

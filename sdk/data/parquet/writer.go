@@ -97,7 +97,8 @@ func (w *writer) add(column int, v parquet.Value, at levels) {
 	}
 }
 
-// absent returns a function that writes a null or an empty list to the columns added since first.
+// absent returns a function that writes a null or an empty list to the columns from the given index
+// to the current last one.
 func (w *writer) absent(first int) func(levels) {
 	end := len(w.columns)
 	return func(at levels) {
