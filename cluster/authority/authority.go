@@ -94,7 +94,7 @@ func (a *Authority) signBy(key *ecdsa.PrivateKey) error {
 
 var namePattern = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$`)
 
-// Issue creates or replaces a member's certificate, valid for the duration lives, and returns the
+// Issue creates or replaces a member's certificate, valid for the given duration, and returns the
 // member's directory.
 func (a *Authority) Issue(m Member, lives time.Duration) (dir string, err error) {
 	if !namePattern.MatchString(m.Name) {

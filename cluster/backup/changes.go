@@ -35,7 +35,7 @@ const (
 	maxChangesBytes = ChangesEnough + 80<<20
 )
 
-// ReadChanges reads all changes in r. They must follow the index after without a gap.
+// ReadChanges reads all changes in r. They must follow the given index without a gap.
 func ReadChanges(r io.Reader, after uint64) (all []Change, err error) {
 	b, err := io.ReadAll(io.LimitReader(r, maxChangesBytes+1))
 	if err != nil {

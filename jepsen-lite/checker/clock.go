@@ -165,9 +165,9 @@ func marksOf(ops []history.Op, all []event) (m marks) {
 	return m
 }
 
-// bounds returns the interval in which an entry was appended. until is last if no client observed
-// the entry. An entry before the first submission has no real lower bound, because the cluster
-// started before the history did.
+// bounds returns the interval in which an entry was appended. If no client observed the entry, the
+// interval ends at the given time. An entry before the first submission has no real lower bound,
+// because the cluster started before the history did.
 func (m marks) bounds(index uint64, last time.Duration) (from, until time.Duration) {
 	after := func(list []mark, index uint64) int {
 		n, _ := slices.BinarySearchFunc(list, index, func(k mark, index uint64) int { return cmp.Compare(k.index, index) })

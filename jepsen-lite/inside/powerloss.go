@@ -14,7 +14,7 @@ type Forgotten map[string]map[int64][]byte
 const PageBytes = 4096
 
 // LosePower simulates a power failure after a process has exited. It restores the on-disk contents
-// of the pages saved in the file told, and returns their number.
+// of the pages saved in the given file, and returns their number.
 func LosePower(told string) (pages int, err error) {
 	content, err := os.ReadFile(told)
 	if err != nil {

@@ -135,7 +135,8 @@ type failurePlan struct {
 // dagAttempts is how many attempts the tasks of a graph have.
 const dagAttempts = 4
 
-// failurePlanOf returns a task's failure plan. One in mortal tasks dies, or none if mortal is 0.
+// failurePlanOf returns a task's failure plan. A task dies with probability 1/mortal, or never if
+// mortal is 0.
 func failurePlanOf(seed uint64, step string, shard uint64, mortal uint64) failurePlan {
 	h := mix(seed, nameHash(step), shard, 1)
 	f := failurePlan{panics: h>>16%4 == 0, final: h>>20%2 == 0, dies: mortal > 0 && mix(h, 2)%mortal == 0}

@@ -55,7 +55,7 @@ type Clock struct {
 }
 
 type sums struct {
-	bars    [32]uint64 // one more than edges is used
+	bars    [32]uint64 // only the first len(edges)+1 are used
 	fine    [64 * finePerDouble]uint32
 	sum     int64
 	items   uint64

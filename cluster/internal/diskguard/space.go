@@ -13,7 +13,7 @@ import (
 // while the node still has space for its log.
 const (
 	keptBytes  = 512 << 20
-	keptShare  = 20       // but at most this fraction of a small disk
+	keptShare  = 20       // a small disk keeps only 1/keptShare of its size free
 	checkEvery = 32 << 20 // bytes written between two checks
 )
 
@@ -39,7 +39,7 @@ type SpaceGuard struct {
 // NewSpaceGuard guards writes to the disk of path.
 func NewSpaceGuard(fs vfs.FS, path string) SpaceGuard { return SpaceGuard{fs: fs, path: path} }
 
-// Use is called before so many bytes are written.
+// Use must be called before each write, with its size.
 func (r *SpaceGuard) Use(bytes int) error {
 	r.left -= bytes
 	if r.left > 0 {

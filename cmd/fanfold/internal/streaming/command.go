@@ -154,7 +154,7 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 	copying.Go(func() { stderr(outputs[1]) })
 	runErr = exectask.RunGroup(cmd, func() {}, func() {
 		// As in a shell pipeline, the output ends when its last writer closes it. That may be a
-		// child of the command, such as a in `tee >(a)`.
+		// child of the command, such as gzip in `tee >(gzip)`.
 		_ = ends[3].Close()
 		outputs[0].expire()
 		select {
