@@ -60,7 +60,7 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
 		return "", err
 	}
-	if err := n.setRemoved(ctx, id, false); err != nil { // the API has rejected the removed node itself
+	if err := n.setRemoved(ctx, id, false); err != nil { // safe: the API rejects a request from the removed node itself
 		return "", err
 	}
 	if clusterID == emptyNode {

@@ -218,7 +218,8 @@ func without(all, these []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(these, s) })
 }
 
-// weakSagas requires the case that the workload exists for.
+// weakSagas requires at least one saga that succeeded after a retry, which is the case that the
+// workload tests.
 func weakSagas(e *evidence.Evidence) []string {
 	retried := map[string]bool{}
 	for _, op := range e.Ops {

@@ -91,7 +91,7 @@ func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In
 	}, withRetry(r.options)...)
 }
 
-// addSteps adds the steps write and end to the workflow with the given name.
+// addSteps adds the "write" and "end" steps to the workflow with the given name.
 //
 //go:noinline
 func (o *output) addSteps(name string, parts sdk.Ref[[]partition], folder sdk.Ref[string]) sdk.Ref[[]File] {

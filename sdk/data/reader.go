@@ -165,7 +165,8 @@ func (r *reader) progress() int64 {
 	if r.text == nil {
 		return 0
 	}
-	// The offsets of such a file refer to the decoded text, so use the position in the file itself.
+	// The offsets of a compressed or transcoded file refer to the decoded text, so use the position
+	// in the file itself.
 	if r.text.Whole() {
 		return min(r.piece.Size, r.input.reached.Load())
 	}
