@@ -28,7 +28,7 @@ type peerStatus struct {
 	applied    uint64
 	lead       int64       // its applied index minus this node's
 	diskLow    bool        // its disk has no room for new jobs
-	disk       *diskSample // nil: unknown. logged is this node's count when it asked
+	disk       *diskSample // nil if unknown; its field logged is this node's own count at the time of the request
 	maxVersion uint32      // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool

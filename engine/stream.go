@@ -136,7 +136,8 @@ func (s *Stream) Drain(ctx context.Context) error {
 	return err
 }
 
-// Announce announces a session that was opened before the cluster supported announcements.
+// Announce stores the worker's description (fsmpb.Announce) for a session that was opened before
+// cluster version 5, when OpenSession could not carry it.
 func (s *Stream) Announce(ctx context.Context, c *fsmpb.Announce) error {
 	c.Session = s.Session()
 	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: c}})

@@ -34,8 +34,8 @@ type Process struct {
 	err    error // exit status; valid after done is closed
 }
 
-// Start runs this executable with the given arguments and --with-parent, its output appended to the
-// file log.
+// Start runs this executable with the given arguments and --with-parent. It appends the output to
+// the given log file.
 func Start(name, log string, args ...string) (*Process, error) {
 	executable, err := os.Executable()
 	if err != nil {

@@ -109,7 +109,8 @@ type Fault struct {
 	Target  string        `json:"target"`
 	Begin   time.Duration `json:"begin"`
 	End     time.Duration `json:"end"`
-	// Effect describes the observed effect. If it is empty, the run is inconclusive.
+	// Effect describes the observed effect, or is "" for none. A run is inconclusive if one of its
+	// nemeses never had an effect.
 	Effect string `json:"effect"`
 }
 

@@ -15,7 +15,8 @@ type class struct {
 	otherKeys bool // a step has another fairness key than its job
 }
 
-// with returns the summary of a job of the class that has a fairness key. It reuses to.
+// with returns the summary of a job of this class that has the given fairness key. It overwrites
+// and returns the given summary.
 func (c *class) with(key string, to *fsm.Summary) *fsm.Summary {
 	doing := append(to.Doing[:0], c.Doing...)
 	for i := range doing {

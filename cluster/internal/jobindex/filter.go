@@ -10,7 +10,8 @@ import (
 type Filter struct {
 	Namespace, Workflow string
 	State               fsm.JobState
-	// Activity is that of the job's steps in Queue and of Task.
+	// Activity selects jobs by what their steps are doing. If Queue or Task is set, only the steps
+	// that match them count.
 	Activity               fsm.Activity
 	Queue, Task, Partition string
 	Errors                 bool
@@ -42,12 +43,13 @@ func (f *Filter) inTime(createdMS, finishedMS int64) bool {
 	return last >= f.SinceMS && (f.UntilMS == 0 || first < f.UntilMS)
 }
 
-// Matcher applies a filter during one query, in which it asks for each limit once.
+// Matcher applies a filter during one query. It caches the state of limits, so that it looks each
+// one up only once.
 type Matcher struct {
 	Filter
 	m         *fsm.Machine
 	throttles map[lane]fsm.Throttle
-	askedKey  bool // an answer of held depended on the fairness key
+	askedKey  bool // a result of Matcher.held depended on the fairness key
 }
 
 type lane struct {
