@@ -17,7 +17,7 @@ import (
 const (
 	// sectionRows is the length of the tables on the page of a queue or a task type.
 	sectionRows = 10
-	// maxExplained is for how many task types a page explains why they wait.
+	// maxExplained limits the explanations of waiting jobs on one page.
 	maxExplained = 5
 )
 

@@ -99,7 +99,7 @@ func commitTimesOf(ops []history.Op) (s commitTimes) {
 	return s
 }
 
-// by returns the upper bound for an index, or last if no reply covers it.
+// by returns the upper bound for an index, or the given time if no reply covers it.
 func (s commitTimes) by(index uint64, last time.Duration) time.Duration {
 	i, _ := slices.BinarySearch(s.index, index)
 	if i == len(s.index) {

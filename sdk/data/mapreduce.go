@@ -31,10 +31,10 @@ type Reduction[In any, K comparable, V, Out any] struct {
 // A key is a string, number, boolean or time, or a struct of those, which sorts field by field. A
 // value type that has fields but exports none needs its own marshalers.
 //
-// Call emit only from the goroutine that runs each, and only until each returns. Both functions may
-// run more than once for a record or key, and each must be deterministic. Errors are retried
-// according to opts; the default is ten attempts with a first delay of one second. MapReduce panics
-// on invalid arguments, like sdk.NewWorkflow.
+// Call emit only from the goroutine that runs the mapper, and only until the mapper returns. Both
+// functions may run more than once for a record or key, and the mapper must be deterministic.
+// Errors are retried according to opts; the default is ten attempts with a first delay of one
+// second. MapReduce panics on invalid arguments, like sdk.NewWorkflow.
 func MapReduce[In any, K comparable, V, Out any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error,
 	reduce func(ctx context.Context, key K, values iter.Seq[V]) (Out, error),
