@@ -106,7 +106,7 @@ func (c *graphCache) remember(graph string, v graphInfo) {
 	c.bytes += len(graph)
 }
 
-// pinnedGraph is a graph with the queues filled in that it has in one namespace under one set of
+// pinnedGraph is a graph whose queues have been filled in, for one namespace and one set of
 // declarations.
 type pinnedGraph struct {
 	namespace    string

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/workload"
 )
 
-// Cell is one trial of the matrix. Without nemeses it is one in the mode trial.Quiet.
+// Cell is one trial of the matrix. A cell without nemeses runs in the mode trial.Quiet.
 type Cell struct {
 	Workload string   `json:"workload"`
 	Nemeses  []string `json:"nemeses"`

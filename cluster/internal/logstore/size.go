@@ -36,7 +36,7 @@ type SizeTracker struct {
 	total uint64
 }
 
-// NewSizeTracker tracks a log whose limit is so many bytes.
+// NewSizeTracker tracks a log with the given size limit in bytes.
 func NewSizeTracker(limit uint64) *SizeTracker {
 	return &SizeTracker{limit: limit, full: make(chan struct{}, 1)}
 }
