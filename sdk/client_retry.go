@@ -293,7 +293,8 @@ func pages[T any](ctx context.Context, c *Client, what string,
 
 const (
 	firstTimeout = 2500 * time.Millisecond // of a call without a deadline, while no node has ever responded
-	// before a worker warns; later, because a failed call may end the program with the same message
+	// outageWarning is how long a worker waits before it warns. It exceeds firstTimeout, because a
+	// failed call may end the program with the same message.
 	outageWarning = 2800 * time.Millisecond
 )
 

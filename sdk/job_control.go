@@ -159,9 +159,9 @@ func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
 
 // Fork starts a new job from a step of an existing one, in any state, and returns the new job's id.
 //
-// The fork runs the step from, every step after it, and every step that a retry would run again. It
-// reuses the results of the other steps, and does not compensate those if it fails. If from is "",
-// every step runs.
+// The fork runs the given step, every step after it, and every step that a retry would run again.
+// It reuses the results of the other steps, and does not compensate those if it fails. If the
+// step's name is "", every step runs.
 func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) (newID string, err error) {
 	q := &apiv1.ForkJobRequest{Id: id, Namespace: c.cfg.Namespace, From: from, NewId: NewJobID()}
 	for _, o := range opts {

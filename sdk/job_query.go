@@ -289,7 +289,7 @@ func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T],
 	return seen, err
 }
 
-// readView decodes a view's value into into, and returns when it was published.
+// readView decodes a view's value into the given destination, and returns when it was published.
 func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, err error) {
 	var all []*apiv1.Shown
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {

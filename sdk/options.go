@@ -127,9 +127,9 @@ type RetryPolicy struct {
 	// Jitter shortens each delay by a random fraction of up to this much, 0 to 1. Default 0.1; a
 	// negative value disables it.
 	Jitter float64
-	// CrashLimit is how many times a task may lose its worker, which contains poison pills. Its
-	// last run is isolated, so that tasks that only ran beside the culprit survive. With 1, a task
-	// never runs again after its worker is lost. Default 3.
+	// CrashLimit is how many times a task may lose its worker, which limits the damage of a poison
+	// pill. Its last run is isolated, so that tasks that only ran beside the culprit survive. With
+	// 1, a task never runs again after its worker is lost. Default 3.
 	CrashLimit int
 	// Deadline limits the total time spent retrying: no attempt starts later than this after the
 	// first one started. Default: unlimited.

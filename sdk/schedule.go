@@ -242,8 +242,8 @@ type PreviewTick struct {
 	Fired time.Time // including jitter
 }
 
-// PreviewSchedule lists the next n runs, at most 1,000, starting at from; zero means now. If s has
-// neither Cron nor Every, it previews the stored schedule with that name.
+// PreviewSchedule lists the next n runs, at most 1,000, starting at the given time; zero means now.
+// If s has neither Cron nor Every, it previews the stored schedule with that name.
 func (c *Client) PreviewSchedule(ctx context.Context, s Schedule, from time.Time, n int) (ticks []PreviewTick, err error) {
 	q := &apiv1.PreviewScheduleRequest{Namespace: c.cfg.Namespace, Count: uint32(max(n, 1)), What: &apiv1.PreviewScheduleRequest_Name{Name: s.Name}}
 	if !from.IsZero() {

@@ -257,7 +257,7 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 // Submission is a job that is about to be submitted. A [SubmitInterceptor] may inspect and change
 // it.
 type Submission struct {
-	Job     RawJob            // Input is encoded after the interceptors have run
+	Job     RawJob            // a Codec encodes Input only after the interceptors have run
 	ID      string            // the job's ID; read only
 	Key     string            // JobKey; read only
 	Headers map[string]string // nil if there are none; handlers read them with Headers

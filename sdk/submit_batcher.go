@@ -73,7 +73,7 @@ type submitCall struct {
 	progressed atomic.Int64 // time from began to the last accepted job
 }
 
-// renewed returns until, or a later deadline if progress has extended it.
+// renewed returns the given deadline, or a later one if progress has extended it.
 func (c *submitCall) renewed(until time.Time) time.Time {
 	if c.renews {
 		if later := c.began.Add(time.Duration(c.progressed.Load()) + defaultTimeout); later.After(until) {

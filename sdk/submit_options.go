@@ -255,8 +255,9 @@ func Throttle(key string, d time.Duration) SubmitOption {
 }
 
 // Debounce merges submissions that are less than d apart into one job, which all of them return.
-// The job starts d after the last submission, with that submission's input, but at most most after
-// the first; 0 means no maximum. A submission after the job has started begins a new wait.
+// The job starts d after the last submission, with that submission's input, but no later than the
+// given maximum after the first; 0 means no maximum. A submission after the job has started begins
+// a new wait.
 func Debounce(key string, d, most time.Duration) SubmitOption {
 	bad := d <= 0 || most < 0 || key == ""
 	return uniqueOption(&apiv1.Unique{Mode: "debounce", Key: key, PeriodMs: milliseconds(d), MaxMs: milliseconds(most)}, bad)

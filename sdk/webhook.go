@@ -145,7 +145,8 @@ func (c *Client) setUnitSource(ctx context.Context, s *WebhookSource, u definiti
 	return c.setJobSource(ctx, *s, graph, &apiv1.WebhookSource{Signal: signal, About: about})
 }
 
-// setJobSource sets a source that starts jobs of graph. It adds the job's settings to what.
+// setJobSource sets a source that starts jobs of graph. It adds the job's settings to the given API
+// message.
 func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte, what *apiv1.WebhookSource) error {
 	var o submitSettings
 	for _, option := range s.Options {
@@ -182,7 +183,8 @@ func (c *Client) setSignalSource(ctx context.Context, source *WebhookSource, sig
 	return c.setSource(ctx, *source, &apiv1.WebhookSource{Signal: signal, About: about})
 }
 
-// setSource sets a source. what says how its messages are handled.
+// setSource creates or updates a source. The given API message says whether it starts jobs or sends
+// signals, and setSource fills in the rest from s.
 func (c *Client) setSource(ctx context.Context, s WebhookSource, what *apiv1.WebhookSource) error {
 	if s.MaxBytes < 0 || s.MaxBytes > 1<<30 {
 		return fmt.Errorf("sdk: webhook source %s: %w: MaxBytes is %d", s.Name, ErrInvalid, s.MaxBytes)
@@ -361,8 +363,8 @@ func (c *Client) ReplayDelivery(ctx context.Context, id string) error {
 	return err
 }
 
-// ReplayDeliveries repeats an endpoint's failed deliveries that were created at or after since, and
-// returns their number. The zero time selects all that are retained.
+// ReplayDeliveries repeats an endpoint's failed deliveries that were created at or after the given
+// time, and returns their number. The zero time selects all that are retained.
 func (c *Client) ReplayDeliveries(ctx context.Context, endpoint string, since time.Time) (int, error) {
 	q := &apiv1.ReplayDeliveryRequest{Namespace: c.cfg.Namespace, Endpoint: endpoint}
 	if !since.IsZero() {

@@ -324,7 +324,8 @@ func (a *attempt) abandon() {
 		return
 	}
 	s.markStuck(a)
-	// An older cluster would free the slot. Its hard timeout fails the attempt a little later.
+	// Report only to a cluster that supports Failure.stuck. An older one would free the slot, which
+	// the handler still occupies; there, the hard timeout fails the attempt a little later.
 	if s.stuckReports && !a.leaseLost.Load() {
 		f := failure(context.DeadlineExceeded)
 		f.Timeout, f.Stuck = true, true

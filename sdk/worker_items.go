@@ -22,7 +22,7 @@ type itemBatch struct {
 
 	at      int      // index of the next item to finish
 	end     int      // items from here on have been released or dropped
-	results [][]byte // unreported results of the items just before at
+	results [][]byte // unreported results of the items just before index at
 	size    int      // of the results, in bytes
 	current *attempt // the running item, or nil
 	since   time.Time

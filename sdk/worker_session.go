@@ -51,9 +51,11 @@ type session struct {
 	connected      bool                     // the leader has welcomed the current stream
 	stats          map[string]*taskStats    // by task, for Metrics; the map itself never changes
 
-	failures     map[fence]*apiv1.Assignment // of unacknowledged failures, to log a dead task
-	stuck        int                         // running attempts that are stuck
-	stuckReports bool                        // the cluster supports Failure.stuck
+	// failures holds the assignment of each unacknowledged failure, so that the task can be logged
+	// if the acknowledgment says that it is dead.
+	failures     map[fence]*apiv1.Assignment
+	stuck        int  // running attempts that are stuck
+	stuckReports bool // the cluster supports Failure.stuck
 
 	ttl, beat time.Duration
 	beatSent  time.Time // of the unacknowledged heartbeat, or zero

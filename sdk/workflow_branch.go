@@ -14,8 +14,9 @@ func isTrue(v anchor) dag.Condition {
 	return dag.Condition{Of: v.expr, Is: []dag.Raw{dag.Raw("true")}}
 }
 
-// If is a conditional branch. It runs yes on in if cond is true, and no otherwise, and returns the
-// result of the branch that ran. The steps of the other branch are SKIPPED.
+// If is a conditional branch. It runs the "yes" branch on the input if cond is true, and the "no"
+// branch otherwise. It returns the result of the branch that ran. The steps of the other branch are
+// SKIPPED.
 //
 // The cluster evaluates cond, so a [Codec] never encodes it. Take it from a task that returns a
 // bool, or select it with [Pick].
@@ -29,7 +30,7 @@ func addIf(at string, cond, in anchor, yes, no definition) anchor {
 	return choose(at, "If", cond, in, []branch{{when: is, unit: yes}, {when: not, unit: no}})
 }
 
-// When runs u on in if cond is true. Otherwise u's steps are SKIPPED and the result is nil.
+// When runs u on the input if cond is true. Otherwise u's steps are SKIPPED and the result is nil.
 func When[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out]) Ref[*Out] {
 	return Ref[*Out]{at: addWhen(caller(1), cond.at, in.at, u.definition())}
 }
@@ -38,8 +39,8 @@ func addWhen(at string, cond, in anchor, u definition) anchor {
 	return choose(at, "When", cond, in, []branch{{when: isTrue(cond), unit: u}, {value: dag.Const([]byte("null"))}})
 }
 
-// WhenOr runs u on in if cond is true. Otherwise u's steps are SKIPPED and the result is the
-// fallback value or, which must come from the input or an earlier step.
+// WhenOr runs u on the input if cond is true. Otherwise u's steps are SKIPPED and the result is the
+// given fallback value, which must come from the input or an earlier step.
 func WhenOr[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out], or Ref[Out]) Ref[Out] {
 	return Ref[Out]{at: addWhenOr(caller(1), cond.at, in.at, u.definition(), or.at)}
 }
@@ -65,8 +66,9 @@ func On[K, In, Out any](key K, u Unit[In, Out]) Case[K, In, Out] {
 	return Case[K, In, Out]{key, u}
 }
 
-// Switch is a multi-way branch. It runs the case whose key equals on, or otherwise if no case
-// matches. Keys are strings, integers or bools. The rules of [If] apply.
+// Switch is a multi-way branch. It runs the case whose key equals the given value, or the
+// "otherwise" branch if no case matches. Keys are strings, integers or bools. The rules of [If]
+// apply.
 func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In, Out], cases ...Case[K, In, Out]) Ref[Out] {
 	var keys []any
 	var units []definition

@@ -89,7 +89,7 @@ func applyStep(opts []StepOption) func(*settings) {
 	}
 }
 
-// addStep appends a step that reads in, and returns the step's result.
+// addStep appends a step that reads the given value, and returns the step's result.
 func addStep(in anchor, at string, spec stepSpec) anchor {
 	b, err := in.live(at)
 	if err != nil {

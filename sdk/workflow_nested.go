@@ -10,9 +10,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
-// inline copies a finished workflow's steps into the builder of in, so that a nested workflow costs
-// nothing at run time. Its steps get the prefix "name/", its input becomes the value in, and none
-// of its steps starts before that value is ready.
+// inline copies a finished workflow's steps into the builder of the given value, so that a nested
+// workflow costs nothing at run time. Its steps get the prefix "name/", its input becomes that
+// value, and none of its steps starts before the value is ready.
 func inline(in anchor, at string, g *dag.Graph, tasks []*taskCore, step func(*settings)) anchor {
 	b, err := in.live(at)
 	if err != nil {
@@ -320,7 +320,8 @@ func (p *Plan[Out]) UnmarshalJSON(doc []byte) error {
 	return err
 }
 
-// Build creates a plan with the input in. It calls graph as NewWorkflow calls its build function.
+// Build creates a plan with the given input. It calls graph as NewWorkflow calls its build
+// function.
 func Build[In, Out any](name string, in In, graph func(in Ref[In]) Ref[Out]) (Plan[Out], error) {
 	b := newBuilder(name, nil, caller(1))
 	encoded, input, err := b.finishPlan((*In)(nil), in, graph(Ref[In]{at: b.input()}).at)

@@ -125,9 +125,10 @@ func addFold(in anchor, at string, leaf *taskDef, merge *taskCore, opts []FoldOp
 // Finally runs a task at the end of the job, whether the job succeeds, fails or is canceled. Use it
 // for cleanup: releasing a lock, deleting temporary files. The task's result is discarded.
 //
-// As with a defer statement, the job must have got that far: the task does not run if in, or a step
-// named by [After], has no result. After a failure it runs at the end of the job's compensation job,
-// and has another [Key] there. If it fails in a job that has otherwise succeeded, the job fails.
+// As with a defer statement, the job must have got that far: the task does not run if its input, or
+// a step named by [After], has no result. After a failure it runs at the end of the job's
+// compensation job, and has another [Key] there. If it fails in a job that has otherwise succeeded,
+// the job fails.
 //
 // A retry of the job runs the task again at its end, but keeps the steps that have succeeded. If a
 // retry needs what the task cleans up, also give the step that creates it a compensation
@@ -163,7 +164,7 @@ func Again[In any](in Ref[In], cond Ref[bool], next Ref[In]) {
 func addAgain(at string, in, cond, next anchor) {
 	b, err := in.live(at)
 	if err != nil {
-		return // the next use of in reports the error
+		return // the next use of the input Ref reports the error
 	}
 	for _, r := range []anchor{cond, next} {
 		if owner, err := r.live(at); err != nil || owner != b {

@@ -33,9 +33,10 @@ var ErrSilent = errors.New("the node stopped responding")
 // ErrBodyTooLarge is a proxy's response 413. Nodes never send that status to a call.
 var ErrBodyTooLarge = errors.New("a proxy in front of the nodes rejected the request as too large: raise its limit, such as nginx's client_max_body_size")
 
-// KeepAlive opens a stream with do, and fails it with ErrSilent when the node stops responding. The
-// response must begin within the timeout first. Behind a load balancer, only the stream's own
-// connection shows whether its node is alive, because any other may reach a different node.
+// KeepAlive opens a stream by sending r with the given function, and fails it with ErrSilent when
+// the node stops responding. The response must begin within the given timeout. Behind a load
+// balancer, only the stream's own connection shows whether its node is alive, because any other may
+// reach a different node.
 func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, first time.Duration) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	r = r.Clone(ctx)

@@ -58,7 +58,8 @@ type Router struct {
 	// recheck is when to check whether leader is still the best choice. It is zero if there is no
 	// better one.
 	recheck time.Time
-	// tried holds the advertised addresses that are being tested or have failed, until a time.
+	// tried holds the advertised addresses that are being tested or have failed, each with the time
+	// from which it may be tested again.
 	tried map[string]time.Time
 	// searching is closed when the running search for the leader ends. It is nil if there is none.
 	searching chan struct{}

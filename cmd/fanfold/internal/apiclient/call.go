@@ -77,9 +77,10 @@ func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context
 	})
 }
 
-// retry calls do with one address after another until it succeeds, fails permanently, or
-// retryTimeout has passed. A try that reports progress restarts that timeout. If no node has ever
-// responded, retry gives up after one round, because there is no election to wait for.
+// retry calls the given function with one address after another until it succeeds, fails
+// permanently, or retryTimeout has passed. A try that reports progress restarts that timeout. If no
+// node has ever responded, retry gives up after one round, because there is no election to wait
+// for.
 func (c *Client) retry(ctx context.Context, do func(address string) (progress bool, err error)) error {
 	first := c.responsive(ctx)
 	deadline := time.Now().Add(c.retryFor)

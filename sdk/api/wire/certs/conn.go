@@ -41,7 +41,7 @@ func (f *Folder) Dialed(ctx context.Context, conn net.Conn, address, protocol st
 }
 
 // DialedNode is like [Folder.Dialed] for connections between nodes. It ignores the host name, and
-// requires the certificate of a node: of the node id, unless id is empty.
+// requires the certificate of a node. If id is not empty, it must be the node with that ID.
 func (f *Folder) DialedNode(ctx context.Context, conn net.Conn, id string, protocols ...string) (*tls.Conn, error) {
 	protocol := ""
 	if len(protocols) > 0 {
@@ -52,8 +52,8 @@ func (f *Folder) DialedNode(ctx context.Context, conn net.Conn, id string, proto
 	})
 }
 
-// VerifyNode checks that a certificate chain is valid and belongs to a node: to the node id, unless
-// id is empty.
+// VerifyNode checks that a certificate chain is valid and belongs to a node. If id is not empty, it
+// must be the node with that ID.
 func (s *Set) VerifyNode(shown []*x509.Certificate, id string) error {
 	if err := s.Verify(shown, nil); err != nil {
 		return err

@@ -51,8 +51,8 @@ func Of(cert *x509.Certificate) (who Identity) {
 	return who
 }
 
-// Verify checks that chain[0] is valid now and leads to a CA of the set. The rest of chain, and
-// between, are intermediate certificates.
+// Verify checks that chain[0] is valid now and leads to a CA of the set. The rest of chain, and the
+// second list, are intermediate certificates.
 func (s *Set) Verify(chain []*x509.Certificate, between []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("no certificate was presented")
