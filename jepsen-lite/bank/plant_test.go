@@ -27,11 +27,11 @@ type listed struct {
 	GoFiles                 []string
 }
 
-// packages compiles and lists all packages of a node.
+// packages compiles and lists the packages that bugs are planted in, with their dependencies.
 func packages(t *testing.T) map[string]listed {
 	t.Helper()
 	args := append([]string{"list"}, buildflags.For(buildflags.Tags(false))...)
-	cmd := exec.Command("go", append(args, "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./cluster")...)
+	cmd := exec.Command("go", append(args, "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles", "./cluster", "./sdk/data")...)
 	cmd.Dir, cmd.Stderr = filepath.Join("..", ".."), os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -71,6 +71,9 @@ func TestBugs_TheProductCompilesWithEach(t *testing.T) {
 			if changed[dir] == nil {
 				changed[dir] = all[module+dir].GoFiles
 			}
+			if changed[dir] == nil {
+				t.Fatalf("%s changes %s, which packages does not list", b.Name, dir)
+			}
 			if was, err := source(name); err != nil {
 				changed[dir] = append(changed[dir][:len(changed[dir]):len(changed[dir])], path.Base(name))
 			} else if string(was) == text {
@@ -79,15 +82,14 @@ func TestBugs_TheProductCompilesWithEach(t *testing.T) {
 		}
 		checker := &plantedImporter{exports: exports, all: all, changed: changed, files: files, checked: map[string]*types.Package{}}
 		for dir := range changed {
-			if _, err := checker.Import(module + dir); err != nil {
+			if _, err := checker.check(module + dir); err != nil {
 				t.Errorf("%s: %v", b.Name, err)
 			}
 		}
 	}
 }
 
-// plantedImporter type-checks the packages that a bug changes from source, and imports the others
-// as they were compiled.
+// plantedImporter type-checks the packages that a bug changes.
 type plantedImporter struct {
 	exports types.Importer
 	all     map[string]listed
@@ -96,11 +98,17 @@ type plantedImporter struct {
 	checked map[string]*types.Package
 }
 
+// Import reads a package from source if the bug adds a file to it, which may export names. It
+// imports all others as they were compiled, so that their types match those of their dependents.
 func (p *plantedImporter) Import(importPath string) (*types.Package, error) {
-	dir := strings.TrimPrefix(importPath, module)
-	if p.changed[dir] == nil {
-		return p.exports.Import(importPath)
+	if len(p.changed[strings.TrimPrefix(importPath, module)]) > len(p.all[importPath].GoFiles) {
+		return p.check(importPath)
 	}
+	return p.exports.Import(importPath)
+}
+
+func (p *plantedImporter) check(importPath string) (*types.Package, error) {
+	dir := strings.TrimPrefix(importPath, module)
 	if pkg := p.checked[dir]; pkg != nil {
 		return pkg, nil
 	}
