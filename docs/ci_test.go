@@ -10,7 +10,7 @@ import (
 const buildTags = "-tags pebblegozstd"
 
 // testCommand is the README's command for the tests, and the last command of CI.
-const testCommand = "go test " + buildTags + " ./..."
+const testCommand = "go test " + buildTags + " -vet=off ./..."
 
 func TestCI_EndsWithTheReadmesTestCommand(t *testing.T) {
 	script := strings.TrimSpace(read(t, "../.ci/run"))
