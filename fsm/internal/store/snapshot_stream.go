@@ -16,7 +16,7 @@ import (
 // and the trailer has the number of keys and the state hash. All are verified before the state is
 // used.
 //
-//	header   "FANFOLD" version, then as one block: index, term, configuration and its index
+//	header   "FANFOLD" version, then as one block: index, term, configuration index, configuration
 //	block    length u32, CRC-32C u32, that many bytes: (key length, key, value length, value)*
 //	trailer  length 0 u32, then as one block: number of keys, state hash
 const (
