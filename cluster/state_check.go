@@ -45,8 +45,8 @@ type ownHash struct {
 	next  []byte // where the following range starts
 }
 
-// stateChecks is what this node's comparisons have found. The index at which it diverged is part of
-// its identity, because it must survive a restart.
+// stateChecks is what this node's comparisons have found. The index at which the node diverged is
+// in datadir.Identity instead, because it must survive a restart.
 type stateChecks struct {
 	pending  chan ownHash
 	diverged chan struct{} // capacity 1: this node was just found to have diverged

@@ -14,7 +14,8 @@ const shrinkRuns = 150
 
 // shrink minimizes a failing plan while it keeps failing in the same way. It removes faults and
 // operations in ever smaller groups (Zeller and Hildebrandt's delta debugging), and then shortens
-// the load. Runs are not fully deterministic (see README), so each candidate gets two tries.
+// the load. Runs are not fully deterministic (see jepsen-lite/README.md), so each candidate gets
+// two tries.
 func (c *Campaign) shrink(ctx context.Context, r *Result) (*Result, error) {
 	best, runs := r, 0
 	try := func(p Plan) (bool, error) {

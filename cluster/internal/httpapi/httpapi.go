@@ -1,6 +1,7 @@
 // Package httpapi serves the plain HTTP API under /v1/, for languages without an SDK. Inputs and
-// results are plain JSON of any size. It only translates to calls of the main API, which authorizes
-// them and forwards them to the leader. openapi.json describes it.
+// results are plain JSON, never chunks; a request may carry a value of up to 64 MiB. It only
+// translates to calls of the main API, which authorizes them and forwards them to the leader.
+// openapi.json describes it.
 package httpapi
 
 import (

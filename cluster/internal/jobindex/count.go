@@ -41,7 +41,7 @@ func (c *Count) unfinished() uint64 { return c.States[fsm.JobRunning] + c.States
 type Counts struct {
 	Total   Count
 	Groups  []*Count // those with the most unfinished jobs first
-	Partial bool     // older jobs are missing
+	Partial bool     // older jobs are missing, or there were more than maxTracked groups
 }
 
 // cell is one counter that a job adds to.

@@ -66,7 +66,7 @@ func TuneMemory(limit int64, logger *slog.Logger) {
 func goMemoryLimit(limit int64) int64 { return limit - limit/8 - min(limit/4, 288<<20) }
 
 const (
-	heapTarget = 128 << 20 // heap size that may be reached before a collection, however little is live
+	heapTarget = 128 << 20 // heap size at which to collect, as far as the growth limits allow
 	minGrowth  = 30        // minimum growth between collections, in percent of the live heap
 	maxGrowth  = 400       // maximum growth
 
