@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -193,6 +194,7 @@ func TestStreams_EndWithTheTermAndNameTheLeader(t *testing.T) {
 	worker, _ := w.work(testHello(1))
 	worker.assignment()
 	s := await(t, w.client, id)
+	s.ResponseHeader() // a call that arrived after the end of the term would be forwarded instead
 	watch, err := w.client.WatchJob(t.Context(), connect.NewRequest(&apiv1.WatchJobRequest{Id: id}))
 	if err != nil {
 		t.Fatal(err)
@@ -201,7 +203,7 @@ func TestStreams_EndWithTheTermAndNameTheLeader(t *testing.T) {
 		t.Fatal(watch.Err())
 	}
 	w.leader.eng.Store(nil)
-	elsewhere := "10.0.0.9:7400"
+	elsewhere := strings.TrimPrefix(w.follower.url, "http://")
 	w.leader.leader.Store(&elsewhere)
 	w.endTerm()
 	_, err = s.Receive()
