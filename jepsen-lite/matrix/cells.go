@@ -70,6 +70,7 @@ var smoke = []Cell{
 	cell("lease", "upgrade-053bf33"),
 	cell("map-reduce", "upgrade-5f62c72"),
 	cell("dag", "upgrade-98b4efe"),
+	cell("lease", "upgrade-6d46925"),
 	secure(cell("restore", "rolling-restart")),
 	cell("lease", "clock-offset"),
 	cell("timers", "clock-jump"),

@@ -15,7 +15,7 @@ import (
 )
 
 // older lists the commits to upgrade from: one for each earlier cluster version (docs/formats.md).
-var older = []string{"9d9adf1", "053bf33", "5f62c72", "98b4efe"}
+var older = []string{"9d9adf1", "053bf33", "5f62c72", "98b4efe", "6d46925"}
 
 func init() {
 	for _, commit := range older {

@@ -14,7 +14,8 @@ const (
 	Version2 = 2 // commit 053bf33
 	Version3 = 3 // commit 5f62c72
 	Version4 = 4 // commit 98b4efe
-	Version5 = 5
+	Version5 = 5 // commit 6d46925
+	Version6 = 6
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
@@ -66,7 +67,7 @@ const (
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
 // version is rejected with record.ErrFormat.
-const Version = Version5
+const Version = Version6
 
 // CheckVersion panics with a record.Fault if this binary does not support cluster version v.
 func CheckVersion(v uint32) {
