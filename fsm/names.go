@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -214,6 +215,8 @@ const (
 	VersionNamespaces = kernel.VersionNamespaces
 	VersionByValue    = kernel.VersionByValue
 	VersionRangeHash  = kernel.VersionRangeHash
+	// VersionDiskPause is the version from which SetDiskPause may be proposed.
+	VersionDiskPause = meta.VersionDiskPause
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = kernel.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.

@@ -338,6 +338,9 @@ var scenarios = withSamples(map[string]scenario{
 			SetNodeRemoved: &fsmpb.SetNodeRemoved{Node: w.name("node"), Removed: true},
 		}})
 	},
+	"set_disk_pause": func(*fixture) []*fsmpb.Command {
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_SetDiskPause{SetDiskPause: &fsmpb.SetDiskPause{}}})
+	},
 	"note": func(*fixture) (cmds []*fsmpb.Command) {
 		for range scenarioJobs {
 			cmds = append(cmds, &fsmpb.Command{

@@ -26,6 +26,8 @@ type State struct {
 	NextSession uint64
 	Cluster     [16]byte
 	Version     uint32 // the cluster version; see version.go
+	// DiskPausedMS is the elapsed time at which the disk pause began, or 0; see fsm/disk_pause.go.
+	DiskPausedMS int64
 	Counters
 }
 
@@ -63,8 +65,11 @@ func (s *State) Encode() []byte {
 	}
 	if s.Version > Version1 {
 		e.Uint(uint64(s.Version))
-		if s.AheadMS != 0 {
+		if s.AheadMS != 0 || s.DiskPaused() {
 			e.Int(s.AheadMS)
+		}
+		if s.DiskPaused() {
+			e.Int(s.DiskPausedMS)
 		}
 	}
 	return e
@@ -88,6 +93,9 @@ func DecodeState(b []byte) State {
 		s.Version = d.U32()
 		if len(d.B) > 0 {
 			s.AheadMS = d.Int()
+		}
+		if len(d.B) > 0 {
+			s.DiskPausedMS = d.Int()
 		}
 	}
 	d.End()
@@ -128,6 +136,9 @@ func (s *State) AdvanceSeq() uint64 {
 // SeqTimeMS returns the elapsed time at which a sequence number was assigned. The result is
 // slightly late if more than 4,096 numbers were assigned in one millisecond.
 func SeqTimeMS(seq uint64) int64 { return int64(seq >> seqBits) }
+
+// DiskPaused reports whether work that needs disk space is paused.
+func (s *State) DiskPaused() bool { return s.DiskPausedMS != 0 }
 
 // Wall returns the wall time, in unix milliseconds.
 func (s *State) Wall() int64 { return s.NowMS + s.AheadMS }

@@ -63,6 +63,8 @@ const (
 	VersionSettled       = Version5 // schedules and unique keys wait for the end of compensation
 	VersionSignalBuffers = Version5 // signals outlive their job, and are delivered in order of arrival
 	VersionWording       = Version5 // stored messages use the terms of the manual
+
+	VersionDiskPause = Version6 // the SetDiskPause command
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

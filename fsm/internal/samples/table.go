@@ -183,4 +183,5 @@ var Table = []Row{
 	{Golden: &fsmpb.OpenSession{Namespace: "ns", Worker: "w", Announce: &fsmpb.Announce{Isolate: true}}},
 	{Golden: &fsmpb.FailTask{Session: 1, Stuck: true}},
 	{Golden: submitWith(Version5Options)},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.SetDiskPause{Paused: true}},
 }

@@ -2308,7 +2308,8 @@ type PutChunkRequest struct {
 	Blob  []byte                 `protobuf:"bytes,1,opt,name=blob,proto3" json:"blob,omitempty"`
 	Index uint32                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	Data  []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
-	// part of a task's result: accepted even when disks are too full for new jobs
+	// Part of a task's result. At the disk reserve it is accepted for longer than a job's input, and
+	// then rejected with OVERLOADED: the worker keeps its lease and repeats the call.
 	Result        bool `protobuf:"varint,4,opt,name=result,proto3" json:"result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4422,9 +4423,11 @@ type NodeDisk struct {
 	// With less free space, the node has no room for new jobs. 0: the size of the disk is unknown.
 	ReservedBytes uint64 `protobuf:"varint,2,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
 	// These two are left out with brief, and for callers that are limited to namespaces.
-	StateBytes    uint64 `protobuf:"varint,3,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"` // size of the state on disk
-	KeptBytes     uint64 `protobuf:"varint,4,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`    // inputs and results of all stored jobs, plus 256 bytes per job
-	Rejecting     string `protobuf:"bytes,5,opt,name=rejecting,proto3" json:"rejecting,omitempty"`                      // why the cluster rejects new jobs; empty while it accepts them
+	StateBytes uint64 `protobuf:"varint,3,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"` // size of the state on disk
+	KeptBytes  uint64 `protobuf:"varint,4,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`    // inputs and results of all stored jobs, plus 256 bytes per job
+	Rejecting  string `protobuf:"bytes,5,opt,name=rejecting,proto3" json:"rejecting,omitempty"`                      // why the cluster rejects new jobs; empty while it accepts them
+	// Since when dispatch, child jobs and scheduled runs are paused for lack of space, unix ms; 0: they are not.
+	PausedMs      int64 `protobuf:"varint,6,opt,name=paused_ms,json=pausedMs,proto3" json:"paused_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4494,6 +4497,74 @@ func (x *NodeDisk) GetRejecting() string {
 	return ""
 }
 
+func (x *NodeDisk) GetPausedMs() int64 {
+	if x != nil {
+		return x.PausedMs
+	}
+	return 0
+}
+
+// NodeConnections counts the connections to a node's API port.
+type NodeConnections struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Open          uint64                 `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`
+	Limit         uint64                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`     // follows from the limit on open files; 0: none
+	Refused       uint64                 `protobuf:"varint,3,opt,name=refused,proto3" json:"refused,omitempty"` // since the node started
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeConnections) Reset() {
+	*x = NodeConnections{}
+	mi := &file_v1_fanfold_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeConnections) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeConnections) ProtoMessage() {}
+
+func (x *NodeConnections) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeConnections.ProtoReflect.Descriptor instead.
+func (*NodeConnections) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *NodeConnections) GetOpen() uint64 {
+	if x != nil {
+		return x.Open
+	}
+	return 0
+}
+
+func (x *NodeConnections) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *NodeConnections) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
 type ClusterStatusResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -4527,9 +4598,10 @@ type ClusterStatusResponse struct {
 	// The node has no space for new jobs. The cluster rejects them while this is true of a majority.
 	DiskFull bool `protobuf:"varint,29,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`
 	// The request did not come straight to the node's address, but through a proxy or a forwarded port.
-	Proxied        bool      `protobuf:"varint,61,opt,name=proxied,proto3" json:"proxied,omitempty"`
-	AbsentFounders []string  `protobuf:"bytes,62,rep,name=absent_founders,json=absentFounders,proto3" json:"absent_founders,omitempty"` // the peers that an empty node is still waiting for
-	Disk           *NodeDisk `protobuf:"bytes,60,opt,name=disk,proto3" json:"disk,omitempty"`                                           // of the responding node
+	Proxied        bool             `protobuf:"varint,61,opt,name=proxied,proto3" json:"proxied,omitempty"`
+	AbsentFounders []string         `protobuf:"bytes,62,rep,name=absent_founders,json=absentFounders,proto3" json:"absent_founders,omitempty"` // the peers that an empty node is still waiting for
+	Disk           *NodeDisk        `protobuf:"bytes,60,opt,name=disk,proto3" json:"disk,omitempty"`                                           // of the responding node
+	Connections    *NodeConnections `protobuf:"bytes,70,opt,name=connections,proto3" json:"connections,omitempty"`                             // of the responding node
 	// The answering node's comparisons of state hashes with the other voters, as log indexes; 0 = none.
 	VerifiedIndex uint64 `protobuf:"varint,40,opt,name=verified_index,json=verifiedIndex,proto3" json:"verified_index,omitempty"` // the latest at which it agreed with a majority
 	DivergedIndex uint64 `protobuf:"varint,41,opt,name=diverged_index,json=divergedIndex,proto3" json:"diverged_index,omitempty"` // where it differed from an agreeing majority: the node must be replaced
@@ -4543,7 +4615,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4555,7 +4627,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4568,7 +4640,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -4760,6 +4832,13 @@ func (x *ClusterStatusResponse) GetDisk() *NodeDisk {
 	return nil
 }
 
+func (x *ClusterStatusResponse) GetConnections() *NodeConnections {
+	if x != nil {
+		return x.Connections
+	}
+	return nil
+}
+
 func (x *ClusterStatusResponse) GetVerifiedIndex() uint64 {
 	if x != nil {
 		return x.VerifiedIndex
@@ -4809,7 +4888,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +4900,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +4913,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -4884,7 +4963,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4896,7 +4975,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4909,7 +4988,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -4954,7 +5033,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4966,7 +5045,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4979,7 +5058,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Node) GetId() string {
@@ -5098,7 +5177,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5189,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5123,7 +5202,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -5390,7 +5469,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5402,7 +5481,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5415,7 +5494,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -5455,7 +5534,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5467,7 +5546,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5480,7 +5559,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -5499,7 +5578,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5590,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5603,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -5542,7 +5621,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5554,7 +5633,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5567,7 +5646,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 type TransferLeadershipRequest struct {
@@ -5579,7 +5658,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5591,7 +5670,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5604,7 +5683,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -5622,7 +5701,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5634,7 +5713,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5647,7 +5726,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 type FinishUpgradeRequest struct {
@@ -5658,7 +5737,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5670,7 +5749,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5683,7 +5762,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -5696,7 +5775,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5708,7 +5787,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5721,7 +5800,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -5739,7 +5818,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5751,7 +5830,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5764,7 +5843,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 type HashStateResponse struct {
@@ -5777,7 +5856,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5789,7 +5868,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5802,7 +5881,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -5829,7 +5908,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5841,7 +5920,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5854,7 +5933,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -5883,7 +5962,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5895,7 +5974,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5908,7 +5987,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -6335,7 +6414,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\",\n" +
 	"\x14ClusterStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xae\x01\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xcb\x01\n" +
 	"\bNodeDisk\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12%\n" +
@@ -6344,7 +6423,12 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"stateBytes\x12\x1d\n" +
 	"\n" +
 	"kept_bytes\x18\x04 \x01(\x04R\tkeptBytes\x12\x1c\n" +
-	"\trejecting\x18\x05 \x01(\tR\trejecting\"\x91\t\n" +
+	"\trejecting\x18\x05 \x01(\tR\trejecting\x12\x1b\n" +
+	"\tpaused_ms\x18\x06 \x01(\x03R\bpausedMs\"U\n" +
+	"\x0fNodeConnections\x12\x12\n" +
+	"\x04open\x18\x01 \x01(\x04R\x04open\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12\x18\n" +
+	"\arefused\x18\x03 \x01(\x04R\arefused\"\xd0\t\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -6377,7 +6461,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tdisk_full\x18\x1d \x01(\bR\bdiskFull\x12\x18\n" +
 	"\aproxied\x18= \x01(\bR\aproxied\x12'\n" +
 	"\x0fabsent_founders\x18> \x03(\tR\x0eabsentFounders\x12(\n" +
-	"\x04disk\x18< \x01(\v2\x14.fanfold.v1.NodeDiskR\x04disk\x12%\n" +
+	"\x04disk\x18< \x01(\v2\x14.fanfold.v1.NodeDiskR\x04disk\x12=\n" +
+	"\vconnections\x18F \x01(\v2\x1b.fanfold.v1.NodeConnectionsR\vconnections\x12%\n" +
 	"\x0everified_index\x18( \x01(\x04R\rverifiedIndex\x12%\n" +
 	"\x0ediverged_index\x18) \x01(\x04R\rdivergedIndex\x12%\n" +
 	"\x0edisputed_index\x18* \x01(\x04R\rdisputedIndex\x12B\n" +
@@ -6608,7 +6693,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 77)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -6664,464 +6749,466 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*ListQueuesResponse)(nil),         // 51: fanfold.v1.ListQueuesResponse
 	(*ClusterStatusRequest)(nil),       // 52: fanfold.v1.ClusterStatusRequest
 	(*NodeDisk)(nil),                   // 53: fanfold.v1.NodeDisk
-	(*ClusterStatusResponse)(nil),      // 54: fanfold.v1.ClusterStatusResponse
-	(*InternalError)(nil),              // 55: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 56: fanfold.v1.ReleasedTask
-	(*Node)(nil),                       // 57: fanfold.v1.Node
-	(*Counters)(nil),                   // 58: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 59: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 60: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 61: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 62: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 63: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 64: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 65: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 66: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 67: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 68: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 69: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 70: fanfold.v1.NodeHashResponse
-	nil,                                // 71: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 72: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 73: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 74: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 75: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 76: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 77: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 78: fanfold.v1.ErrorInfo
-	(Consistency)(0),                   // 79: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 80: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 81: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 82: fanfold.v1.Activity
-	(*Progress)(nil),                   // 83: fanfold.v1.Progress
-	(*Fence)(nil),                      // 84: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 85: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 86: fanfold.v1.LogLine
-	(*Value)(nil),                      // 87: fanfold.v1.Value
-	(*RunningTask)(nil),                // 88: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 89: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 90: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 91: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 92: fanfold.v1.GetHistoryRequest
-	(*RetryNowRequest)(nil),            // 93: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 94: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 95: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 96: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 97: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 98: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 99: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 100: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 101: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 102: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 103: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 104: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 105: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 106: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 107: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 108: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 109: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 110: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 111: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 112: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 113: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 114: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 115: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 116: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 117: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 118: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 119: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 120: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 121: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 122: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 123: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 124: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 125: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 126: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 127: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 128: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 129: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 130: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 131: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 132: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 133: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 134: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 135: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 136: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 137: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 138: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 139: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 140: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 141: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 142: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 143: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 144: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 145: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 146: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 147: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 148: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 149: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 150: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 151: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 152: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 153: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 154: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 155: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 156: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 157: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 158: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 159: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 160: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 161: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 162: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 163: fanfold.v1.GetHistoryResponse
-	(*RetryNowResponse)(nil),           // 164: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 165: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 166: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 167: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 168: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 169: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 170: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 171: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 172: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 173: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 174: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 175: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 176: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 177: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 178: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 179: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 180: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 181: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 182: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 183: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 184: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 185: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 186: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 187: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 188: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 189: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 190: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 191: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 192: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 193: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 194: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 195: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 196: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 197: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 198: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 199: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 200: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 201: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 202: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 203: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 204: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 205: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 206: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 207: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 208: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 209: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 210: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 211: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 212: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 213: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 214: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 215: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 216: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 217: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 218: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 219: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 220: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 221: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 222: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 223: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 224: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 225: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 226: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 227: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 228: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 229: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 230: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 231: fanfold.v1.DeleteNamespaceResponse
+	(*NodeConnections)(nil),            // 54: fanfold.v1.NodeConnections
+	(*ClusterStatusResponse)(nil),      // 55: fanfold.v1.ClusterStatusResponse
+	(*InternalError)(nil),              // 56: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 57: fanfold.v1.ReleasedTask
+	(*Node)(nil),                       // 58: fanfold.v1.Node
+	(*Counters)(nil),                   // 59: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 60: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 61: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 62: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 63: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 64: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 65: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 66: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 67: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 68: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 69: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 70: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 71: fanfold.v1.NodeHashResponse
+	nil,                                // 72: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 73: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 74: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 75: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 76: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 77: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 78: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 79: fanfold.v1.ErrorInfo
+	(Consistency)(0),                   // 80: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 81: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 82: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 83: fanfold.v1.Activity
+	(*Progress)(nil),                   // 84: fanfold.v1.Progress
+	(*Fence)(nil),                      // 85: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 86: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 87: fanfold.v1.LogLine
+	(*Value)(nil),                      // 88: fanfold.v1.Value
+	(*RunningTask)(nil),                // 89: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 90: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 91: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 92: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 93: fanfold.v1.GetHistoryRequest
+	(*RetryNowRequest)(nil),            // 94: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 95: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 96: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 97: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 98: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 99: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 100: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 101: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 102: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 103: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 104: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 105: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 106: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 107: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 108: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 109: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 110: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 111: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 112: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 113: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 114: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 115: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 116: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 117: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 118: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 119: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 120: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 121: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 122: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 123: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 124: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 125: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 126: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 127: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 128: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 129: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 130: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 131: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 132: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 133: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 134: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 135: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 136: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 137: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 138: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 139: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 140: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 141: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 142: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 143: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 144: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 145: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 146: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 147: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 148: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 149: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 150: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 151: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 152: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 153: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 154: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 155: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 156: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 157: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 158: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 159: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 160: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 161: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 162: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 163: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 164: fanfold.v1.GetHistoryResponse
+	(*RetryNowResponse)(nil),           // 165: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 166: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 167: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 168: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 169: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 170: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 171: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 172: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 173: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 174: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 175: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 176: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 177: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 178: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 179: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 180: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 181: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 182: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 183: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 184: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 185: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 186: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 187: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 188: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 189: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 190: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 191: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 192: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 193: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 194: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 195: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 196: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 197: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 198: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 199: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 200: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 201: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 202: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 203: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 204: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 205: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 206: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 207: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 208: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 209: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 210: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 211: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 212: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 213: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 214: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 215: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 216: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 217: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 218: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 219: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 220: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 221: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 222: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 223: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 224: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 225: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 226: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 227: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 228: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 229: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 230: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 231: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 232: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	77,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	78,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	78,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	79,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
 	7,   // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	11,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	78,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	79,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	79,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	80,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	10,  // 8: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 9: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	80,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	81,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
 	7,   // 11: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	12,  // 12: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	71,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	72,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	11,  // 14: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	81,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	72,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	82,  // 17: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	82,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	73,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	83,  // 17: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
 	7,   // 18: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	83,  // 19: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	84,  // 20: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	79,  // 21: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	73,  // 22: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	85,  // 23: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	84,  // 19: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	85,  // 20: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	80,  // 21: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	74,  // 22: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	86,  // 23: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
 	10,  // 24: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	79,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	80,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	17,  // 26: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
 	7,   // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	83,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	84,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	84,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	85,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	10,  // 30: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
 	32,  // 31: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	79,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	80,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
 	37,  // 33: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
 	40,  // 34: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	83,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	84,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
 	38,  // 36: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
 	36,  // 37: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
 	37,  // 38: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	84,  // 39: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	85,  // 39: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
 	33,  // 40: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	84,  // 41: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	84,  // 42: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	85,  // 41: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	85,  // 42: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
 	32,  // 43: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	86,  // 44: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	84,  // 45: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	87,  // 44: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	85,  // 45: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
 	38,  // 46: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
 	39,  // 47: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	74,  // 48: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	84,  // 49: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	75,  // 48: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	85,  // 49: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
 	32,  // 50: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	87,  // 51: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	88,  // 51: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
 	41,  // 52: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
 	7,   // 53: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
 	43,  // 54: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
 	44,  // 55: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
 	45,  // 56: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
 	46,  // 57: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	84,  // 58: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	84,  // 59: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	85,  // 58: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	85,  // 59: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
 	32,  // 60: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	75,  // 61: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	84,  // 62: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	84,  // 63: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	79,  // 64: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	76,  // 61: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	85,  // 62: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	85,  // 63: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	80,  // 64: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
 	49,  // 65: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
 	38,  // 66: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
 	38,  // 67: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
 	39,  // 68: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	76,  // 69: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	77,  // 69: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
 	38,  // 70: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	88,  // 71: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	79,  // 72: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	89,  // 73: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	57,  // 74: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	58,  // 75: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	89,  // 71: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	80,  // 72: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	90,  // 73: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	58,  // 74: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	59,  // 75: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
 	53,  // 76: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	55,  // 77: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	56,  // 78: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	0,   // 79: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 80: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 81: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	8,   // 82: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	13,  // 83: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	90,  // 84: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	91,  // 85: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	92,  // 86: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	15,  // 87: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	18,  // 88: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	20,  // 89: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	22,  // 90: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	93,  // 91: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	24,  // 92: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	94,  // 93: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	95,  // 94: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	96,  // 95: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	97,  // 96: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	98,  // 97: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	99,  // 98: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	100, // 99: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	101, // 100: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	102, // 101: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	103, // 102: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	104, // 103: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	26,  // 104: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	28,  // 105: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	30,  // 106: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	33,  // 107: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	34,  // 108: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	35,  // 109: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 110: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	47,  // 111: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	50,  // 112: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	52,  // 113: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	59,  // 114: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	61,  // 115: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	63,  // 116: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	65,  // 117: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	67,  // 118: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	69,  // 119: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	105, // 120: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	106, // 121: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	107, // 122: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	108, // 123: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	109, // 124: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	110, // 125: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	111, // 126: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	112, // 127: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	113, // 128: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	114, // 129: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	115, // 130: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	116, // 131: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	117, // 132: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	118, // 133: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	119, // 134: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	120, // 135: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	121, // 136: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	122, // 137: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	123, // 138: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	124, // 139: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	125, // 140: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	126, // 141: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	127, // 142: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	128, // 143: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	129, // 144: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	130, // 145: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	131, // 146: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	132, // 147: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	133, // 148: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	134, // 149: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	135, // 150: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	136, // 151: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	137, // 152: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	138, // 153: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	139, // 154: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	140, // 155: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	141, // 156: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	142, // 157: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	143, // 158: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	144, // 159: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	145, // 160: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	146, // 161: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	147, // 162: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	148, // 163: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	149, // 164: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	150, // 165: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	151, // 166: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	152, // 167: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	153, // 168: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	154, // 169: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	155, // 170: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	156, // 171: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	157, // 172: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	158, // 173: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	159, // 174: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	160, // 175: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 176: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 177: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 178: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	9,   // 179: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	14,  // 180: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	161, // 181: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	162, // 182: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	163, // 183: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	16,  // 184: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	19,  // 185: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	21,  // 186: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	23,  // 187: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	164, // 188: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	25,  // 189: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	165, // 190: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	166, // 191: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	167, // 192: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	168, // 193: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	169, // 194: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	170, // 195: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	171, // 196: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	172, // 197: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	173, // 198: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	174, // 199: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	175, // 200: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	27,  // 201: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	29,  // 202: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	31,  // 203: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	42,  // 204: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	42,  // 205: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	42,  // 206: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 207: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	48,  // 208: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	51,  // 209: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	54,  // 210: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	60,  // 211: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	62,  // 212: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	64,  // 213: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	66,  // 214: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	68,  // 215: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	70,  // 216: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	176, // 217: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	177, // 218: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	178, // 219: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	179, // 220: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	180, // 221: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	181, // 222: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	182, // 223: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	183, // 224: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	184, // 225: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	185, // 226: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	186, // 227: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	187, // 228: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	188, // 229: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	189, // 230: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	190, // 231: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	191, // 232: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	192, // 233: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	193, // 234: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	194, // 235: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	195, // 236: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	196, // 237: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	197, // 238: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	198, // 239: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	199, // 240: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	200, // 241: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	201, // 242: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	202, // 243: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	203, // 244: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	204, // 245: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	205, // 246: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	206, // 247: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	207, // 248: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	208, // 249: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	209, // 250: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	210, // 251: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	211, // 252: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	212, // 253: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	213, // 254: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	214, // 255: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	215, // 256: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	216, // 257: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	217, // 258: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	218, // 259: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	219, // 260: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	220, // 261: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	221, // 262: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	222, // 263: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	223, // 264: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	224, // 265: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	225, // 266: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	226, // 267: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	227, // 268: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	228, // 269: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	229, // 270: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	230, // 271: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	231, // 272: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	176, // [176:273] is the sub-list for method output_type
-	79,  // [79:176] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	54,  // 77: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	56,  // 78: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	57,  // 79: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	0,   // 80: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 81: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 82: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	8,   // 83: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	13,  // 84: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	91,  // 85: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	92,  // 86: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	93,  // 87: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	15,  // 88: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	18,  // 89: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	20,  // 90: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	22,  // 91: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	94,  // 92: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	24,  // 93: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	95,  // 94: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	96,  // 95: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	97,  // 96: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	98,  // 97: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	99,  // 98: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	100, // 99: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	101, // 100: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	102, // 101: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	103, // 102: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	104, // 103: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	105, // 104: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	26,  // 105: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	28,  // 106: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	30,  // 107: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	33,  // 108: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	34,  // 109: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	35,  // 110: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 111: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	47,  // 112: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	50,  // 113: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	52,  // 114: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	60,  // 115: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	62,  // 116: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	64,  // 117: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	66,  // 118: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	68,  // 119: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	70,  // 120: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	106, // 121: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	107, // 122: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	108, // 123: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	109, // 124: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	110, // 125: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	111, // 126: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	112, // 127: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	113, // 128: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	114, // 129: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	115, // 130: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	116, // 131: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	117, // 132: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	118, // 133: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	119, // 134: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	120, // 135: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	121, // 136: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	122, // 137: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	123, // 138: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	124, // 139: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	125, // 140: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	126, // 141: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	127, // 142: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	128, // 143: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	129, // 144: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	130, // 145: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	131, // 146: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	132, // 147: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	133, // 148: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	134, // 149: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	135, // 150: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	136, // 151: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	137, // 152: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	138, // 153: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	139, // 154: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	140, // 155: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	141, // 156: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	142, // 157: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	143, // 158: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	144, // 159: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	145, // 160: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	146, // 161: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	147, // 162: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	148, // 163: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	149, // 164: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	150, // 165: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	151, // 166: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	152, // 167: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	153, // 168: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	154, // 169: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	155, // 170: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	156, // 171: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	157, // 172: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	158, // 173: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	159, // 174: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	160, // 175: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	161, // 176: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 177: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 178: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 179: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	9,   // 180: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	14,  // 181: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	162, // 182: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	163, // 183: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	164, // 184: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	16,  // 185: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	19,  // 186: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	21,  // 187: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	23,  // 188: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	165, // 189: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	25,  // 190: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	166, // 191: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	167, // 192: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	168, // 193: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	169, // 194: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	170, // 195: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	171, // 196: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	172, // 197: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	173, // 198: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	174, // 199: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	175, // 200: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	176, // 201: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	27,  // 202: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	29,  // 203: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	31,  // 204: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	42,  // 205: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	42,  // 206: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	42,  // 207: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 208: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	48,  // 209: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	51,  // 210: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	55,  // 211: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	61,  // 212: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	63,  // 213: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	65,  // 214: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	67,  // 215: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	69,  // 216: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	71,  // 217: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	177, // 218: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	178, // 219: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	179, // 220: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	180, // 221: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	181, // 222: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	182, // 223: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	183, // 224: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	184, // 225: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	185, // 226: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	186, // 227: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	187, // 228: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	188, // 229: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	189, // 230: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	190, // 231: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	191, // 232: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	192, // 233: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	193, // 234: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	194, // 235: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	195, // 236: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	196, // 237: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	197, // 238: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	198, // 239: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	199, // 240: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	200, // 241: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	201, // 242: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	202, // 243: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	203, // 244: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	204, // 245: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	205, // 246: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	206, // 247: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	207, // 248: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	208, // 249: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	209, // 250: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	210, // 251: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	211, // 252: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	212, // 253: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	213, // 254: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	214, // 255: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	215, // 256: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	216, // 257: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	217, // 258: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	218, // 259: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	219, // 260: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	220, // 261: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	221, // 262: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	222, // 263: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	223, // 264: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	224, // 265: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	225, // 266: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	226, // 267: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	227, // 268: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	228, // 269: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	229, // 270: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	230, // 271: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	231, // 272: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	232, // 273: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	177, // [177:274] is the sub-list for method output_type
+	80,  // [80:177] is the sub-list for method input_type
+	80,  // [80:80] is the sub-list for extension type_name
+	80,  // [80:80] is the sub-list for extension extendee
+	0,   // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -7161,7 +7248,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   77,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

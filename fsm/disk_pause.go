@@ -1,0 +1,25 @@
+package fsm
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+// setDiskPause starts or ends the disk pause. Repeating it changes nothing.
+//
+// Refusals: INVALID (the cluster version is too old).
+func setDiskPause(t *kernel.Tx, c *fsmpb.SetDiskPause) kernel.Answer {
+	switch s := &t.M.State; {
+	case !t.Since(meta.VersionDiskPause):
+		return txn.Reject(refusal.CodeInvalid, "the disk pause needs cluster version %d", meta.VersionDiskPause)
+	case c.Paused == s.DiskPaused():
+	case c.Paused:
+		s.DiskPausedMS = max(t.Now, 1)
+	default:
+		s.DiskPausedMS = 0
+	}
+	return kernel.Answer{}
+}
