@@ -4427,7 +4427,10 @@ type NodeDisk struct {
 	KeptBytes  uint64 `protobuf:"varint,4,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`    // inputs and results of all stored jobs, plus 256 bytes per job
 	Rejecting  string `protobuf:"bytes,5,opt,name=rejecting,proto3" json:"rejecting,omitempty"`                      // why the cluster rejects new jobs; empty while it accepts them
 	// Since when dispatch, child jobs and scheduled runs are paused for lack of space, unix ms; 0: they are not.
-	PausedMs      int64 `protobuf:"varint,6,opt,name=paused_ms,json=pausedMs,proto3" json:"paused_ms,omitempty"`
+	PausedMs int64 `protobuf:"varint,6,opt,name=paused_ms,json=pausedMs,proto3" json:"paused_ms,omitempty"`
+	// The median time that the node's recent appends to its log took, including the sync; 0: none.
+	SyncMicros    uint64 `protobuf:"varint,10,opt,name=sync_micros,json=syncMicros,proto3" json:"sync_micros,omitempty"`
+	Slow          bool   `protobuf:"varint,11,opt,name=slow,proto3" json:"slow,omitempty"` // the node judges that time to be too long
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4502,6 +4505,20 @@ func (x *NodeDisk) GetPausedMs() int64 {
 		return x.PausedMs
 	}
 	return 0
+}
+
+func (x *NodeDisk) GetSyncMicros() uint64 {
+	if x != nil {
+		return x.SyncMicros
+	}
+	return 0
+}
+
+func (x *NodeDisk) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
 }
 
 // NodeConnections counts the connections to a node's API port.
@@ -6414,7 +6431,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\",\n" +
 	"\x14ClusterStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xcb\x01\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x80\x02\n" +
 	"\bNodeDisk\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12%\n" +
@@ -6424,7 +6441,11 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"kept_bytes\x18\x04 \x01(\x04R\tkeptBytes\x12\x1c\n" +
 	"\trejecting\x18\x05 \x01(\tR\trejecting\x12\x1b\n" +
-	"\tpaused_ms\x18\x06 \x01(\x03R\bpausedMs\"U\n" +
+	"\tpaused_ms\x18\x06 \x01(\x03R\bpausedMs\x12\x1f\n" +
+	"\vsync_micros\x18\n" +
+	" \x01(\x04R\n" +
+	"syncMicros\x12\x12\n" +
+	"\x04slow\x18\v \x01(\bR\x04slow\"U\n" +
 	"\x0fNodeConnections\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x04R\x04open\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12\x18\n" +
