@@ -217,6 +217,8 @@ const (
 	VersionRangeHash  = kernel.VersionRangeHash
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
 	VersionDiskPause = meta.VersionDiskPause
+	// VersionFamilyRetry is the version from which a redrive can retry top-level jobs.
+	VersionFamilyRetry = meta.VersionFamilyRetry
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = kernel.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.

@@ -4453,6 +4453,7 @@ type StartRedrive struct {
 	PeriodMs      int64                  `protobuf:"varint,5,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"` // ... per this many milliseconds; both 0 = 100 per second
 	Discard       bool                   `protobuf:"varint,6,opt,name=discard,proto3" json:"discard,omitempty"`                   // remove them instead of running them again
 	Reason        string                 `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                      // for display, at most 1,024 bytes; required with discard
+	TopLevel      bool                   `protobuf:"varint,8,opt,name=top_level,json=topLevel,proto3" json:"top_level,omitempty"` // for a child job, retry its top-level job instead; from version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4534,6 +4535,13 @@ func (x *StartRedrive) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *StartRedrive) GetTopLevel() bool {
+	if x != nil {
+		return x.TopLevel
+	}
+	return false
 }
 
 // DeadFilter selects dead jobs. Empty fields select all.
@@ -7559,7 +7567,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\vTimeOutTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
-	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\"\xd3\x01\n" +
+	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\"\xf0\x01\n" +
 	"\fStartRedrive\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x122\n" +
@@ -7567,7 +7575,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x04jobs\x18\x04 \x01(\rR\x04jobs\x12\x1b\n" +
 	"\tperiod_ms\x18\x05 \x01(\x03R\bperiodMs\x12\x18\n" +
 	"\adiscard\x18\x06 \x01(\bR\adiscard\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"\xb5\x01\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1b\n" +
+	"\ttop_level\x18\b \x01(\bR\btopLevel\"\xb5\x01\n" +
 	"\n" +
 	"DeadFilter\x12\x1a\n" +
 	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x14\n" +

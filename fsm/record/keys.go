@@ -37,6 +37,8 @@ import "encoding/binary"
 //	11 <job> v <name>                      value that the job has published
 //	11 <job> w                             how often the job has continued as new
 //	11 <job> x <blob>                      the job owns this blob
+//	11 <job> y <run u64>                   attempts of an earlier run of a job that has continued as new
+//	11 <job> z <job>                       descendant that was retried alone and has not settled
 //	12 <graph>                             graph, by content hash
 //	13 <graph>                             how many jobs refer to the graph
 //	14 <queue u32> <kind u32> <part u64> <prio u8> <seq u64> <shard u64>   runnable: task or group, in its lane
@@ -166,6 +168,8 @@ const (
 	PartShown   = 'v'
 	PartOther   = 'o'
 	PartBlob    = 'x'
+	PartPastRun = 'y'
+	PartAlone   = 'z'
 )
 
 // PartsOfRun lists the parts that are deleted when a job continues as new.

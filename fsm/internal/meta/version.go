@@ -65,6 +65,12 @@ const (
 	VersionWording       = Version5 // stored messages use the terms of the manual
 
 	VersionDiskPause = Version6 // the SetDiskPause command
+
+	VersionFamilyRetry     = Version6 // a retry answers to the unique key, schedule and compensation of the whole family
+	VersionInheritSchedule = Version6 // child jobs and compensation jobs know their schedule and its time
+	VersionPastRuns        = Version6 // continue-as-new keeps the logs and attempts of recent runs
+	VersionSkippedRace     = Version6 // the outcome of a race does not depend on the order in which branches are skipped
+	VersionTimeoutStep     = Version6 // a job's timeout names the step that was running
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -32,6 +32,7 @@ type ListAttemptsRequest struct {
 	PageSize      uint32                 `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken     string                 `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	Consistency   Consistency            `protobuf:"varint,7,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	EarlierRuns   bool                   `protobuf:"varint,8,opt,name=earlier_runs,json=earlierRuns,proto3" json:"earlier_runs,omitempty"` // begin with the kept attempts of runs that have continued as new
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,6 +116,13 @@ func (x *ListAttemptsRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *ListAttemptsRequest) GetEarlierRuns() bool {
+	if x != nil {
+		return x.EarlierRuns
+	}
+	return false
+}
+
 type ListAttemptsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Attempts      []*Attempt             `protobuf:"bytes,1,rep,name=attempts,proto3" json:"attempts,omitempty"`
@@ -194,6 +202,7 @@ type Attempt struct {
 	ErrorMessage  string `protobuf:"bytes,12,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
 	ErrorStack    string `protobuf:"bytes,13,opt,name=error_stack,json=errorStack,proto3" json:"error_stack,omitempty"`
 	Round         uint32 `protobuf:"varint,14,opt,name=round,proto3" json:"round,omitempty"` // from 1; RetryJob starts a new round, where attempts count from 1
+	Run           uint64 `protobuf:"varint,15,opt,name=run,proto3" json:"run,omitempty"`     // how often the job had continued as new
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -322,6 +331,13 @@ func (x *Attempt) GetErrorStack() string {
 func (x *Attempt) GetRound() uint32 {
 	if x != nil {
 		return x.Round
+	}
+	return 0
+}
+
+func (x *Attempt) GetRun() uint64 {
+	if x != nil {
+		return x.Run
 	}
 	return 0
 }
@@ -871,6 +887,7 @@ type StartRedriveRequest struct {
 	PeriodMs      int64       `protobuf:"varint,5,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"` // if both are 0: 100 jobs per second
 	Discard       bool        `protobuf:"varint,6,opt,name=discard,proto3" json:"discard,omitempty"`                   // delete the jobs instead of retrying them
 	Reason        string      `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`                      // free text; required with discard
+	TopLevel      bool        `protobuf:"varint,8,opt,name=top_level,json=topLevel,proto3" json:"top_level,omitempty"` // for a child job, retry its top-level job instead, once
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -952,6 +969,13 @@ func (x *StartRedriveRequest) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *StartRedriveRequest) GetTopLevel() bool {
+	if x != nil {
+		return x.TopLevel
+	}
+	return false
 }
 
 type StartRedriveResponse struct {
@@ -1237,6 +1261,7 @@ type Redrive struct {
 	Done          uint64                 `protobuf:"varint,10,opt,name=done,proto3" json:"done,omitempty"`       // jobs retried or discarded
 	Refused       uint64                 `protobuf:"varint,11,opt,name=refused,proto3" json:"refused,omitempty"` // jobs for which that was rejected
 	Refusal       string                 `protobuf:"bytes,12,opt,name=refusal,proto3" json:"refusal,omitempty"`  // the reason for the latest rejection
+	TopLevel      bool                   `protobuf:"varint,13,opt,name=top_level,json=topLevel,proto3" json:"top_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1355,6 +1380,13 @@ func (x *Redrive) GetRefusal() string {
 	return ""
 }
 
+func (x *Redrive) GetTopLevel() bool {
+	if x != nil {
+		return x.TopLevel
+	}
+	return false
+}
+
 type DiscardJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1464,7 +1496,7 @@ var File_v1_dead_proto protoreflect.FileDescriptor
 const file_v1_dead_proto_rawDesc = "" +
 	"\n" +
 	"\rv1/dead.proto\x12\n" +
-	"fanfold.v1\x1a\fv1/job.proto\"\xf3\x01\n" +
+	"fanfold.v1\x1a\fv1/job.proto\"\x96\x02\n" +
 	"\x13ListAttemptsRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -1473,12 +1505,13 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\tpage_size\x18\x05 \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x129\n" +
-	"\vconsistency\x18\a \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistencyB\b\n" +
+	"\vconsistency\x18\a \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
+	"\fearlier_runs\x18\b \x01(\bR\vearlierRunsB\b\n" +
 	"\x06_shard\"\x85\x01\n" +
 	"\x14ListAttemptsResponse\x12/\n" +
 	"\battempts\x18\x01 \x03(\v2\x13.fanfold.v1.AttemptR\battempts\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\x82\x03\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\x94\x03\n" +
 	"\aAttempt\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x16\n" +
@@ -1497,7 +1530,8 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\rerror_message\x18\f \x01(\tR\ferrorMessage\x12\x1f\n" +
 	"\verror_stack\x18\r \x01(\tR\n" +
 	"errorStack\x12\x14\n" +
-	"\x05round\x18\x0e \x01(\rR\x05round\"\xb5\x01\n" +
+	"\x05round\x18\x0e \x01(\rR\x05round\x12\x10\n" +
+	"\x03run\x18\x0f \x01(\x04R\x03run\"\xb5\x01\n" +
 	"\n" +
 	"DeadFilter\x12\x1a\n" +
 	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x14\n" +
@@ -1544,7 +1578,7 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\alast_ms\x18\x04 \x01(\x03R\x06lastMs\x12+\n" +
 	"\x06newest\x18\x05 \x01(\v2\x13.fanfold.v1.DeadJobR\x06newest\x12\x1c\n" +
 	"\tworkflows\x18\x06 \x03(\tR\tworkflows\x12\x16\n" +
-	"\x06queues\x18\a \x03(\tR\x06queues\"\xd6\x01\n" +
+	"\x06queues\x18\a \x03(\tR\x06queues\"\xf3\x01\n" +
 	"\x13StartRedriveRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12.\n" +
@@ -1552,7 +1586,8 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\x04jobs\x18\x04 \x01(\rR\x04jobs\x12\x1b\n" +
 	"\tperiod_ms\x18\x05 \x01(\x03R\bperiodMs\x12\x18\n" +
 	"\adiscard\x18\x06 \x01(\bR\adiscard\x12\x16\n" +
-	"\x06reason\x18\a \x01(\tR\x06reason\"X\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12\x1b\n" +
+	"\ttop_level\x18\b \x01(\bR\btopLevel\"X\n" +
 	"\x14StartRedriveResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12\x14\n" +
@@ -1568,7 +1603,7 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"]\n" +
 	"\x14ListRedrivesResponse\x12/\n" +
 	"\bredrives\x18\x01 \x03(\v2\x13.fanfold.v1.RedriveR\bredrives\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xc4\x02\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xe1\x02\n" +
 	"\aRedrive\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12.\n" +
@@ -1583,7 +1618,8 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\x04done\x18\n" +
 	" \x01(\x04R\x04done\x12\x18\n" +
 	"\arefused\x18\v \x01(\x04R\arefused\x12\x18\n" +
-	"\arefusal\x18\f \x01(\tR\arefusal\"Y\n" +
+	"\arefusal\x18\f \x01(\tR\arefusal\x12\x1b\n" +
+	"\ttop_level\x18\r \x01(\bR\btopLevel\"Y\n" +
 	"\x11DiscardJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +

@@ -764,6 +764,7 @@ type TaskLogEntry struct {
 	Shard         uint64                 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	Attempt       uint32                 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	Line          *LogLine               `protobuf:"bytes,4,opt,name=line,proto3" json:"line,omitempty"`
+	Run           uint64                 `protobuf:"varint,5,opt,name=run,proto3" json:"run,omitempty"` // how often the job had continued as new
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -824,6 +825,13 @@ func (x *TaskLogEntry) GetLine() *LogLine {
 		return x.Line
 	}
 	return nil
+}
+
+func (x *TaskLogEntry) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
 }
 
 type ExplainTaskRequest struct {
@@ -1695,12 +1703,13 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\x04more\x18\x03 \x01(\bR\x04more\x12\x14\n" +
 	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x18\n" +
 	"\adropped\x18\x05 \x01(\x04R\adropped\x12\x14\n" +
-	"\x05index\x18\x06 \x01(\x04R\x05index\"{\n" +
+	"\x05index\x18\x06 \x01(\x04R\x05index\"\x8d\x01\n" +
 	"\fTaskLogEntry\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x18\n" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12'\n" +
-	"\x04line\x18\x04 \x01(\v2\x13.fanfold.v1.LogLineR\x04line\"{\n" +
+	"\x04line\x18\x04 \x01(\v2\x13.fanfold.v1.LogLineR\x04line\x12\x10\n" +
+	"\x03run\x18\x05 \x01(\x04R\x03run\"{\n" +
 	"\x12ExplainTaskRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
