@@ -966,12 +966,14 @@ func (x *JobStatus) GetInputPreview() string {
 
 // UndoStatus is the progress of a job's compensation.
 type UndoStatus struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`   // UNDOING, UNDONE, or STUCK (needs an operator)
-	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`         // the compensation job; "": it could not be created
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"` // STUCK
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	State            string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`                                                  // UNDOING, UNDONE, or STUCK (needs an operator)
+	Id               string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                                                        // the compensation job; "": it could not be created
+	Reason           string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                                                // STUCK
+	FinallyOnly      bool                   `protobuf:"varint,4,opt,name=finally_only,json=finallyOnly,proto3" json:"finally_only,omitempty"`                  // it has only finally steps to run, and compensates nothing
+	KeepsEarlierRuns bool                   `protobuf:"varint,5,opt,name=keeps_earlier_runs,json=keepsEarlierRuns,proto3" json:"keeps_earlier_runs,omitempty"` // the job or a child has continued as new; the effects of those runs stay
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UndoStatus) Reset() {
@@ -1023,6 +1025,20 @@ func (x *UndoStatus) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *UndoStatus) GetFinallyOnly() bool {
+	if x != nil {
+		return x.FinallyOnly
+	}
+	return false
+}
+
+func (x *UndoStatus) GetKeepsEarlierRuns() bool {
+	if x != nil {
+		return x.KeepsEarlierRuns
+	}
+	return false
 }
 
 type StepStatus struct {
@@ -6131,12 +6147,14 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"J\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x01\n" +
 	"\n" +
 	"UndoStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xf0\x04\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
+	"\ffinally_only\x18\x04 \x01(\bR\vfinallyOnly\x12,\n" +
+	"\x12keeps_earlier_runs\x18\x05 \x01(\bR\x10keepsEarlierRuns\"\xf0\x04\n" +
 	"\n" +
 	"StepStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
