@@ -22,10 +22,12 @@ type sessions struct {
 	byID       map[uint64]*session
 	lastCheck  time.Duration
 	namespaces sync.Map // by session ID, for goroutines other than the loop
+	ids        sync.Map // session IDs by session.key, likewise
 }
 
 type session struct {
 	id          uint64
+	key         uint64 // see SessionOf
 	namespace   string
 	owner       owner
 	ttl         time.Duration
@@ -36,7 +38,8 @@ type session struct {
 	away        bool          // marked as disconnected in the state, or about to be
 	reconnectBy time.Duration // the deadline for a new stream, by mono; 0 if only the TTL applies
 
-	progress progressBoard
+	progress    progressBoard
+	supervision supervision
 }
 
 func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
@@ -50,6 +53,7 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 			queues = append(queues, q.Queue)
 		}
 		sess := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
+		s.setKey(sess, v.Key)
 		sess.away = v.Away
 		sess.owner = ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
 	}
@@ -159,6 +163,10 @@ func (e *Engine) opened(r *request) {
 	if !known {
 		sess = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
 		sess.owner, r.opens.created = r.opens.owner, true
+		e.sessions.setKey(sess, r.opens.key)
+	}
+	if sess.owner != r.opens.owner { // another worker has used the same nonce
+		return
 	}
 	switch gone := r.abandoned.Load(); {
 	case gone && !known: // nobody would read its grants, so release them
@@ -185,6 +193,7 @@ func (e *Engine) closed(ids []uint64) {
 		if sess := e.sessions.byID[id]; sess != nil {
 			delete(e.sessions.byID, id)
 			e.sessions.namespaces.Delete(id)
+			e.sessions.ids.Delete(sess.key)
 			if sess.stream != nil {
 				sess.stream.end(ErrSessionClosed)
 			}

@@ -25,7 +25,9 @@ type Stream struct {
 	grace   time.Duration // see Hello.Grace
 	slots   int
 	owner   owner
+	key     uint64 // of the session to open
 
+	polls    bool // see Hello.Polls
 	sendOnly bool // see OpenSender
 	dirty    bool // owned by the loop: the outbox changed in this iteration
 	created  bool // owned by the loop: this stream's hello created the session

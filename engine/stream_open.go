@@ -20,11 +20,13 @@ type Hello struct {
 	Open    *fsmpb.OpenSession // nil: only resume, or fail with ErrSessionClosed
 	// Grace is how long the session survives the loss of this connection. Default: one second.
 	Grace time.Duration
+	Polls bool // the stream serves one poll, and the worker reports through OpenSender
 }
 
 // Welcome is the answer to a Hello.
 type Welcome struct {
 	Session uint64
+	Key     uint64        // how the worker must name the session; see SessionOf
 	TTL     time.Duration // the session is lost after this much silence
 	Resumed bool
 	Drop    []fsm.Fence // held attempts that the session has no lease for; the worker must stop them
@@ -37,7 +39,7 @@ type Welcome struct {
 func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, error) {
 	s := &Stream{
 		e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond,
-		grace: cmp.Or(h.Grace, reconnectGrace),
+		grace: cmp.Or(h.Grace, reconnectGrace), key: h.Open.GetKey(), polls: h.Polls,
 	}
 	var queues []string
 	for _, q := range h.Open.GetQueues() {
@@ -72,7 +74,7 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 		return nil, Welcome{}, err
 	}
 	sess := s.session.Load()
-	return s, Welcome{Session: sess.id, TTL: sess.ttl, Resumed: resumed, Drop: drop}, nil
+	return s, Welcome{Session: sess.id, Key: sess.key, TTL: sess.ttl, Resumed: resumed, Drop: drop}, nil
 }
 
 // OpenSender returns a stream for one request of a polling worker. It carries reports and their
@@ -136,7 +138,7 @@ type attach struct {
 
 func (m *attach) deliver(e *Engine) {
 	sess := e.sessions.byID[m.id]
-	if sess == nil || sess.closing || m.stream.owner != (owner{}) && m.stream.owner != sess.owner {
+	if sess == nil || sess.closing || !sess.admits(m.stream) {
 		m.reply <- ErrSessionUnknown
 		return
 	}

@@ -219,6 +219,8 @@ const (
 	VersionDiskPause = meta.VersionDiskPause
 	// VersionFamilyRetry is the version from which a redrive can retry top-level jobs.
 	VersionFamilyRetry = meta.VersionFamilyRetry
+	// VersionSessionKeys is the version from which OpenSession may have a key.
+	VersionSessionKeys = meta.VersionSessionKeys
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = kernel.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.

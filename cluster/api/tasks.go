@@ -39,7 +39,7 @@ func (s *server) SaveTask(
 				return nil, convert.InvalidJSON("data", q.GetData())
 			}
 			index, err := eng.SaveTask(ctx, &fsmpb.SaveTask{
-				Session: q.GetSession(), Fence: &fsmpb.Fence{Index: q.GetFenceIndex(), Pos: q.GetFencePos()},
+				Session: eng.SessionOf(q.GetSession()), Fence: &fsmpb.Fence{Index: q.GetFenceIndex(), Pos: q.GetFencePos()},
 				Task: fsm.TaskRef{Job: id, Step: q.GetStep(), Shard: q.GetShard()}.Proto(),
 				Slot: q.GetSlot(), Name: q.GetName(), Seq: q.GetSeq(), Data: q.GetData(),
 			})
@@ -66,7 +66,7 @@ func (s *server) TellJob(
 				return nil, convert.InvalidJSON("value", q.GetValue())
 			}
 			index, err := eng.TellJob(ctx, &fsmpb.TellJob{
-				Session: q.GetSession(), Fence: &fsmpb.Fence{Index: q.GetFence().GetIndex(), Pos: q.GetFence().GetPos()},
+				Session: eng.SessionOf(q.GetSession()), Fence: &fsmpb.Fence{Index: q.GetFence().GetIndex(), Pos: q.GetFence().GetPos()},
 				Task:       fsm.TaskRef{Job: id, Step: q.GetStep(), Shard: q.GetShard()}.Proto(),
 				Attributes: q.GetAttributes(), Show: q.GetShow(), Value: q.GetValue(),
 			})

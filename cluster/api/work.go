@@ -49,7 +49,7 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	if err := s.authorize(ctx, first); err != nil {
 		return err
 	}
-	w, welcome, err := s.connectWorker(ctx, eng, first.GetHello(), s.proxied(ctx), false)
+	w, welcome, err := s.connectWorker(ctx, eng, first.GetHello(), workerRoute{proxied: s.proxied(ctx)})
 	if err != nil {
 		return err
 	}
@@ -62,16 +62,24 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 		func(ctx context.Context) error { return w.send(ctx, stream) })
 }
 
-// connectWorker resumes the session of a hello, or opens one unless resumeOnly is set.
-func (s *server) connectWorker(
-	ctx context.Context, eng *engine.Engine, hello *apiv1.Hello, proxied, resumeOnly bool,
-) (*workerConn, *apiv1.Welcome, error) {
+// workerRoute says how a hello has arrived.
+type workerRoute struct {
+	proxied    bool
+	polls      bool
+	resumeOnly bool // the hello must not open a session
+}
+
+// connectWorker resumes the session of a hello, or opens one.
+func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *apiv1.Hello, via workerRoute) (*workerConn, *apiv1.Welcome, error) {
 	open, err := convert.ParseHello(hello)
 	if err != nil {
 		return nil, nil, err
 	}
 	if s.requireJobControl() != nil {
 		open.Version = "" // an older binary would ignore it
+	}
+	if s.host.Machine().Version() >= fsm.VersionSessionKeys {
+		open.Key = engine.NewSessionKey()
 	}
 	announcement, err := announcementOf(ctx, hello)
 	if err != nil {
@@ -81,11 +89,11 @@ func (s *server) connectWorker(
 	if announces {
 		open.Announce = announcement
 	}
-	h := engine.Hello{Session: s.resumableSession(ctx, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld())}
-	if !resumeOnly {
+	h := engine.Hello{Session: s.resumableSession(ctx, eng, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld()), Polls: via.polls}
+	if !via.resumeOnly {
 		h.Open = open
 	}
-	if proxied {
+	if via.proxied {
 		h.Grace = s.cfg.ProxyGrace
 	}
 	out, welcome, err := eng.OpenStream(ctx, h)
@@ -97,15 +105,15 @@ func (s *server) connectWorker(
 		w.unannounced = announcement
 	}
 	return w, &apiv1.Welcome{
-		Session: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
+		Session: welcome.Key, Id: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
 		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces,
 	}, nil
 }
 
-// resumableSession returns session if the caller's token permits its namespace, queues and tasks,
-// and 0 otherwise.
-func (s *server) resumableSession(ctx context.Context, session uint64) uint64 {
-	a := authz.FromContext(ctx)
+// resumableSession returns the ID of the session with a key if the caller's token permits its
+// namespace, queues and tasks, and 0 otherwise.
+func (s *server) resumableSession(ctx context.Context, eng *engine.Engine, key uint64) uint64 {
+	session, a := eng.SessionOf(key), authz.FromContext(ctx)
 	if session == 0 || a == nil || a.Unlimited() {
 		return session
 	}

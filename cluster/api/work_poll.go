@@ -39,7 +39,7 @@ func (s *server) PollWork(
 }
 
 func (s *server) pollWork(ctx context.Context, eng *engine.Engine, q *apiv1.PollWorkRequest) (*apiv1.WorkResponse, error) {
-	w, welcome, err := s.connectWorker(ctx, eng, q.GetHello(), true, q.GetResumeOnly())
+	w, welcome, err := s.connectWorker(ctx, eng, q.GetHello(), workerRoute{proxied: true, polls: true, resumeOnly: q.GetResumeOnly()})
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.Send
 	if q.GetWork().GetHello() != nil {
 		return nil, convert.Invalid("a hello belongs in PollWork")
 	}
-	out, err := eng.OpenSender(ctx, s.resumableSession(ctx, q.GetSession()))
+	out, err := eng.OpenSender(ctx, s.resumableSession(ctx, eng, q.GetSession()))
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.Send
 		}
 		res.Acks = append(res.Acks, convert.Acks(o.Acks)...)
 	}
-	res.Revokes, err = s.revokesOf(q.GetSession(), q.GetHeld())
+	res.Revokes, err = s.revokesOf(out.Session(), q.GetHeld())
 	return res, err
 }
 

@@ -3330,6 +3330,7 @@ type OpenSession struct {
 	Strict        bool                   `protobuf:"varint,21,opt,name=strict,proto3" json:"strict,omitempty"`    // with slots: always serve the nonempty queue of the highest weight first
 	Version       string                 `protobuf:"bytes,80,opt,name=version,proto3" json:"version,omitempty"`   // version of the worker's tasks; since cluster version 3
 	Announce      *Announce              `protobuf:"bytes,81,opt,name=announce,proto3" json:"announce,omitempty"` // its session field is unset; since version 5
+	Key           uint64                 `protobuf:"varint,8,opt,name=key,proto3" json:"key,omitempty"`           // the secret by which the worker names the session; since version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3439,6 +3440,13 @@ func (x *OpenSession) GetAnnounce() *Announce {
 		return x.Announce
 	}
 	return nil
+}
+
+func (x *OpenSession) GetKey() uint64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
 }
 
 // Announce describes a worker beyond the fields of OpenSession. It is a command of its own for
@@ -7484,7 +7492,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\fmax_parallel\x18\x03 \x01(\rH\x00R\vmaxParallel\x88\x01\x01\x12\x1f\n" +
 	"\btolerate\x18\x04 \x01(\x04H\x01R\btolerate\x88\x01\x01B\x0f\n" +
 	"\r_max_parallelB\v\n" +
-	"\t_tolerate\"\xce\x03\n" +
+	"\t_tolerate\"\xe0\x03\n" +
 	"\vOpenSession\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x122\n" +
@@ -7496,7 +7504,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05slots\x18\x14 \x01(\rR\x05slots\x12\x16\n" +
 	"\x06strict\x18\x15 \x01(\bR\x06strict\x12\x18\n" +
 	"\aversion\x18P \x01(\tR\aversion\x124\n" +
-	"\bannounce\x18Q \x01(\v2\x18.fanfold.fsm.v1.AnnounceR\bannounce\x1a9\n" +
+	"\bannounce\x18Q \x01(\v2\x18.fanfold.fsm.v1.AnnounceR\bannounce\x12\x10\n" +
+	"\x03key\x18\b \x01(\x04R\x03key\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x01\n" +

@@ -13,6 +13,7 @@ import (
 // SessionView is a worker's session as users see it.
 type SessionView struct {
 	ID        uint64
+	Key       uint64 // a secret of the session's worker, which must not be shown; 0 if it has none
 	Namespace string
 	Worker    string
 	Queues    []QueueSlots
@@ -77,7 +78,7 @@ func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) Sessio
 	view := SessionView{
 		ID: s.ID, Namespace: s.Namespace, Worker: s.Worker, Kinds: s.Kinds, Labels: s.Labels,
 		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared,
-		Strict: s.Strict, Version: s.Version,
+		Strict: s.Strict, Version: s.Version, Key: s.Key,
 	}
 	used := make(map[uint32]uint32)
 	v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) {

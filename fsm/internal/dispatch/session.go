@@ -26,6 +26,7 @@ type Session struct {
 	Draining  bool   // the session gets no more tasks
 	Away      bool   // the worker is disconnected; see SetConnected
 	Nonce     []byte // identifies a repeated OpenSession
+	Key       uint64 // the secret by which its worker names it; 0 if it was opened before VersionSessionKeys
 	Version   string // the version of its tasks; "" if it declared none
 
 	Announced      bool  // the worker has sent an Announce command
@@ -73,7 +74,7 @@ func (s *Session) Encode() []byte {
 		e.Str(k)
 		e.Str(s.Labels[k])
 	}
-	extended := s.Announced || s.host.reserved
+	extended := s.Announced || s.host.reserved || s.Key != 0
 	// Optional fields follow in the order of their introduction. Each is written only if it or a
 	// later one is set.
 	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) {
@@ -95,6 +96,9 @@ func (s *Session) Encode() []byte {
 		e.Int(s.host.sinceMS)
 		e.Fence(s.host.trial)
 		e.Int(s.host.untilMS)
+	}
+	if s.Key != 0 {
+		e.Uint(s.Key)
 	}
 	return e
 }
@@ -128,6 +132,9 @@ func DecodeSession(id uint64, b []byte) *Session {
 	if len(d.B) > 0 && !d.Bad {
 		s.Announced, s.isolate, s.disconnectedMS = d.Bool(), d.Bool(), d.Int()
 		s.host = trialHost{reserved: d.Bool(), sinceMS: d.Int(), trial: d.Fence(), untilMS: d.Int()}
+	}
+	if len(d.B) > 0 && !d.Bad {
+		s.Key = d.Uint()
 	}
 	d.End()
 	return s
@@ -225,7 +232,7 @@ func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
 	s := &Session{
 		ID: d.state.NextSession, Namespace: c.Namespace, Worker: c.Worker, Kinds: c.Kinds, Labels: c.Labels,
 		OpenedMS: d.state.NowMS, TtlMS: c.TtlMs, Nonce: c.Nonce, Shared: c.Slots, Strict: c.Strict && c.Slots > 0,
-		Version: c.Version,
+		Version: c.Version, Key: c.Key,
 	}
 	for _, q := range c.Queues {
 		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: d.names.EnsureQueue(c.Namespace, q.Queue).ID, Slots: q.Slots})

@@ -64,6 +64,8 @@ const (
 	VersionSignalBuffers = Version5 // signals outlive their job, and are delivered in order of arrival
 	VersionWording       = Version5 // stored messages use the terms of the manual
 
+	VersionSessionKeys = Version6 // OpenSession.key
+
 	VersionDiskPause = Version6 // the SetDiskPause command
 
 	VersionFamilyRetry     = Version6 // a retry answers to the unique key, schedule and compensation of the whole family

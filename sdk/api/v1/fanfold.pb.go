@@ -2811,8 +2811,11 @@ type PollWorkRequest struct {
 	// Fail with STALE if the session has ended, instead of opening another.
 	ResumeOnly bool `protobuf:"varint,2,opt,name=resume_only,json=resumeOnly,proto3" json:"resume_only,omitempty"`
 	// Held attempts that the worker knows to be revoked. They do not end the wait.
-	Revoked       []*Fence `protobuf:"bytes,3,rep,name=revoked,proto3" json:"revoked,omitempty"`
-	WaitMs        int64    `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"` // at most 30 s, and two thirds of the session's TTL
+	Revoked []*Fence `protobuf:"bytes,3,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	WaitMs  int64    `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"` // at most 30 s, and two thirds of the session's TTL
+	// The worker starts each task on receipt. The leader then enforces timeouts, and fails an attempt
+	// that the worker keeps omitting from held or releasing.
+	Supervised    bool `protobuf:"varint,5,opt,name=supervised,proto3" json:"supervised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2873,6 +2876,13 @@ func (x *PollWorkRequest) GetWaitMs() int64 {
 		return x.WaitMs
 	}
 	return 0
+}
+
+func (x *PollWorkRequest) GetSupervised() bool {
+	if x != nil {
+		return x.Supervised
+	}
+	return false
 }
 
 type SendWorkRequest struct {
@@ -3585,13 +3595,16 @@ func (x *WorkResponse) GetHeartbeat() bool {
 }
 
 type Welcome struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	TtlMs         int64                  `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	HeartbeatMs   int64                  `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	Resumed       bool                   `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
-	Drop          []*Fence               `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                      // held attempts whose lease the worker has lost
-	StuckReports  bool                   `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"` // the cluster supports Failure.stuck
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The session's key, which the worker passes in its later requests. From cluster version 6, it is
+	// a secret: log id instead.
+	Session       uint64   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Id            uint64   `protobuf:"varint,20,opt,name=id,proto3" json:"id,omitempty"` // identifies the session in lists and logs; 0 from nodes before 0.4
+	TtlMs         int64    `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	HeartbeatMs   int64    `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	Resumed       bool     `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
+	Drop          []*Fence `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                      // held attempts whose lease the worker has lost
+	StuckReports  bool     `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"` // the cluster supports Failure.stuck
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3629,6 +3642,13 @@ func (*Welcome) Descriptor() ([]byte, []int) {
 func (x *Welcome) GetSession() uint64 {
 	if x != nil {
 		return x.Session
+	}
+	return 0
+}
+
+func (x *Welcome) GetId() uint64 {
+	if x != nil {
+		return x.Id
 	}
 	return 0
 }
@@ -6304,13 +6324,16 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\agoodbye\x18\x05 \x01(\bR\agoodbye\x120\n" +
 	"\bprogress\x18\x06 \x03(\v2\x14.fanfold.v1.ProgressR\bprogress\x122\n" +
 	"\bprefetch\x18\a \x03(\v2\x16.fanfold.v1.QueueSlotsR\bprefetch\x12'\n" +
-	"\x04logs\x182 \x03(\v2\x13.fanfold.v1.TaskLogR\x04logs\"\xa1\x01\n" +
+	"\x04logs\x182 \x03(\v2\x13.fanfold.v1.TaskLogR\x04logs\"\xc1\x01\n" +
 	"\x0fPollWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12\x1f\n" +
 	"\vresume_only\x18\x02 \x01(\bR\n" +
 	"resumeOnly\x12+\n" +
 	"\arevoked\x18\x03 \x03(\v2\x11.fanfold.v1.FenceR\arevoked\x12\x17\n" +
-	"\await_ms\x18\x04 \x01(\x03R\x06waitMs\"\x9d\x01\n" +
+	"\await_ms\x18\x04 \x01(\x03R\x06waitMs\x12\x1e\n" +
+	"\n" +
+	"supervised\x18\x05 \x01(\bR\n" +
+	"supervised\"\x9d\x01\n" +
 	"\x0fSendWorkRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12+\n" +
@@ -6369,9 +6392,10 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
 	"\x04acks\x18\x03 \x03(\v2\x0f.fanfold.v1.AckR\x04acks\x12,\n" +
 	"\arevokes\x18\x04 \x03(\v2\x12.fanfold.v1.RevokeR\arevokes\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xc3\x01\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xd3\x01\n" +
 	"\aWelcome\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x0e\n" +
+	"\x02id\x18\x14 \x01(\x04R\x02id\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12!\n" +
 	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\x12\x18\n" +
 	"\aresumed\x18\x04 \x01(\bR\aresumed\x12%\n" +
