@@ -227,7 +227,9 @@ const (
 	VersionEventPatterns = kernel.VersionEventPatterns
 	// VersionAnnounce is the version from which workers' announcements may be proposed.
 	VersionAnnounce = kernel.VersionAnnounce
-	Version         = kernel.Version
+	// VersionScopedDefaults is the version from which an announcement may name its scope and caller.
+	VersionScopedDefaults = meta.VersionScopedDefaults
+	Version               = kernel.Version
 
 	JobRunning  = record.JobRunning
 	JobPaused   = record.JobPaused

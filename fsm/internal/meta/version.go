@@ -73,6 +73,9 @@ const (
 	VersionPastRuns        = Version6 // continue-as-new keeps the logs and attempts of recent runs
 	VersionSkippedRace     = Version6 // the outcome of a race does not depend on the order in which branches are skipped
 	VersionTimeoutStep     = Version6 // a job's timeout names the step that was running
+
+	VersionNameReserve    = Version6 // small namespaces may add names after others have reached the limit
+	VersionScopedDefaults = Version6 // a scoped worker's task defaults apply only in its queues, and changes are audited
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -4662,8 +4662,10 @@ type ClusterStatusResponse struct {
 	// Oldest first. Left out with brief, and for callers that are limited to namespaces.
 	InternalErrors []*InternalError `protobuf:"bytes,50,rep,name=internal_errors,json=internalErrors,proto3" json:"internal_errors,omitempty"` // the latest 20 of the cluster
 	ReleasedTasks  []*ReleasedTask  `protobuf:"bytes,51,rep,name=released_tasks,json=releasedTasks,proto3" json:"released_tasks,omitempty"`    // the latest 5 that the answering node has seen
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The use of the limits that all namespaces share. Left out like internal_errors.
+	SharedLimits  []*SharedLimit `protobuf:"bytes,52,rep,name=shared_limits,json=sharedLimits,proto3" json:"shared_limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterStatusResponse) Reset() {
@@ -4927,6 +4929,82 @@ func (x *ClusterStatusResponse) GetReleasedTasks() []*ReleasedTask {
 	return nil
 }
 
+func (x *ClusterStatusResponse) GetSharedLimits() []*SharedLimit {
+	if x != nil {
+		return x.SharedLimits
+	}
+	return nil
+}
+
+// SharedLimit is the use of a fixed limit that applies to the cluster as a whole.
+type SharedLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // what is counted, such as "task names"
+	Used          uint64                 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	Limit         uint64                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Namespace     string                 `protobuf:"bytes,4,opt,name=namespace,proto3" json:"namespace,omitempty"` // the namespace that uses the most, if known
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SharedLimit) Reset() {
+	*x = SharedLimit{}
+	mi := &file_v1_fanfold_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SharedLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SharedLimit) ProtoMessage() {}
+
+func (x *SharedLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
+func (*SharedLimit) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *SharedLimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SharedLimit) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *SharedLimit) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *SharedLimit) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
 // InternalError is a bug that the state machine has isolated.
 type InternalError struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4941,7 +5019,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4953,7 +5031,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4966,7 +5044,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -5016,7 +5094,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5028,7 +5106,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5041,7 +5119,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -5086,7 +5164,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5098,7 +5176,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5111,7 +5189,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Node) GetId() string {
@@ -5230,7 +5308,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5242,7 +5320,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5255,7 +5333,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -5522,7 +5600,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5534,7 +5612,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5547,7 +5625,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -5587,7 +5665,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5599,7 +5677,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5612,7 +5690,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -5631,7 +5709,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5643,7 +5721,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5656,7 +5734,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -5674,7 +5752,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5686,7 +5764,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5699,7 +5777,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 type TransferLeadershipRequest struct {
@@ -5711,7 +5789,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5723,7 +5801,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5736,7 +5814,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -5754,7 +5832,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5766,7 +5844,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5779,7 +5857,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 type FinishUpgradeRequest struct {
@@ -5790,7 +5868,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +5880,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +5893,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -5828,7 +5906,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5840,7 +5918,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5853,7 +5931,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -5871,7 +5949,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5883,7 +5961,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5896,7 +5974,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 type HashStateResponse struct {
@@ -5909,7 +5987,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5921,7 +5999,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5934,7 +6012,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -5961,7 +6039,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5973,7 +6051,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5986,7 +6064,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -6015,7 +6093,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6027,7 +6105,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6040,7 +6118,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -6491,7 +6569,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0fNodeConnections\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x04R\x04open\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12\x18\n" +
-	"\arefused\x18\x03 \x01(\x04R\arefused\"\xd0\t\n" +
+	"\arefused\x18\x03 \x01(\x04R\arefused\"\x8e\n" +
+	"\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -6530,7 +6609,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0ediverged_index\x18) \x01(\x04R\rdivergedIndex\x12%\n" +
 	"\x0edisputed_index\x18* \x01(\x04R\rdisputedIndex\x12B\n" +
 	"\x0finternal_errors\x182 \x03(\v2\x19.fanfold.v1.InternalErrorR\x0einternalErrors\x12?\n" +
-	"\x0ereleased_tasks\x183 \x03(\v2\x18.fanfold.v1.ReleasedTaskR\rreleasedTasks\"\x8a\x01\n" +
+	"\x0ereleased_tasks\x183 \x03(\v2\x18.fanfold.v1.ReleasedTaskR\rreleasedTasks\x12<\n" +
+	"\rshared_limits\x184 \x03(\v2\x17.fanfold.v1.SharedLimitR\fsharedLimits\"i\n" +
+	"\vSharedLimit\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\x04R\x05limit\x12\x1c\n" +
+	"\tnamespace\x18\x04 \x01(\tR\tnamespace\"\x8a\x01\n" +
 	"\rInternalError\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12\x16\n" +
@@ -6756,7 +6841,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -6814,464 +6899,466 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*NodeDisk)(nil),                   // 53: fanfold.v1.NodeDisk
 	(*NodeConnections)(nil),            // 54: fanfold.v1.NodeConnections
 	(*ClusterStatusResponse)(nil),      // 55: fanfold.v1.ClusterStatusResponse
-	(*InternalError)(nil),              // 56: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 57: fanfold.v1.ReleasedTask
-	(*Node)(nil),                       // 58: fanfold.v1.Node
-	(*Counters)(nil),                   // 59: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 60: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 61: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 62: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 63: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 64: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 65: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 66: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 67: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 68: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 69: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 70: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 71: fanfold.v1.NodeHashResponse
-	nil,                                // 72: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 73: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 74: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 75: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 76: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 77: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 78: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 79: fanfold.v1.ErrorInfo
-	(Consistency)(0),                   // 80: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 81: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 82: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 83: fanfold.v1.Activity
-	(*Progress)(nil),                   // 84: fanfold.v1.Progress
-	(*Fence)(nil),                      // 85: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 86: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 87: fanfold.v1.LogLine
-	(*Value)(nil),                      // 88: fanfold.v1.Value
-	(*RunningTask)(nil),                // 89: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 90: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 91: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 92: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 93: fanfold.v1.GetHistoryRequest
-	(*RetryNowRequest)(nil),            // 94: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 95: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 96: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 97: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 98: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 99: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 100: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 101: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 102: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 103: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 104: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 105: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 106: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 107: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 108: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 109: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 110: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 111: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 112: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 113: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 114: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 115: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 116: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 117: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 118: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 119: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 120: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 121: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 122: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 123: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 124: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 125: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 126: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 127: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 128: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 129: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 130: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 131: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 132: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 133: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 134: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 135: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 136: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 137: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 138: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 139: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 140: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 141: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 142: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 143: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 144: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 145: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 146: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 147: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 148: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 149: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 150: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 151: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 152: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 153: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 154: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 155: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 156: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 157: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 158: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 159: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 160: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 161: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 162: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 163: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 164: fanfold.v1.GetHistoryResponse
-	(*RetryNowResponse)(nil),           // 165: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 166: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 167: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 168: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 169: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 170: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 171: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 172: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 173: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 174: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 175: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 176: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 177: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 178: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 179: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 180: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 181: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 182: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 183: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 184: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 185: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 186: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 187: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 188: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 189: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 190: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 191: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 192: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 193: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 194: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 195: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 196: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 197: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 198: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 199: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 200: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 201: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 202: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 203: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 204: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 205: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 206: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 207: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 208: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 209: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 210: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 211: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 212: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 213: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 214: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 215: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 216: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 217: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 218: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 219: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 220: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 221: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 222: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 223: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 224: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 225: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 226: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 227: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 228: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 229: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 230: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 231: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 232: fanfold.v1.DeleteNamespaceResponse
+	(*SharedLimit)(nil),                // 56: fanfold.v1.SharedLimit
+	(*InternalError)(nil),              // 57: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 58: fanfold.v1.ReleasedTask
+	(*Node)(nil),                       // 59: fanfold.v1.Node
+	(*Counters)(nil),                   // 60: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 61: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 62: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 63: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 64: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 65: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 66: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 67: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 68: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 69: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 70: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 71: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 72: fanfold.v1.NodeHashResponse
+	nil,                                // 73: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 74: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 75: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 76: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 77: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 78: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 79: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 80: fanfold.v1.ErrorInfo
+	(Consistency)(0),                   // 81: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 82: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 83: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 84: fanfold.v1.Activity
+	(*Progress)(nil),                   // 85: fanfold.v1.Progress
+	(*Fence)(nil),                      // 86: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 87: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 88: fanfold.v1.LogLine
+	(*Value)(nil),                      // 89: fanfold.v1.Value
+	(*RunningTask)(nil),                // 90: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 91: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 92: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 93: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 94: fanfold.v1.GetHistoryRequest
+	(*RetryNowRequest)(nil),            // 95: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 96: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 97: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 98: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 99: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 100: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 101: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 102: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 103: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 104: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 105: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 106: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 107: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 108: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 109: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 110: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 111: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 112: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 113: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 114: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 115: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 116: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 117: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 118: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 119: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 120: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 121: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 122: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 123: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 124: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 125: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 126: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 127: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 128: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 129: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 130: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 131: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 132: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 133: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 134: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 135: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 136: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 137: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 138: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 139: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 140: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 141: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 142: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 143: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 144: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 145: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 146: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 147: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 148: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 149: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 150: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 151: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 152: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 153: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 154: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 155: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 156: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 157: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 158: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 159: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 160: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 161: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 162: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 163: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 164: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 165: fanfold.v1.GetHistoryResponse
+	(*RetryNowResponse)(nil),           // 166: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 167: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 168: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 169: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 170: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 171: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 172: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 173: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 174: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 175: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 176: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 177: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 178: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 179: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 180: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 181: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 182: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 183: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 184: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 185: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 186: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 187: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 188: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 189: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 190: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 191: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 192: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 193: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 194: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 195: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 196: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 197: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 198: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 199: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 200: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 201: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 202: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 203: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 204: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 205: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 206: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 207: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 208: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 209: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 210: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 211: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 212: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 213: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 214: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 215: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 216: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 217: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 218: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 219: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 220: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 221: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 222: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 223: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 224: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 225: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 226: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 227: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 228: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 229: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 230: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 231: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 232: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 233: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	78,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	79,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	79,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	80,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
 	7,   // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	11,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	79,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	80,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	80,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	81,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	10,  // 8: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 9: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	81,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	82,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
 	7,   // 11: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	12,  // 12: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	72,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	73,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	11,  // 14: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	82,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	73,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	83,  // 17: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	83,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	74,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	84,  // 17: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
 	7,   // 18: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	84,  // 19: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	85,  // 20: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	80,  // 21: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	74,  // 22: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	86,  // 23: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	85,  // 19: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	86,  // 20: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	81,  // 21: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	75,  // 22: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	87,  // 23: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
 	10,  // 24: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	80,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	81,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	17,  // 26: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
 	7,   // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	84,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	85,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	85,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	86,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	10,  // 30: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
 	32,  // 31: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	80,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	81,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
 	37,  // 33: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
 	40,  // 34: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	84,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	85,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
 	38,  // 36: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
 	36,  // 37: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
 	37,  // 38: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	85,  // 39: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	86,  // 39: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
 	33,  // 40: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	85,  // 41: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	85,  // 42: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	86,  // 41: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	86,  // 42: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
 	32,  // 43: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	87,  // 44: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	85,  // 45: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	88,  // 44: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	86,  // 45: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
 	38,  // 46: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
 	39,  // 47: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	75,  // 48: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	85,  // 49: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	76,  // 48: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	86,  // 49: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
 	32,  // 50: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	88,  // 51: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	89,  // 51: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
 	41,  // 52: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
 	7,   // 53: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
 	43,  // 54: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
 	44,  // 55: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
 	45,  // 56: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
 	46,  // 57: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	85,  // 58: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	85,  // 59: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	86,  // 58: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	86,  // 59: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
 	32,  // 60: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	76,  // 61: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	85,  // 62: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	85,  // 63: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	80,  // 64: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	77,  // 61: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	86,  // 62: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	86,  // 63: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	81,  // 64: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
 	49,  // 65: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
 	38,  // 66: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
 	38,  // 67: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
 	39,  // 68: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	77,  // 69: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	78,  // 69: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
 	38,  // 70: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	89,  // 71: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	80,  // 72: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	90,  // 73: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	58,  // 74: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	59,  // 75: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	90,  // 71: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	81,  // 72: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	91,  // 73: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	59,  // 74: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	60,  // 75: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
 	53,  // 76: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
 	54,  // 77: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	56,  // 78: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	57,  // 79: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	0,   // 80: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 81: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 82: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	8,   // 83: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	13,  // 84: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	91,  // 85: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	92,  // 86: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	93,  // 87: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	15,  // 88: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	18,  // 89: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	20,  // 90: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	22,  // 91: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	94,  // 92: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	24,  // 93: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	95,  // 94: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	96,  // 95: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	97,  // 96: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	98,  // 97: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	99,  // 98: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	100, // 99: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	101, // 100: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	102, // 101: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	103, // 102: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	104, // 103: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	105, // 104: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	26,  // 105: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	28,  // 106: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	30,  // 107: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	33,  // 108: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	34,  // 109: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	35,  // 110: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 111: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	47,  // 112: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	50,  // 113: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	52,  // 114: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	60,  // 115: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	62,  // 116: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	64,  // 117: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	66,  // 118: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	68,  // 119: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	70,  // 120: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	106, // 121: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	107, // 122: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	108, // 123: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	109, // 124: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	110, // 125: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	111, // 126: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	112, // 127: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	113, // 128: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	114, // 129: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	115, // 130: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	116, // 131: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	117, // 132: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	118, // 133: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	119, // 134: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	120, // 135: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	121, // 136: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	122, // 137: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	123, // 138: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	124, // 139: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	125, // 140: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	126, // 141: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	127, // 142: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	128, // 143: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	129, // 144: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	130, // 145: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	131, // 146: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	132, // 147: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	133, // 148: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	134, // 149: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	135, // 150: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	136, // 151: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	137, // 152: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	138, // 153: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	139, // 154: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	140, // 155: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	141, // 156: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	142, // 157: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	143, // 158: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	144, // 159: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	145, // 160: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	146, // 161: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	147, // 162: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	148, // 163: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	149, // 164: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	150, // 165: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	151, // 166: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	152, // 167: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	153, // 168: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	154, // 169: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	155, // 170: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	156, // 171: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	157, // 172: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	158, // 173: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	159, // 174: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	160, // 175: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	161, // 176: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 177: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 178: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 179: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	9,   // 180: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	14,  // 181: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	162, // 182: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	163, // 183: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	164, // 184: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	16,  // 185: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	19,  // 186: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	21,  // 187: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	23,  // 188: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	165, // 189: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	25,  // 190: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	166, // 191: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	167, // 192: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	168, // 193: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	169, // 194: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	170, // 195: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	171, // 196: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	172, // 197: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	173, // 198: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	174, // 199: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	175, // 200: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	176, // 201: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	27,  // 202: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	29,  // 203: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	31,  // 204: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	42,  // 205: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	42,  // 206: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	42,  // 207: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 208: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	48,  // 209: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	51,  // 210: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	55,  // 211: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	61,  // 212: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	63,  // 213: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	65,  // 214: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	67,  // 215: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	69,  // 216: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	71,  // 217: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	177, // 218: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	178, // 219: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	179, // 220: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	180, // 221: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	181, // 222: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	182, // 223: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	183, // 224: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	184, // 225: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	185, // 226: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	186, // 227: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	187, // 228: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	188, // 229: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	189, // 230: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	190, // 231: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	191, // 232: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	192, // 233: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	193, // 234: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	194, // 235: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	195, // 236: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	196, // 237: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	197, // 238: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	198, // 239: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	199, // 240: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	200, // 241: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	201, // 242: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	202, // 243: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	203, // 244: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	204, // 245: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	205, // 246: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	206, // 247: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	207, // 248: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	208, // 249: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	209, // 250: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	210, // 251: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	211, // 252: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	212, // 253: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	213, // 254: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	214, // 255: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	215, // 256: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	216, // 257: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	217, // 258: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	218, // 259: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	219, // 260: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	220, // 261: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	221, // 262: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	222, // 263: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	223, // 264: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	224, // 265: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	225, // 266: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	226, // 267: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	227, // 268: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	228, // 269: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	229, // 270: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	230, // 271: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	231, // 272: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	232, // 273: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	177, // [177:274] is the sub-list for method output_type
-	80,  // [80:177] is the sub-list for method input_type
-	80,  // [80:80] is the sub-list for extension type_name
-	80,  // [80:80] is the sub-list for extension extendee
-	0,   // [0:80] is the sub-list for field type_name
+	57,  // 78: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	58,  // 79: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	56,  // 80: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	0,   // 81: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 82: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 83: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	8,   // 84: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	13,  // 85: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	92,  // 86: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	93,  // 87: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	94,  // 88: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	15,  // 89: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	18,  // 90: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	20,  // 91: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	22,  // 92: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	95,  // 93: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	24,  // 94: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	96,  // 95: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	97,  // 96: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	98,  // 97: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	99,  // 98: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	100, // 99: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	101, // 100: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	102, // 101: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	103, // 102: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	104, // 103: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	105, // 104: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	106, // 105: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	26,  // 106: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	28,  // 107: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	30,  // 108: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	33,  // 109: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	34,  // 110: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	35,  // 111: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 112: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	47,  // 113: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	50,  // 114: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	52,  // 115: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	61,  // 116: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	63,  // 117: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	65,  // 118: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	67,  // 119: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	69,  // 120: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	71,  // 121: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	107, // 122: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	108, // 123: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	109, // 124: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	110, // 125: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	111, // 126: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	112, // 127: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	113, // 128: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	114, // 129: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	115, // 130: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	116, // 131: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	117, // 132: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	118, // 133: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	119, // 134: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	120, // 135: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	121, // 136: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	122, // 137: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	123, // 138: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	124, // 139: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	125, // 140: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	126, // 141: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	127, // 142: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	128, // 143: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	129, // 144: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	130, // 145: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	131, // 146: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	132, // 147: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	133, // 148: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	134, // 149: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	135, // 150: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	136, // 151: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	137, // 152: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	138, // 153: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	139, // 154: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	140, // 155: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	141, // 156: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	142, // 157: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	143, // 158: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	144, // 159: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	145, // 160: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	146, // 161: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	147, // 162: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	148, // 163: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	149, // 164: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	150, // 165: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	151, // 166: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	152, // 167: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	153, // 168: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	154, // 169: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	155, // 170: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	156, // 171: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	157, // 172: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	158, // 173: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	159, // 174: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	160, // 175: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	161, // 176: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	162, // 177: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 178: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 179: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 180: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	9,   // 181: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	14,  // 182: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	163, // 183: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	164, // 184: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	165, // 185: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	16,  // 186: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	19,  // 187: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	21,  // 188: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	23,  // 189: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	166, // 190: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	25,  // 191: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	167, // 192: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	168, // 193: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	169, // 194: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	170, // 195: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	171, // 196: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	172, // 197: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	173, // 198: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	174, // 199: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	175, // 200: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	176, // 201: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	177, // 202: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	27,  // 203: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	29,  // 204: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	31,  // 205: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	42,  // 206: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	42,  // 207: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	42,  // 208: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 209: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	48,  // 210: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	51,  // 211: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	55,  // 212: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	62,  // 213: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	64,  // 214: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	66,  // 215: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	68,  // 216: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	70,  // 217: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	72,  // 218: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	178, // 219: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	179, // 220: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	180, // 221: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	181, // 222: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	182, // 223: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	183, // 224: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	184, // 225: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	185, // 226: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	186, // 227: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	187, // 228: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	188, // 229: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	189, // 230: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	190, // 231: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	191, // 232: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	192, // 233: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	193, // 234: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	194, // 235: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	195, // 236: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	196, // 237: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	197, // 238: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	198, // 239: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	199, // 240: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	200, // 241: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	201, // 242: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	202, // 243: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	203, // 244: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	204, // 245: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	205, // 246: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	206, // 247: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	207, // 248: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	208, // 249: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	209, // 250: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	210, // 251: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	211, // 252: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	212, // 253: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	213, // 254: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	214, // 255: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	215, // 256: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	216, // 257: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	217, // 258: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	218, // 259: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	219, // 260: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	220, // 261: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	221, // 262: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	222, // 263: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	223, // 264: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	224, // 265: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	225, // 266: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	226, // 267: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	227, // 268: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	228, // 269: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	229, // 270: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	230, // 271: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	231, // 272: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	232, // 273: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	233, // 274: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	178, // [178:275] is the sub-list for method output_type
+	81,  // [81:178] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -7311,7 +7398,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   78,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
