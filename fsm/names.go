@@ -219,6 +219,9 @@ const (
 	VersionDiskPause = meta.VersionDiskPause
 	// VersionFamilyRetry is the version from which a redrive can retry top-level jobs.
 	VersionFamilyRetry = meta.VersionFamilyRetry
+
+	VersionErrorDetails = meta.VersionErrorDetails
+	VersionTypedValues  = meta.VersionTypedValues
 	// VersionSessionKeys is the version from which OpenSession may have a key.
 	VersionSessionKeys = meta.VersionSessionKeys
 	// VersionRemovedNodes is the version from which the state records removed nodes.

@@ -4288,6 +4288,8 @@ type Error struct {
 	Type          string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`       // Go type name, at most 255 bytes
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // at most 4 KiB
 	Stack         string                 `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`     // at most 16 KiB
+	Details       string                 `protobuf:"bytes,4,opt,name=details,proto3" json:"details,omitempty"` // the fields of a declared error, as JSON of at most 4 KiB; from version 6
+	Cause         string                 `protobuf:"bytes,5,opt,name=cause,proto3" json:"cause,omitempty"`     // the type of the error that failed a child job; never proposed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4339,6 +4341,20 @@ func (x *Error) GetMessage() string {
 func (x *Error) GetStack() string {
 	if x != nil {
 		return x.Stack
+	}
+	return ""
+}
+
+func (x *Error) GetDetails() string {
+	if x != nil {
+		return x.Details
+	}
+	return ""
+}
+
+func (x *Error) GetCause() string {
+	if x != nil {
+		return x.Cause
 	}
 	return ""
 }
@@ -7582,11 +7598,13 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x0frate_limited_ms\x18\x14 \x01(\x03R\rrateLimitedMs\x12\x18\n" +
 	"\adiscard\x18# \x01(\bR\adiscard\x12\x18\n" +
 	"\atimeout\x18$ \x01(\bR\atimeout\x12\x14\n" +
-	"\x05stuck\x18% \x01(\bR\x05stuck\"K\n" +
+	"\x05stuck\x18% \x01(\bR\x05stuck\"{\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
-	"\x05stack\x18\x03 \x01(\tR\x05stack\"\x81\x01\n" +
+	"\x05stack\x18\x03 \x01(\tR\x05stack\x12\x18\n" +
+	"\adetails\x18\x04 \x01(\tR\adetails\x12\x14\n" +
+	"\x05cause\x18\x05 \x01(\tR\x05cause\"\x81\x01\n" +
 	"\vReleaseTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +

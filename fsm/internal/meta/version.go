@@ -74,6 +74,9 @@ const (
 	VersionSkippedRace     = Version6 // the outcome of a race does not depend on the order in which branches are skipped
 	VersionTimeoutStep     = Version6 // a job's timeout names the step that was running
 
+	VersionErrorDetails = Version6 // errors keep their details, and a parent keeps the cause of its child's failure
+	VersionTypedValues  = Version6 // graphs, plans and task defaults describe the Go types of their values (dag.As)
+
 	VersionNameReserve    = Version6 // small namespaces may add names after others have reached the limit
 	VersionScopedDefaults = Version6 // a scoped worker's task defaults apply only in its queues, and changes are audited
 )

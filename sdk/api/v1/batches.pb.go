@@ -195,6 +195,7 @@ type BatchCallback struct {
 	// "failed", "canceled", "data"}.
 	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
 	RetainMs      int64  `protobuf:"varint,3,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"`
+	TypedGraph    []byte `protobuf:"bytes,20,opt,name=typed_graph,json=typedGraph,proto3" json:"typed_graph,omitempty"` // as in Job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -248,6 +249,13 @@ func (x *BatchCallback) GetRetainMs() int64 {
 		return x.RetainMs
 	}
 	return 0
+}
+
+func (x *BatchCallback) GetTypedGraph() []byte {
+	if x != nil {
+		return x.TypedGraph
+	}
+	return nil
 }
 
 type CreateBatchRequest struct {
@@ -1463,11 +1471,13 @@ const file_v1_batches_proto_rawDesc = "" +
 	"\fUniqueStatus\x12*\n" +
 	"\x06unique\x18\x01 \x01(\v2\x12.fanfold.v1.UniqueR\x06unique\x12\x14\n" +
 	"\x05holds\x18\x02 \x01(\bR\x05holds\x12\x1b\n" +
-	"\twaits_for\x18\x03 \x01(\tR\bwaitsFor\"V\n" +
+	"\twaits_for\x18\x03 \x01(\tR\bwaitsFor\"w\n" +
 	"\rBatchCallback\x12\x14\n" +
 	"\x05graph\x18\x01 \x01(\fR\x05graph\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1b\n" +
-	"\tretain_ms\x18\x03 \x01(\x03R\bretainMs\"\xbe\x02\n" +
+	"\tretain_ms\x18\x03 \x01(\x03R\bretainMs\x12\x1f\n" +
+	"\vtyped_graph\x18\x14 \x01(\fR\n" +
+	"typedGraph\"\xbe\x02\n" +
 	"\x12CreateBatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +

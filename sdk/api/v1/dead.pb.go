@@ -201,8 +201,9 @@ type Attempt struct {
 	ErrorType     string `protobuf:"bytes,11,opt,name=error_type,json=errorType,proto3" json:"error_type,omitempty"`
 	ErrorMessage  string `protobuf:"bytes,12,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
 	ErrorStack    string `protobuf:"bytes,13,opt,name=error_stack,json=errorStack,proto3" json:"error_stack,omitempty"`
-	Round         uint32 `protobuf:"varint,14,opt,name=round,proto3" json:"round,omitempty"` // from 1; RetryJob starts a new round, where attempts count from 1
-	Run           uint64 `protobuf:"varint,15,opt,name=run,proto3" json:"run,omitempty"`     // how often the job had continued as new
+	Round         uint32 `protobuf:"varint,14,opt,name=round,proto3" json:"round,omitempty"`    // from 1; RetryJob starts a new round, where attempts count from 1
+	Run           uint64 `protobuf:"varint,15,opt,name=run,proto3" json:"run,omitempty"`        // how often the job had continued as new
+	Warning       string `protobuf:"bytes,16,opt,name=warning,proto3" json:"warning,omitempty"` // SUCCESS: the result lacks a field that a condition has tested
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -340,6 +341,13 @@ func (x *Attempt) GetRun() uint64 {
 		return x.Run
 	}
 	return 0
+}
+
+func (x *Attempt) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 // DeadFilter selects dead jobs. Empty fields select all.
@@ -1511,7 +1519,7 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\x14ListAttemptsResponse\x12/\n" +
 	"\battempts\x18\x01 \x03(\v2\x13.fanfold.v1.AttemptR\battempts\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\x94\x03\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\xae\x03\n" +
 	"\aAttempt\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x16\n" +
@@ -1531,7 +1539,8 @@ const file_v1_dead_proto_rawDesc = "" +
 	"\verror_stack\x18\r \x01(\tR\n" +
 	"errorStack\x12\x14\n" +
 	"\x05round\x18\x0e \x01(\rR\x05round\x12\x10\n" +
-	"\x03run\x18\x0f \x01(\x04R\x03run\"\xb5\x01\n" +
+	"\x03run\x18\x0f \x01(\x04R\x03run\x12\x18\n" +
+	"\awarning\x18\x10 \x01(\tR\awarning\"\xb5\x01\n" +
 	"\n" +
 	"DeadFilter\x12\x1a\n" +
 	"\bworkflow\x18\x01 \x01(\tR\bworkflow\x12\x14\n" +

@@ -269,7 +269,10 @@ type Job struct {
 	Key         string      `protobuf:"bytes,7,opt,name=key,proto3" json:"key,omitempty"` // the user's idempotency key
 	Options     *JobOptions `protobuf:"bytes,8,opt,name=options,proto3" json:"options,omitempty"`
 	// Signal-with-start: delivered to the job that holds the unique key, or else to the new job.
-	Signal        *JobSignal `protobuf:"bytes,9,opt,name=signal,proto3" json:"signal,omitempty"`
+	Signal *JobSignal `protobuf:"bytes,9,opt,name=signal,proto3" json:"signal,omitempty"`
+	// The same graph with the Go types of its values (dag.As). From cluster version 6 it replaces
+	// graph; an older cluster ignores it.
+	TypedGraph    []byte `protobuf:"bytes,20,opt,name=typed_graph,json=typedGraph,proto3" json:"typed_graph,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +366,13 @@ func (x *Job) GetOptions() *JobOptions {
 func (x *Job) GetSignal() *JobSignal {
 	if x != nil {
 		return x.Signal
+	}
+	return nil
+}
+
+func (x *Job) GetTypedGraph() []byte {
+	if x != nil {
+		return x.TypedGraph
 	}
 	return nil
 }
@@ -601,7 +611,7 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x04Blob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x16\n" +
-	"\x06sha256\x18\x03 \x01(\fR\x06sha256\"\xa6\x02\n" +
+	"\x06sha256\x18\x03 \x01(\fR\x06sha256\"\xc7\x02\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x14\n" +
@@ -611,7 +621,9 @@ const file_v1_job_proto_rawDesc = "" +
 	"\tretain_ms\x18\x06 \x01(\x03R\bretainMs\x12\x10\n" +
 	"\x03key\x18\a \x01(\tR\x03key\x120\n" +
 	"\aoptions\x18\b \x01(\v2\x16.fanfold.v1.JobOptionsR\aoptions\x12-\n" +
-	"\x06signal\x18\t \x01(\v2\x15.fanfold.v1.JobSignalR\x06signal\"W\n" +
+	"\x06signal\x18\t \x01(\v2\x15.fanfold.v1.JobSignalR\x06signal\x12\x1f\n" +
+	"\vtyped_graph\x18\x14 \x01(\fR\n" +
+	"typedGraph\"W\n" +
 	"\tJobSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x10\n" +

@@ -210,6 +210,15 @@ func (m *Job) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.TypedGraph) > 0 {
+		i -= len(m.TypedGraph)
+		copy(dAtA[i:], m.TypedGraph)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.TypedGraph)))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa2
+	}
 	if m.Signal != nil {
 		size, err := m.Signal.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -593,6 +602,10 @@ func (m *Job) SizeVT() (n int) {
 	if m.Signal != nil {
 		l = m.Signal.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.TypedGraph)
+	if l > 0 {
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1415,6 +1428,40 @@ func (m *Job) UnmarshalVT(dAtA []byte) error {
 			}
 			if err := m.Signal.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
+			}
+			iNdEx = postIndex
+		case 20:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TypedGraph", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.TypedGraph = append(m.TypedGraph[:0], dAtA[iNdEx:postIndex]...)
+			if m.TypedGraph == nil {
+				m.TypedGraph = []byte{}
 			}
 			iNdEx = postIndex
 		default:

@@ -48,8 +48,9 @@ type Schedule struct {
 	EndMs    int64  `protobuf:"varint,14,opt,name=end_ms,json=endMs,proto3" json:"end_ms,omitempty"`          // no runs at or after this time
 	JitterMs int64  `protobuf:"varint,15,opt,name=jitter_ms,json=jitterMs,proto3" json:"jitter_ms,omitempty"` // maximum random delay of a run; never past the next run
 	// a run that is later than this is missed; default: unlimited, or 60,000 with SKIP
-	LateMs        int64 `protobuf:"varint,16,opt,name=late_ms,json=lateMs,proto3" json:"late_ms,omitempty"`
-	Paused        bool  `protobuf:"varint,17,opt,name=paused,proto3" json:"paused,omitempty"` // SetSchedule: create the schedule paused; ignored if it exists
+	LateMs        int64  `protobuf:"varint,16,opt,name=late_ms,json=lateMs,proto3" json:"late_ms,omitempty"`
+	Paused        bool   `protobuf:"varint,17,opt,name=paused,proto3" json:"paused,omitempty"`                          // SetSchedule: create the schedule paused; ignored if it exists
+	TypedGraph    []byte `protobuf:"bytes,20,opt,name=typed_graph,json=typedGraph,proto3" json:"typed_graph,omitempty"` // SetSchedule: as in Job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +202,13 @@ func (x *Schedule) GetPaused() bool {
 		return x.Paused
 	}
 	return false
+}
+
+func (x *Schedule) GetTypedGraph() []byte {
+	if x != nil {
+		return x.TypedGraph
+	}
+	return nil
 }
 
 type ScheduleStatus struct {
@@ -1645,7 +1653,7 @@ var File_v1_schedules_proto protoreflect.FileDescriptor
 const file_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"\x12v1/schedules.proto\x12\n" +
-	"fanfold.v1\x1a\fv1/job.proto\"\xde\x03\n" +
+	"fanfold.v1\x1a\fv1/job.proto\"\xff\x03\n" +
 	"\bSchedule\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -1665,7 +1673,9 @@ const file_v1_schedules_proto_rawDesc = "" +
 	"\x06end_ms\x18\x0e \x01(\x03R\x05endMs\x12\x1b\n" +
 	"\tjitter_ms\x18\x0f \x01(\x03R\bjitterMs\x12\x17\n" +
 	"\alate_ms\x18\x10 \x01(\x03R\x06lateMs\x12\x16\n" +
-	"\x06paused\x18\x11 \x01(\bR\x06paused\"\xb7\x04\n" +
+	"\x06paused\x18\x11 \x01(\bR\x06paused\x12\x1f\n" +
+	"\vtyped_graph\x18\x14 \x01(\fR\n" +
+	"typedGraph\"\xb7\x04\n" +
 	"\x0eScheduleStatus\x120\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.fanfold.v1.ScheduleR\bschedule\x12\x1a\n" +
 	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x1d\n" +

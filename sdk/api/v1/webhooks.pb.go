@@ -130,7 +130,8 @@ type WebhookSource struct {
 	// If set, messages become signals of this name. If graph is set too, a signal starts that job
 	// unless a job has the signal's subject as its unique key.
 	Signal        string `protobuf:"bytes,8,opt,name=signal,proto3" json:"signal,omitempty"`
-	About         string `protobuf:"bytes,9,opt,name=about,proto3" json:"about,omitempty"` // JSON pointer to the subject in a message, such as /data/order
+	About         string `protobuf:"bytes,9,opt,name=about,proto3" json:"about,omitempty"`                              // JSON pointer to the subject in a message, such as /data/order
+	TypedGraph    []byte `protobuf:"bytes,20,opt,name=typed_graph,json=typedGraph,proto3" json:"typed_graph,omitempty"` // SetWebhook: as in Job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +227,13 @@ func (x *WebhookSource) GetAbout() string {
 		return x.About
 	}
 	return ""
+}
+
+func (x *WebhookSource) GetTypedGraph() []byte {
+	if x != nil {
+		return x.TypedGraph
+	}
+	return nil
 }
 
 type WebhookEndpoint struct {
@@ -1345,7 +1353,7 @@ const file_v1_webhooks_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x18\n" +
 	"\x06source\x18\x02 \x01(\tH\x00R\x06source\x12\x1c\n" +
 	"\bendpoint\x18\x03 \x01(\tH\x00R\bendpointB\x06\n" +
-	"\x04kind\"\x92\x02\n" +
+	"\x04kind\"\xb3\x02\n" +
 	"\rWebhookSource\x12\x16\n" +
 	"\x06scheme\x18\x01 \x01(\tR\x06scheme\x12!\n" +
 	"\ftolerance_ms\x18\x02 \x01(\x03R\vtoleranceMs\x12\x1b\n" +
@@ -1355,7 +1363,9 @@ const file_v1_webhooks_proto_rawDesc = "" +
 	"\aoptions\x18\x06 \x01(\v2\x16.fanfold.v1.JobOptionsR\aoptions\x12\x1b\n" +
 	"\tretain_ms\x18\a \x01(\x03R\bretainMs\x12\x16\n" +
 	"\x06signal\x18\b \x01(\tR\x06signal\x12\x14\n" +
-	"\x05about\x18\t \x01(\tR\x05about\"\x94\x01\n" +
+	"\x05about\x18\t \x01(\tR\x05about\x12\x1f\n" +
+	"\vtyped_graph\x18\x14 \x01(\fR\n" +
+	"typedGraph\"\x94\x01\n" +
 	"\x0fWebhookEndpoint\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x16\n" +
 	"\x06events\x18\x02 \x03(\tR\x06events\x12\x1c\n" +
