@@ -4440,10 +4440,12 @@ func (x *ListQueuesResponse) GetIndex() uint64 {
 // ClusterStatusRequest asks for a node's view of the cluster. brief omits the counters, which makes
 // the call cheaper.
 type ClusterStatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Brief         bool                   `protobuf:"varint,1,opt,name=brief,proto3" json:"brief,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Brief bool                   `protobuf:"varint,1,opt,name=brief,proto3" json:"brief,omitempty"`
+	// Like brief, but with internal_errors, including those of the entry that the node is applying.
+	WithInternalErrors bool `protobuf:"varint,2,opt,name=with_internal_errors,json=withInternalErrors,proto3" json:"with_internal_errors,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ClusterStatusRequest) Reset() {
@@ -4479,6 +4481,13 @@ func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
 func (x *ClusterStatusRequest) GetBrief() bool {
 	if x != nil {
 		return x.Brief
+	}
+	return false
+}
+
+func (x *ClusterStatusRequest) GetWithInternalErrors() bool {
+	if x != nil {
+		return x.WithInternalErrors
 	}
 	return false
 }
@@ -6582,9 +6591,10 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"U\n" +
 	"\x12ListQueuesResponse\x12)\n" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\",\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"^\n" +
 	"\x14ClusterStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x80\x02\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\x120\n" +
+	"\x14with_internal_errors\x18\x02 \x01(\bR\x12withInternalErrors\"\x80\x02\n" +
 	"\bNodeDisk\x12\x1d\n" +
 	"\n" +
 	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12%\n" +
