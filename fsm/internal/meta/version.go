@@ -68,6 +68,8 @@ const (
 
 	VersionDiskPause = Version6 // the SetDiskPause command
 
+	VersionGroupTrials = Version6 // tasks that may have crashed workers are isolated in groups, for a bounded time
+
 	VersionFamilyRetry     = Version6 // a retry answers to the unique key, schedule and compensation of the whole family
 	VersionInheritSchedule = Version6 // child jobs and compensation jobs know their schedule and its time
 	VersionPastRuns        = Version6 // continue-as-new keeps the logs and attempts of recent runs

@@ -1072,6 +1072,7 @@ type Queue struct {
 	Jobs            *QueueJobs             `protobuf:"bytes,28,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	OldestWaitMs    int64                  `protobuf:"varint,29,opt,name=oldest_wait_ms,json=oldestWaitMs,proto3" json:"oldest_wait_ms,omitempty"`          // how long the oldest waiting task has waited, throttled or not
 	ThrottledWaitMs int64                  `protobuf:"varint,30,opt,name=throttled_wait_ms,json=throttledWaitMs,proto3" json:"throttled_wait_ms,omitempty"` // the same among the tasks that a limit holds back
+	Isolated        uint64                 `protobuf:"varint,31,opt,name=isolated,proto3" json:"isolated,omitempty"`                                        // waiting tasks that may have crashed workers, and run apart from others
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1186,6 +1187,13 @@ func (x *Queue) GetOldestWaitMs() int64 {
 func (x *Queue) GetThrottledWaitMs() int64 {
 	if x != nil {
 		return x.ThrottledWaitMs
+	}
+	return 0
+}
+
+func (x *Queue) GetIsolated() uint64 {
+	if x != nil {
+		return x.Isolated
 	}
 	return 0
 }
@@ -1917,7 +1925,7 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x06purged\x18\x06 \x01(\x04R\x06purged\"4\n" +
 	"\bJobTally\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x04R\x04jobs\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xff\x02\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x9b\x03\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
@@ -1930,7 +1938,8 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\bsettings\x18\x1b \x01(\v2\x19.fanfold.v1.QueueSettingsR\bsettings\x12)\n" +
 	"\x04jobs\x18\x1c \x01(\v2\x15.fanfold.v1.QueueJobsR\x04jobs\x12$\n" +
 	"\x0eoldest_wait_ms\x18\x1d \x01(\x03R\foldestWaitMs\x12*\n" +
-	"\x11throttled_wait_ms\x18\x1e \x01(\x03R\x0fthrottledWaitMs\"\xc9\x01\n" +
+	"\x11throttled_wait_ms\x18\x1e \x01(\x03R\x0fthrottledWaitMs\x12\x1a\n" +
+	"\bisolated\x18\x1f \x01(\x04R\bisolated\"\xc9\x01\n" +
 	"\x05Limit\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x12\n" +
