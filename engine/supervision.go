@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -19,8 +18,8 @@ const (
 	maxReleases = 10
 	// maxReleasedTasks limits the tasks whose releases are counted, beyond the session's slots.
 	maxReleasedTasks = 1024
-	// timeoutSlack is the time for an attempt's input and result to travel.
-	timeoutSlack = 2 * time.Second
+	// timeoutGrace is how long after its timeout an attempt's result still counts, as in the SDKs.
+	timeoutGrace = 10 * time.Second
 )
 
 // supervision does for a worker without an SDK what an SDK does itself: it enforces timeouts, and
@@ -39,6 +38,7 @@ type sentAttempt struct {
 	count   int
 	sent    time.Duration // the latest time, by mono
 	timeout time.Duration // 0: it has none, or the attempt was reported or has timed out
+	told    bool          // the worker was asked to stop it
 }
 
 // Deliverable returns the grants that may be sent to a supervised worker, and fails the others.
@@ -71,7 +71,8 @@ func (s *Stream) Deliverable(held []fsm.Fence, grants []fsm.Grant) []fsm.Grant {
 }
 
 // Delivered records that an attempt is being sent to a supervised worker, and starts its timeout.
-func (s *Stream) Delivered(g *fsm.Grant) {
+// Unless certain is set, it may yet be cut from the response, and does not count as a delivery.
+func (s *Stream) Delivered(g *fsm.Grant, certain bool) {
 	v := &s.session.Load().supervision
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -80,71 +81,96 @@ func (s *Stream) Delivered(g *fsm.Grant) {
 		d = &sentAttempt{task: g.Task}
 		v.deliveries[g.Fence] = d // Deliverable has made the map
 	}
-	d.count++
+	if certain {
+		d.count++
+	}
 	d.sent, d.timeout = s.e.mono(), time.Duration(g.TimeoutMS)*time.Millisecond
+	d.told = false
 }
 
-// UntilOverdue returns how long it is until TimeOutOverdue has work, and at most limit.
+// UntilOverdue returns how long it is until Overdue has news, and at most limit.
 func (s *Stream) UntilOverdue(limit time.Duration) time.Duration {
 	v := &s.session.Load().supervision
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := s.e.mono()
 	for _, d := range v.deliveries {
-		if d.timeout > 0 {
-			limit = min(limit, d.sent-now+d.timeout+timeoutSlack)
+		switch left := d.timeout - (now - d.sent); {
+		case d.timeout == 0:
+		case d.told:
+			limit = min(limit, left+timeoutGrace)
+		default:
+			limit = min(limit, left)
 		}
 	}
 	return max(limit, 0)
 }
 
-// TimeOutOverdue fails the delivered attempts that have exceeded their timeout, and returns them.
-func (s *Stream) TimeOutOverdue() (stop []fsm.Revoke) {
+// Overdue returns the delivered attempts that the worker must stop because of their timeout. It
+// fails those whose grace period is over too.
+func (s *Stream) Overdue() (stop []fsm.Revoke) {
 	v := &s.session.Load().supervision
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	now := s.e.mono()
 	for f, d := range v.deliveries {
-		if s.timeOut(f, d, timeoutSlack) {
+		if d.timeout > 0 && now-d.sent >= d.timeout {
 			stop = append(stop, fsm.Revoke{Session: s.Session(), Fence: f, Task: d.task, Cause: "TIMEOUT"})
+			d.told = true
+			s.timeOut(f, d, timeoutGrace)
 		}
 	}
 	return stop
 }
 
-// Supervise checks the reports of a message before they are passed to Report, and before Goodbye if
-// closing is set. It fails the attempts that are late or were released too often, so that their
-// reports are rejected as STALE. It does nothing for a worker that is not supervised.
-func (s *Stream) Supervise(reports []*fsmpb.Command, fences []fsm.Fence, closing bool) {
+// An Ending is the kind of a worker's report.
+type Ending int
+
+// The endings.
+const (
+	EndsWithResult Ending = iota
+	EndsWithFailure
+	EndsWithRelease
+)
+
+// Supervise checks a report before it is passed to Report. It fails an attempt whose result is too
+// late, or that is released at its timeout or too often, so that the report is rejected as STALE.
+// It does nothing for a worker that is not supervised.
+func (s *Stream) Supervise(f fsm.Fence, how Ending) {
 	sess := s.session.Load()
 	v := &sess.supervision
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for i, f := range fences {
-		d := v.deliveries[f]
-		switch {
-		case d == nil:
-			continue
-		case reports[i].GetCompleteTask() != nil:
-			s.timeOut(f, d, timeoutSlack)
-		case reports[i].GetReleaseTask() != nil:
-			if !s.timeOut(f, d, earlyTimer(d)) && v.countRelease(d.task, sess.slots) > maxReleases {
-				s.Fail(fsm.Grant{Session: sess.id, Fence: f, Task: d.task}, &fsmpb.Error{Type: "fanfold.Released", Message: fmt.Sprintf(
-					"the worker released the task more than %d times; it should report an error for a task that it cannot run", maxReleases)}, false)
-			}
-			delete(v.deliveries, f) // a repeated request must not count again
-		}
-		d.timeout = 0
+	d := v.deliveries[f]
+	if d == nil {
+		return
 	}
-	if closing {
-		for _, f := range slices.SortedFunc(maps.Keys(v.deliveries), fsm.Fence.Compare) {
-			s.timeOut(f, v.deliveries[f], earlyTimer(v.deliveries[f]))
+	switch how {
+	case EndsWithResult:
+		s.timeOut(f, d, timeoutGrace)
+	case EndsWithRelease:
+		if !s.timeOut(f, d, d.earlyTimer()) && v.countRelease(d.task, sess.slots) > maxReleases {
+			s.Fail(fsm.Grant{Session: sess.id, Fence: f, Task: d.task}, &fsmpb.Error{Type: "fanfold.Released", Message: fmt.Sprintf(
+				"the worker released the task more than %d times; it should report an error for a task that it cannot run", maxReleases)}, false)
 		}
+		delete(v.deliveries, f) // a repeated request must not count again
+	}
+	d.timeout = 0
+}
+
+// SuperviseGoodbye fails the attempts that Goodbye would otherwise release at their timeout.
+func (s *Stream) SuperviseGoodbye() {
+	v := &s.session.Load().supervision
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for f, d := range v.deliveries {
+		s.timeOut(f, d, d.earlyTimer())
 	}
 }
 
 // earlyTimer is the slack for a worker that stops an attempt at its timeout. It is negative,
 // because the worker's timer may be coarse or fast.
-func earlyTimer(d *sentAttempt) time.Duration { return -d.timeout / 50 }
+func (d *sentAttempt) earlyTimer() time.Duration { return -d.timeout / 50 }
 
 func (v *supervision) countRelease(task fsm.TaskRef, slots int) int {
 	if v.releases == nil || v.releases[task] == 0 && len(v.releases) >= slots+maxReleasedTasks {

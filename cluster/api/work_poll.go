@@ -16,8 +16,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// The leader keeps no state between polls. Each poll reconnects the session and gets what the state
-// has and the worker lacks, so requests may be lost, repeated or sent to different nodes.
+// Each poll reconnects the session and gets what the state has and the worker lacks, so requests may
+// be lost, repeated or sent to different nodes.
 
 // pollWaitMax keeps a long poll well below the 60 s after which stock proxies give up.
 const pollWaitMax = 30 * time.Second
@@ -51,6 +51,7 @@ func (s *server) pollWork(ctx context.Context, eng *engine.Engine, q *apiv1.Poll
 	if !welcome.Resumed || slices.ContainsFunc(welcome.Drop, func(f *apiv1.Fence) bool { return !known[convert.ParseFence(f)] }) {
 		wait = 0
 	}
+	wait = w.out.UntilOverdue(wait)
 	var o engine.Outgoing
 	if err = w.announceLate(ctx); err == nil {
 		o, err = w.gather(ctx, wait, known)
@@ -59,10 +60,38 @@ func (s *server) pollWork(ctx context.Context, eng *engine.Engine, q *apiv1.Poll
 		w.out.Detach() // after a response, the session stays connected until the next poll
 		return nil, err
 	}
-	res := new(apiv1.WorkResponse)
-	_ = w.sendAll(func(first *apiv1.WorkResponse) error { res = first; return errResponseFull }, &o, false)
+	var res *apiv1.WorkResponse
+	if q.GetSupervised() {
+		res = w.supervisedResponse(&o, convert.ParseFences(q.GetHello().GetHeld()))
+	} else {
+		res = w.firstMessage(&o)
+	}
 	res.Welcome = welcome
 	return res, nil
+}
+
+// firstMessage returns as much of o as fits into one message.
+func (w *workerConn) firstMessage(o *engine.Outgoing) *apiv1.WorkResponse {
+	res := new(apiv1.WorkResponse)
+	_ = w.sendAll(func(first *apiv1.WorkResponse) error { res = first; return errResponseFull }, o, false)
+	return res
+}
+
+// supervisedResponse is firstMessage for a worker whose timeouts and deliveries the engine tracks.
+func (w *workerConn) supervisedResponse(o *engine.Outgoing, held []fsm.Fence) *apiv1.WorkResponse {
+	o.Grants = w.out.Deliverable(held, fsm.EachGrant(o.Grants))
+	o.Revokes = append(o.Revokes, w.out.Overdue()...)
+	res := w.firstMessage(o)
+	unseen, sawLarge := res.Assignments, false // they are a subsequence of the grants
+	for i := range o.Grants {
+		if g := &o.Grants[i]; len(unseen) > 0 && convert.ParseFence(unseen[0].Fence) == g.Fence {
+			// The HTTP API may leave all large inputs but the first for later polls.
+			w.out.Delivered(g, !unseen[0].Large || !sawLarge)
+			sawLarge = sawLarge || unseen[0].Large
+			unseen = unseen[1:]
+		}
+	}
+	return res
 }
 
 // gather waits until there are grants, or revocations that the worker does not know yet.
@@ -108,6 +137,7 @@ func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.Send
 		return nil, err
 	}
 	w := &workerConn{s: s, out: out, beat: make(chan struct{}, 1)}
+	supervise(out, q.GetWork())
 	if err := w.handle(ctx, q.GetWork()); err != nil {
 		return nil, err
 	}
@@ -124,12 +154,29 @@ func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.Send
 		}
 		res.Acks = append(res.Acks, convert.Acks(o.Acks)...)
 	}
-	res.Revokes, err = s.revokesOf(out.Session(), q.GetHeld())
+	res.Revokes, err = s.revokesOf(out.Session(), q.GetHeld(), out.Overdue())
 	return res, err
 }
 
+// supervise lets the engine check a message of a polling worker before it is applied.
+func supervise(out *engine.Stream, work *apiv1.WorkRequest) {
+	for _, r := range work.GetReports() {
+		how := engine.EndsWithFailure
+		switch r.GetOutcome().(type) {
+		case *apiv1.Report_Result:
+			how = engine.EndsWithResult
+		case *apiv1.Report_Release:
+			how = engine.EndsWithRelease
+		}
+		out.Supervise(convert.ParseFence(r.GetFence()), how)
+	}
+	if work.GetGoodbye() {
+		out.SuperviseGoodbye()
+	}
+}
+
 // revokesOf returns the attempts in held that the worker must stop.
-func (s *server) revokesOf(session uint64, held []*apiv1.Fence) (stop []*apiv1.Revoke, err error) {
+func (s *server) revokesOf(session uint64, held []*apiv1.Fence, overdue []fsm.Revoke) (stop []*apiv1.Revoke, err error) {
 	if len(held) == 0 {
 		return nil, nil
 	}
@@ -140,7 +187,7 @@ func (s *server) revokesOf(session uint64, held []*apiv1.Fence) (stop []*apiv1.R
 	for _, g := range grants {
 		verdicts[g.Fence] = nil
 	}
-	for _, r := range revokes {
+	for _, r := range append(overdue, revokes...) {
 		verdicts[r.Fence] = convert.Revoke(r)
 	}
 	for _, f := range held {

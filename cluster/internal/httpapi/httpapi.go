@@ -58,7 +58,7 @@ func New(api Backend) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /v1/jobs", post(h, h.submit))
 	mux.HandleFunc("GET /v1/jobs/{id}/result", h.result)
-	mux.Handle("POST /v1/worker/poll", post(h, h.poll))
+	mux.Handle("POST /v1/worker/poll", withIdempotencyKey(post(h, h.poll)))
 	mux.Handle("POST /v1/worker/heartbeat", post(h, h.heartbeat))
 	mux.Handle("POST /v1/worker/report", post(h, h.report))
 	return mux
@@ -109,7 +109,8 @@ func (h *handler) decode(w http.ResponseWriter, r *http.Request, into any) (rele
 	if !errors.Is(err, io.EOF) {
 		return release, invalid("cannot read the request: %v", err)
 	}
-	if !utf8.Valid(body.Bytes()) { // the decoder lets it through in inputs and results
+	_, checkedLater := into.(*reportRequest)
+	if !checkedLater && !utf8.Valid(body.Bytes()) { // the decoder lets it through in inputs
 		return release, invalid("the request must be encoded as UTF-8")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body.Bytes(), []byte("\xef\xbb\xbf"))))

@@ -35,6 +35,11 @@ func (l *lease) UnmarshalText(text []byte) error {
 	return err
 }
 
+func (l lease) String() string {
+	text, _ := l.MarshalText() // a struct of fixed size always encodes
+	return string(text)
+}
+
 func (l lease) fence() *apiv1.Fence { return &apiv1.Fence{Index: l.Index, Pos: l.Pos} }
 
 func (l lease) task() *apiv1.Task { return &apiv1.Task{Job: l.Job[:], Step: l.Step, Shard: l.Shard} }
@@ -55,9 +60,15 @@ func indexLeases(all []lease) (leases, []*apiv1.Fence) {
 	return index, fences
 }
 
-// pick appends the lease of a fence to a list, if it is known.
-func (ls leases) pick(list []lease, f *apiv1.Fence) []lease {
-	if l, ok := ls[fenceKey{f.GetIndex(), f.GetPos()}]; ok {
+func (ls leases) find(f *apiv1.Fence) (lease, bool) {
+	l, ok := ls[fenceKey{f.GetIndex(), f.GetPos()}]
+	return l, ok
+}
+
+// take moves the lease of a fence to a list, if it is known.
+func (ls leases) take(list []lease, f *apiv1.Fence) []lease {
+	if l, ok := ls.find(f); ok {
+		delete(ls, fenceKey{l.Index, l.Pos})
 		return append(list, l)
 	}
 	return list

@@ -2,10 +2,11 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"unicode/utf8"
@@ -19,6 +20,8 @@ const (
 	leasesMax = 20_000 // in one request: twice the slots that a worker may have
 	// largeInputsMax ends a poll's response once its large inputs total this many bytes.
 	largeInputsMax = 16 << 20
+	// minIdempotencyKey is the length below which a poll's key is too easy to guess, and is ignored.
+	minIdempotencyKey = 16
 )
 
 type pollRequest struct {
@@ -59,12 +62,39 @@ func checkLeases(n int) error {
 	return nil
 }
 
+type idempotencyKeyOfPoll struct{}
+
+// withIdempotencyKey passes the header Idempotency-Key to poll. It is a header and not a field,
+// because earlier releases reject unknown fields.
+func withIdempotencyKey(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if key := r.Header.Get("Idempotency-Key"); len(key) >= minIdempotencyKey {
+			r = r.WithContext(context.WithValue(r.Context(), idempotencyKeyOfPoll{}, key))
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// nonce returns the value by which a repeated first poll finds the session that it has opened, or
+// nil if it has no key. A poll that describes another worker gets another nonce.
+func (q *pollRequest) nonce(ctx context.Context) []byte {
+	key := ctx.Value(idempotencyKeyOfPoll{})
+	if key == nil {
+		return nil
+	}
+	h := sha256.New()
+	_ = json.NewEncoder(h).Encode([]any{ // strings always encode
+		key, q.Namespace, q.Worker, slices.Sorted(slices.Values(q.Tasks)), slices.Sorted(maps.Keys(q.Queues)),
+	})
+	return h.Sum(nil)[:16]
+}
+
 func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, error) {
 	if err := checkLeases(len(q.Running)); err != nil {
 		return nil, err
 	}
 	running, held := indexLeases(q.Running)
-	hello := &apiv1.Hello{Session: q.Session, Namespace: q.Namespace, Worker: q.Worker, Version: q.Version, TtlMs: q.TTLMS, Held: held}
+	hello := &apiv1.Hello{Session: q.Session, Namespace: q.Namespace, Worker: q.Worker, Version: q.Version, TtlMs: q.TTLMS, Held: held, Nonce: q.nonce(ctx)}
 	for _, name := range q.Tasks {
 		hello.Kinds = append(hello.Kinds, &apiv1.TaskKind{Name: name})
 	}
@@ -72,17 +102,17 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 		hello.Queues = append(hello.Queues, &apiv1.QueueSlots{Queue: name, Slots: q.Queues[name]})
 	}
 	// A cancellation does not end the wait, or a worker that ignores it would poll in a tight loop.
-	res, err := h.api.PollWork(ctx, connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello, Revoked: held, WaitMs: q.WaitMS}))
+	res, err := h.api.PollWork(ctx, connect.NewRequest(&apiv1.PollWorkRequest{Hello: hello, Revoked: held, WaitMs: q.WaitMS, Supervised: true}))
 	if err != nil {
 		return nil, err
 	}
 	welcome := res.Msg.Welcome
 	out := &pollResponse{Session: welcome.Session, HeartbeatMS: welcome.HeartbeatMs, Tasks: []task{}, Cancel: []lease{}}
 	for _, f := range welcome.Drop {
-		out.Cancel = running.pick(out.Cancel, f)
+		out.Cancel = running.take(out.Cancel, f)
 	}
 	for _, r := range res.Msg.Revokes {
-		out.Cancel = running.pick(out.Cancel, r.Fence)
+		out.Cancel = running.take(out.Cancel, r.Fence)
 	}
 	large := 0
 	for _, a := range res.Msg.Assignments {
@@ -139,102 +169,7 @@ func (h *handler) heartbeat(ctx context.Context, q *heartbeatRequest) (*heartbea
 	}
 	out := &heartbeatResponse{Cancel: []lease{}}
 	for _, r := range res.Msg.Revokes {
-		out.Cancel = running.pick(out.Cancel, r.Fence)
+		out.Cancel = running.take(out.Cancel, r.Fence)
 	}
 	return out, nil
-}
-
-type reportRequest struct {
-	Session   uint64    `json:"session,string"`
-	Namespace string    `json:"namespace"`
-	Reports   []outcome `json:"reports"`
-}
-
-type outcome struct {
-	Lease   *lease          `json:"lease"`
-	Result  json.RawMessage `json:"result"`
-	Error   *taskError      `json:"error"`
-	Release bool            `json:"release"`
-}
-
-type taskError struct {
-	Type         string `json:"type"`
-	Message      string `json:"message"`
-	Stack        string `json:"stack"`
-	Permanent    bool   `json:"permanent"`
-	RetryAfterMS int64  `json:"retryAfterMs"`
-}
-
-type reportResponse struct {
-	Rejected []rejection `json:"rejected"`
-}
-
-type rejection struct {
-	Lease   lease  `json:"lease"`
-	Code    string `json:"code"`
-	Message string `json:"message"`
-}
-
-func (h *handler) report(ctx context.Context, q *reportRequest) (*reportResponse, error) {
-	if err := checkLeases(len(q.Reports)); err != nil {
-		return nil, err
-	}
-	var reported []lease
-	for _, o := range q.Reports {
-		hasResult := len(o.Result) > 0 && string(o.Result) != "null"
-		if o.Lease == nil || o.Error != nil && (o.Release || hasResult) || o.Release && hasResult {
-			return nil, invalid("a report needs a lease, and at most one of result, error and release")
-		}
-		reported = append(reported, *o.Lease)
-	}
-	index, _ := indexLeases(reported)
-	out := &reportResponse{Rejected: []rejection{}}
-	for rest := q.Reports; len(rest) > 0; {
-		work, err := h.nextReports(ctx, q.Namespace, rest)
-		if err != nil {
-			return nil, err
-		}
-		rest = rest[len(work.Reports):]
-		res, err := h.api.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{Session: q.Session, Namespace: q.Namespace, Work: work}))
-		if err != nil {
-			return nil, err
-		}
-		for _, ack := range res.Msg.Acks {
-			switch l := index.pick(nil, ack.Fence); {
-			case ack.Accepted:
-			case statuses[ack.Code] == 429 || statuses[ack.Code] >= 500: // repeating the accepted ones is harmless
-				return nil, &apiError{&apiv1.ErrorInfo{Code: ack.Code, Message: ack.Message}}
-			case len(l) > 0:
-				out.Rejected = append(out.Rejected, rejection{l[0], ack.Code, ack.Message})
-			}
-		}
-	}
-	return out, nil
-}
-
-// nextReports translates as many outcomes as fit into one message, and at least one.
-func (h *handler) nextReports(ctx context.Context, namespace string, outcomes []outcome) (*apiv1.WorkRequest, error) {
-	work, size := new(apiv1.WorkRequest), 0
-	for _, o := range outcomes {
-		r := &apiv1.Report{Fence: o.Lease.fence(), Task: o.Lease.task()}
-		switch e := o.Error; {
-		case e != nil:
-			r.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{Permanent: e.Permanent, RetryAfterMs: e.RetryAfterMS,
-				Error: &apiv1.TaskError{Type: cmp.Or(e.Type, "Error"), Message: e.Message, Stack: e.Stack}}}
-		case o.Release:
-			r.Outcome = &apiv1.Report_Release{Release: true}
-		default:
-			value, err := h.value(ctx, namespace, o.Result, true)
-			if err != nil {
-				return nil, err
-			}
-			r.Outcome = &apiv1.Report_Result{Result: value}
-		}
-		work.Reports = append(work.Reports, r)
-		size += r.SizeVT()
-		if size > smallBody {
-			break
-		}
-	}
-	return work, nil
 }
