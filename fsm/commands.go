@@ -51,6 +51,7 @@ var commands = []command{
 	core(inOrder, (*fsmpb.Command).GetDrainSession, worker.DrainSession),
 	core(inOrder, (*fsmpb.Command).GetSetPrefetch, worker.SetPrefetch),
 	core(inOrder, (*fsmpb.Command).GetSetConnected, worker.SetConnected).since(meta.VersionConnected),
+	core(inOrder, (*fsmpb.Command).GetDetachSessions, worker.DetachSessions).since(meta.VersionSilence),
 	core(inOrder, (*fsmpb.Command).GetAnnounce, worker.Announce).since(meta.VersionAnnounce),
 
 	// Reports about tasks.

@@ -224,6 +224,9 @@ const (
 	VersionTypedValues  = meta.VersionTypedValues
 	// VersionSessionKeys is the version from which OpenSession may have a key.
 	VersionSessionKeys = meta.VersionSessionKeys
+	// VersionSilence is the version from which DetachSessions, SetConnected.silent_ms and the reasons
+	// of ReleaseTask may be proposed.
+	VersionSilence = meta.VersionSilence
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = kernel.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.

@@ -408,6 +408,7 @@ type Command struct {
 	//	*Command_DeleteToken
 	//	*Command_Note
 	//	*Command_SetNodeRemoved
+	//	*Command_DetachSessions
 	//	*Command_SetDiskPause
 	//	*Command_SetNamespace
 	//	*Command_DeleteNamespace
@@ -942,6 +943,15 @@ func (x *Command) GetSetNodeRemoved() *SetNodeRemoved {
 	return nil
 }
 
+func (x *Command) GetDetachSessions() *DetachSessions {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DetachSessions); ok {
+			return x.DetachSessions
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetDiskPause() *SetDiskPause {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SetDiskPause); ok {
@@ -1280,6 +1290,11 @@ type Command_SetNodeRemoved struct {
 	SetNodeRemoved *SetNodeRemoved `protobuf:"bytes,58,opt,name=set_node_removed,json=setNodeRemoved,proto3,oneof"` // the leader, before it removes or readmits a node; since version 5
 }
 
+type Command_DetachSessions struct {
+	// Sessions: 63.
+	DetachSessions *DetachSessions `protobuf:"bytes,63,opt,name=detach_sessions,json=detachSessions,proto3,oneof"` // a new leader, in its first entry; since version 6
+}
+
 type Command_SetDiskPause struct {
 	// Disk space: 65.
 	SetDiskPause *SetDiskPause `protobuf:"bytes,65,opt,name=set_disk_pause,json=setDiskPause,proto3,oneof"` // the leader, when the disks reach their reserve or have room again; since version 6
@@ -1438,6 +1453,8 @@ func (*Command_DeleteToken) isCommand_Kind() {}
 func (*Command_Note) isCommand_Kind() {}
 
 func (*Command_SetNodeRemoved) isCommand_Kind() {}
+
+func (*Command_DetachSessions) isCommand_Kind() {}
 
 func (*Command_SetDiskPause) isCommand_Kind() {}
 
@@ -3856,6 +3873,7 @@ type SetConnected struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Connected     bool                   `protobuf:"varint,2,opt,name=connected,proto3" json:"connected,omitempty"`
+	SilentMs      int64                  `protobuf:"varint,3,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"` // if not connected: how much of its TTL has passed; since version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3904,6 +3922,59 @@ func (x *SetConnected) GetConnected() bool {
 	return false
 }
 
+func (x *SetConnected) GetSilentMs() int64 {
+	if x != nil {
+		return x.SilentMs
+	}
+	return 0
+}
+
+// DetachSessions marks every session as disconnected. Its entry repeats the time of the previous
+// one, so that no timer fires before it.
+type DetachSessions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ServingMs     int64                  `protobuf:"varint,1,opt,name=serving_ms,json=servingMs,proto3" json:"serving_ms,omitempty"` // the elapsed time at which the new leader starts to serve
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DetachSessions) Reset() {
+	*x = DetachSessions{}
+	mi := &file_fsmpb_command_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DetachSessions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DetachSessions) ProtoMessage() {}
+
+func (x *DetachSessions) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DetachSessions.ProtoReflect.Descriptor instead.
+func (*DetachSessions) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *DetachSessions) GetServingMs() int64 {
+	if x != nil {
+		return x.ServingMs
+	}
+	return 0
+}
+
 // Fence is the fencing token of an attempt: the log index of its lease, and its position in that
 // entry.
 type Fence struct {
@@ -3916,7 +3987,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsmpb_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3928,7 +3999,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[36]
+	mi := &file_fsmpb_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3941,7 +4012,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{36}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Fence) GetIndex() uint64 {
@@ -3970,7 +4041,7 @@ type TaskRef struct {
 
 func (x *TaskRef) Reset() {
 	*x = TaskRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsmpb_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3982,7 +4053,7 @@ func (x *TaskRef) String() string {
 func (*TaskRef) ProtoMessage() {}
 
 func (x *TaskRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[37]
+	mi := &file_fsmpb_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3995,7 +4066,7 @@ func (x *TaskRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskRef.ProtoReflect.Descriptor instead.
 func (*TaskRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{37}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TaskRef) GetJob() []byte {
@@ -4031,7 +4102,7 @@ type CompleteTask struct {
 
 func (x *CompleteTask) Reset() {
 	*x = CompleteTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsmpb_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4043,7 +4114,7 @@ func (x *CompleteTask) String() string {
 func (*CompleteTask) ProtoMessage() {}
 
 func (x *CompleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[38]
+	mi := &file_fsmpb_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4056,7 +4127,7 @@ func (x *CompleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteTask.ProtoReflect.Descriptor instead.
 func (*CompleteTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{38}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CompleteTask) GetSession() uint64 {
@@ -4101,7 +4172,7 @@ type CompleteItems struct {
 
 func (x *CompleteItems) Reset() {
 	*x = CompleteItems{}
-	mi := &file_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsmpb_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4113,7 +4184,7 @@ func (x *CompleteItems) String() string {
 func (*CompleteItems) ProtoMessage() {}
 
 func (x *CompleteItems) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[39]
+	mi := &file_fsmpb_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4126,7 +4197,7 @@ func (x *CompleteItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteItems.ProtoReflect.Descriptor instead.
 func (*CompleteItems) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{39}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CompleteItems) GetSession() uint64 {
@@ -4178,7 +4249,7 @@ type FailTask struct {
 
 func (x *FailTask) Reset() {
 	*x = FailTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4190,7 +4261,7 @@ func (x *FailTask) String() string {
 func (*FailTask) ProtoMessage() {}
 
 func (x *FailTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4203,7 +4274,7 @@ func (x *FailTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTask.ProtoReflect.Descriptor instead.
 func (*FailTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FailTask) GetSession() uint64 {
@@ -4296,7 +4367,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4379,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4392,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Error) GetType() string {
@@ -4361,17 +4432,20 @@ func (x *Error) GetCause() string {
 
 // ReleaseTask requeues a task. The lease does not count as an attempt.
 type ReleaseTask struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Fence         *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
-	Task          *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Session   uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Fence     *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Task      *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
+	LeaseLost bool                   `protobuf:"varint,4,opt,name=lease_lost,json=leaseLost,proto3" json:"lease_lost,omitempty"` // the worker stopped the handler because it could not reach the cluster; since version 6
+	// The worker does not report lost leases, and has reconnected since the grant. Since version 6.
+	AfterReconnect bool `protobuf:"varint,5,opt,name=after_reconnect,json=afterReconnect,proto3" json:"after_reconnect,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReleaseTask) Reset() {
 	*x = ReleaseTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4383,7 +4457,7 @@ func (x *ReleaseTask) String() string {
 func (*ReleaseTask) ProtoMessage() {}
 
 func (x *ReleaseTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4396,7 +4470,7 @@ func (x *ReleaseTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTask.ProtoReflect.Descriptor instead.
 func (*ReleaseTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReleaseTask) GetSession() uint64 {
@@ -4420,6 +4494,20 @@ func (x *ReleaseTask) GetTask() *TaskRef {
 	return nil
 }
 
+func (x *ReleaseTask) GetLeaseLost() bool {
+	if x != nil {
+		return x.LeaseLost
+	}
+	return false
+}
+
+func (x *ReleaseTask) GetAfterReconnect() bool {
+	if x != nil {
+		return x.AfterReconnect
+	}
+	return false
+}
+
 // TimeOutTask ends an attempt whose handler has missed the step's heartbeat timeout. The engine
 // proposes it, and the fencing token identifies the attempt.
 type TimeOutTask struct {
@@ -4433,7 +4521,7 @@ type TimeOutTask struct {
 
 func (x *TimeOutTask) Reset() {
 	*x = TimeOutTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4533,7 @@ func (x *TimeOutTask) String() string {
 func (*TimeOutTask) ProtoMessage() {}
 
 func (x *TimeOutTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4546,7 @@ func (x *TimeOutTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeOutTask.ProtoReflect.Descriptor instead.
 func (*TimeOutTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TimeOutTask) GetSession() uint64 {
@@ -4500,7 +4588,7 @@ type StartRedrive struct {
 
 func (x *StartRedrive) Reset() {
 	*x = StartRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4512,7 +4600,7 @@ func (x *StartRedrive) String() string {
 func (*StartRedrive) ProtoMessage() {}
 
 func (x *StartRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4525,7 +4613,7 @@ func (x *StartRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRedrive.ProtoReflect.Descriptor instead.
 func (*StartRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{44}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StartRedrive) GetId() []byte {
@@ -4599,7 +4687,7 @@ type DeadFilter struct {
 
 func (x *DeadFilter) Reset() {
 	*x = DeadFilter{}
-	mi := &file_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsmpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4611,7 +4699,7 @@ func (x *DeadFilter) String() string {
 func (*DeadFilter) ProtoMessage() {}
 
 func (x *DeadFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsmpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4624,7 +4712,7 @@ func (x *DeadFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadFilter.ProtoReflect.Descriptor instead.
 func (*DeadFilter) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{45}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeadFilter) GetWorkflow() string {
@@ -4680,7 +4768,7 @@ type StopRedrive struct {
 
 func (x *StopRedrive) Reset() {
 	*x = StopRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsmpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4692,7 +4780,7 @@ func (x *StopRedrive) String() string {
 func (*StopRedrive) ProtoMessage() {}
 
 func (x *StopRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsmpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4705,7 +4793,7 @@ func (x *StopRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRedrive.ProtoReflect.Descriptor instead.
 func (*StopRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{46}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StopRedrive) GetId() []byte {
@@ -4733,7 +4821,7 @@ type DiscardJob struct {
 
 func (x *DiscardJob) Reset() {
 	*x = DiscardJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsmpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4745,7 +4833,7 @@ func (x *DiscardJob) String() string {
 func (*DiscardJob) ProtoMessage() {}
 
 func (x *DiscardJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsmpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4758,7 +4846,7 @@ func (x *DiscardJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardJob.ProtoReflect.Descriptor instead.
 func (*DiscardJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{47}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DiscardJob) GetJob() []byte {
@@ -4786,7 +4874,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsmpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +4886,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsmpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4811,7 +4899,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{48}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PutChunk) GetBlob() []byte {
@@ -4849,7 +4937,7 @@ type HashState struct {
 
 func (x *HashState) Reset() {
 	*x = HashState{}
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +4949,7 @@ func (x *HashState) String() string {
 func (*HashState) ProtoMessage() {}
 
 func (x *HashState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +4962,7 @@ func (x *HashState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashState.ProtoReflect.Descriptor instead.
 func (*HashState) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *HashState) GetFrom() []byte {
@@ -4901,7 +4989,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4913,7 +5001,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4926,7 +5014,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *InitCluster) GetId() []byte {
@@ -4947,7 +5035,7 @@ type FinishUpgrade struct {
 
 func (x *FinishUpgrade) Reset() {
 	*x = FinishUpgrade{}
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5047,7 @@ func (x *FinishUpgrade) String() string {
 func (*FinishUpgrade) ProtoMessage() {}
 
 func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5060,7 @@ func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgrade.ProtoReflect.Descriptor instead.
 func (*FinishUpgrade) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FinishUpgrade) GetVersion() uint32 {
@@ -4993,7 +5081,7 @@ type SetDiskPause struct {
 
 func (x *SetDiskPause) Reset() {
 	*x = SetDiskPause{}
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5005,7 +5093,7 @@ func (x *SetDiskPause) String() string {
 func (*SetDiskPause) ProtoMessage() {}
 
 func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5018,7 +5106,7 @@ func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDiskPause.ProtoReflect.Descriptor instead.
 func (*SetDiskPause) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetDiskPause) GetPaused() bool {
@@ -5048,7 +5136,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5060,7 +5148,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5073,7 +5161,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SetQueue) GetNamespace() string {
@@ -5149,7 +5237,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5161,7 +5249,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5174,7 +5262,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Limit) GetNamespace() string {
@@ -5244,7 +5332,7 @@ type SetLimit struct {
 
 func (x *SetLimit) Reset() {
 	*x = SetLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5256,7 +5344,7 @@ func (x *SetLimit) String() string {
 func (*SetLimit) ProtoMessage() {}
 
 func (x *SetLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5269,7 +5357,7 @@ func (x *SetLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
 func (*SetLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SetLimit) GetLimit() *Limit {
@@ -5289,7 +5377,7 @@ type DeleteLimit struct {
 
 func (x *DeleteLimit) Reset() {
 	*x = DeleteLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5301,7 +5389,7 @@ func (x *DeleteLimit) String() string {
 func (*DeleteLimit) ProtoMessage() {}
 
 func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5314,7 +5402,7 @@ func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimit.ProtoReflect.Descriptor instead.
 func (*DeleteLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DeleteLimit) GetLimit() *Limit {
@@ -5340,7 +5428,7 @@ type SaveTask struct {
 
 func (x *SaveTask) Reset() {
 	*x = SaveTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5440,7 @@ func (x *SaveTask) String() string {
 func (*SaveTask) ProtoMessage() {}
 
 func (x *SaveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5453,7 @@ func (x *SaveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveTask.ProtoReflect.Descriptor instead.
 func (*SaveTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SaveTask) GetSession() uint64 {
@@ -5428,7 +5516,7 @@ type LogTask struct {
 
 func (x *LogTask) Reset() {
 	*x = LogTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5440,7 +5528,7 @@ func (x *LogTask) String() string {
 func (*LogTask) ProtoMessage() {}
 
 func (x *LogTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5453,7 +5541,7 @@ func (x *LogTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTask.ProtoReflect.Descriptor instead.
 func (*LogTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LogTask) GetSession() uint64 {
@@ -5482,7 +5570,7 @@ type TaskLines struct {
 
 func (x *TaskLines) Reset() {
 	*x = TaskLines{}
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5494,7 +5582,7 @@ func (x *TaskLines) String() string {
 func (*TaskLines) ProtoMessage() {}
 
 func (x *TaskLines) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5507,7 +5595,7 @@ func (x *TaskLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLines.ProtoReflect.Descriptor instead.
 func (*TaskLines) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TaskLines) GetFence() *Fence {
@@ -5549,7 +5637,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5561,7 +5649,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5574,7 +5662,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LogLine) GetTimeMs() int64 {
@@ -5613,7 +5701,7 @@ type WebhookName struct {
 
 func (x *WebhookName) Reset() {
 	*x = WebhookName{}
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5625,7 +5713,7 @@ func (x *WebhookName) String() string {
 func (*WebhookName) ProtoMessage() {}
 
 func (x *WebhookName) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5638,7 +5726,7 @@ func (x *WebhookName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookName.ProtoReflect.Descriptor instead.
 func (*WebhookName) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *WebhookName) GetNamespace() string {
@@ -5703,7 +5791,7 @@ type SetWebhook struct {
 
 func (x *SetWebhook) Reset() {
 	*x = SetWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5803,7 @@ func (x *SetWebhook) String() string {
 func (*SetWebhook) ProtoMessage() {}
 
 func (x *SetWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5816,7 @@ func (x *SetWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhook.ProtoReflect.Descriptor instead.
 func (*SetWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SetWebhook) GetName() *WebhookName {
@@ -5787,7 +5875,7 @@ type WebhookSource struct {
 
 func (x *WebhookSource) Reset() {
 	*x = WebhookSource{}
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +5887,7 @@ func (x *WebhookSource) String() string {
 func (*WebhookSource) ProtoMessage() {}
 
 func (x *WebhookSource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +5900,7 @@ func (x *WebhookSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookSource.ProtoReflect.Descriptor instead.
 func (*WebhookSource) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *WebhookSource) GetScheme() string {
@@ -5892,7 +5980,7 @@ type WebhookEndpoint struct {
 
 func (x *WebhookEndpoint) Reset() {
 	*x = WebhookEndpoint{}
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5904,7 +5992,7 @@ func (x *WebhookEndpoint) String() string {
 func (*WebhookEndpoint) ProtoMessage() {}
 
 func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5917,7 +6005,7 @@ func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookEndpoint.ProtoReflect.Descriptor instead.
 func (*WebhookEndpoint) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *WebhookEndpoint) GetUrl() string {
@@ -5965,7 +6053,7 @@ type ChangeWebhook struct {
 
 func (x *ChangeWebhook) Reset() {
 	*x = ChangeWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5977,7 +6065,7 @@ func (x *ChangeWebhook) String() string {
 func (*ChangeWebhook) ProtoMessage() {}
 
 func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5990,7 +6078,7 @@ func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeWebhook.ProtoReflect.Descriptor instead.
 func (*ChangeWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ChangeWebhook) GetName() *WebhookName {
@@ -6024,7 +6112,7 @@ type ReceiveWebhook struct {
 
 func (x *ReceiveWebhook) Reset() {
 	*x = ReceiveWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6036,7 +6124,7 @@ func (x *ReceiveWebhook) String() string {
 func (*ReceiveWebhook) ProtoMessage() {}
 
 func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6049,7 +6137,7 @@ func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveWebhook.ProtoReflect.Descriptor instead.
 func (*ReceiveWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReceiveWebhook) GetNamespace() string {
@@ -6112,7 +6200,7 @@ type DeliveryRef struct {
 
 func (x *DeliveryRef) Reset() {
 	*x = DeliveryRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6124,7 +6212,7 @@ func (x *DeliveryRef) String() string {
 func (*DeliveryRef) ProtoMessage() {}
 
 func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6137,7 +6225,7 @@ func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryRef.ProtoReflect.Descriptor instead.
 func (*DeliveryRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeliveryRef) GetEndpoint() uint64 {
@@ -6168,7 +6256,7 @@ type ReportDelivery struct {
 
 func (x *ReportDelivery) Reset() {
 	*x = ReportDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6180,7 +6268,7 @@ func (x *ReportDelivery) String() string {
 func (*ReportDelivery) ProtoMessage() {}
 
 func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6193,7 +6281,7 @@ func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportDelivery.ProtoReflect.Descriptor instead.
 func (*ReportDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReportDelivery) GetDelivery() *DeliveryRef {
@@ -6244,7 +6332,7 @@ type ReplayDelivery struct {
 
 func (x *ReplayDelivery) Reset() {
 	*x = ReplayDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6344,7 @@ func (x *ReplayDelivery) String() string {
 func (*ReplayDelivery) ProtoMessage() {}
 
 func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6357,7 @@ func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDelivery.ProtoReflect.Descriptor instead.
 func (*ReplayDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReplayDelivery) GetNamespace() string {
@@ -6311,7 +6399,7 @@ type PauseQueue struct {
 
 func (x *PauseQueue) Reset() {
 	*x = PauseQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6323,7 +6411,7 @@ func (x *PauseQueue) String() string {
 func (*PauseQueue) ProtoMessage() {}
 
 func (x *PauseQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6336,7 +6424,7 @@ func (x *PauseQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueue.ProtoReflect.Descriptor instead.
 func (*PauseQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PauseQueue) GetNamespace() string {
@@ -6363,7 +6451,7 @@ type ResumeQueue struct {
 
 func (x *ResumeQueue) Reset() {
 	*x = ResumeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6375,7 +6463,7 @@ func (x *ResumeQueue) String() string {
 func (*ResumeQueue) ProtoMessage() {}
 
 func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6388,7 +6476,7 @@ func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueue.ProtoReflect.Descriptor instead.
 func (*ResumeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ResumeQueue) GetNamespace() string {
@@ -6416,7 +6504,7 @@ type DrainQueue struct {
 
 func (x *DrainQueue) Reset() {
 	*x = DrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6428,7 +6516,7 @@ func (x *DrainQueue) String() string {
 func (*DrainQueue) ProtoMessage() {}
 
 func (x *DrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6441,7 +6529,7 @@ func (x *DrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueue.ProtoReflect.Descriptor instead.
 func (*DrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DrainQueue) GetNamespace() string {
@@ -6468,7 +6556,7 @@ type UndrainQueue struct {
 
 func (x *UndrainQueue) Reset() {
 	*x = UndrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6480,7 +6568,7 @@ func (x *UndrainQueue) String() string {
 func (*UndrainQueue) ProtoMessage() {}
 
 func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6493,7 +6581,7 @@ func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainQueue.ProtoReflect.Descriptor instead.
 func (*UndrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *UndrainQueue) GetNamespace() string {
@@ -6521,7 +6609,7 @@ type PurgeQueue struct {
 
 func (x *PurgeQueue) Reset() {
 	*x = PurgeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6533,7 +6621,7 @@ func (x *PurgeQueue) String() string {
 func (*PurgeQueue) ProtoMessage() {}
 
 func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6546,7 +6634,7 @@ func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueue.ProtoReflect.Descriptor instead.
 func (*PurgeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PurgeQueue) GetNamespace() string {
@@ -6573,7 +6661,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6585,7 +6673,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6598,7 +6686,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -6619,7 +6707,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6631,7 +6719,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6644,7 +6732,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -6674,7 +6762,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6686,7 +6774,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6699,7 +6787,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -6746,7 +6834,7 @@ type SendSignal struct {
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6758,7 +6846,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6771,7 +6859,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -6870,7 +6958,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6882,7 +6970,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6895,7 +6983,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -6972,7 +7060,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6984,7 +7072,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6997,7 +7085,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Choice) GetLabel() string {
@@ -7026,7 +7114,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7038,7 +7126,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7051,7 +7139,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -7091,7 +7179,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7103,7 +7191,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7116,7 +7204,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SetToken) GetName() string {
@@ -7178,7 +7266,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7190,7 +7278,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7203,7 +7291,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -7224,7 +7312,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7324,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7337,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -7274,7 +7362,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05Entry\x12\x15\n" +
 	"\x06now_ms\x18\x01 \x01(\x03R\x05nowMs\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.fanfold.fsm.v1.CommandR\bcommands\x12\x17\n" +
-	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\x8b!\n" +
+	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xd6!\n" +
 	"\aCommand\x12:\n" +
 	"\n" +
 	"submit_job\x18\x01 \x01(\v2\x19.fanfold.fsm.v1.SubmitJobH\x00R\tsubmitJob\x12:\n" +
@@ -7340,7 +7428,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tset_token\x187 \x01(\v2\x18.fanfold.fsm.v1.SetTokenH\x00R\bsetToken\x12@\n" +
 	"\fdelete_token\x188 \x01(\v2\x1b.fanfold.fsm.v1.DeleteTokenH\x00R\vdeleteToken\x12*\n" +
 	"\x04note\x189 \x01(\v2\x14.fanfold.fsm.v1.NoteH\x00R\x04note\x12J\n" +
-	"\x10set_node_removed\x18: \x01(\v2\x1e.fanfold.fsm.v1.SetNodeRemovedH\x00R\x0esetNodeRemoved\x12D\n" +
+	"\x10set_node_removed\x18: \x01(\v2\x1e.fanfold.fsm.v1.SetNodeRemovedH\x00R\x0esetNodeRemoved\x12I\n" +
+	"\x0fdetach_sessions\x18? \x01(\v2\x1e.fanfold.fsm.v1.DetachSessionsH\x00R\x0edetachSessions\x12D\n" +
 	"\x0eset_disk_pause\x18A \x01(\v2\x1c.fanfold.fsm.v1.SetDiskPauseH\x00R\fsetDiskPause\x12C\n" +
 	"\rset_namespace\x18= \x01(\v2\x1c.fanfold.fsm.v1.SetNamespaceH\x00R\fsetNamespace\x12L\n" +
 	"\x10delete_namespace\x18> \x01(\v2\x1f.fanfold.fsm.v1.DeleteNamespaceH\x00R\x0fdeleteNamespace\x12=\n" +
@@ -7566,10 +7655,14 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\vSetPrefetch\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +
-	"\x05tasks\x18\x03 \x01(\rR\x05tasks\"F\n" +
+	"\x05tasks\x18\x03 \x01(\rR\x05tasks\"c\n" +
 	"\fSetConnected\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1c\n" +
-	"\tconnected\x18\x02 \x01(\bR\tconnected\"/\n" +
+	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x1b\n" +
+	"\tsilent_ms\x18\x03 \x01(\x03R\bsilentMs\"/\n" +
+	"\x0eDetachSessions\x12\x1d\n" +
+	"\n" +
+	"serving_ms\x18\x01 \x01(\x03R\tservingMs\"/\n" +
 	"\x05Fence\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
 	"\x03pos\x18\x02 \x01(\rR\x03pos\"E\n" +
@@ -7604,11 +7697,14 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12\x18\n" +
 	"\adetails\x18\x04 \x01(\tR\adetails\x12\x14\n" +
-	"\x05cause\x18\x05 \x01(\tR\x05cause\"\x81\x01\n" +
+	"\x05cause\x18\x05 \x01(\tR\x05cause\"\xc9\x01\n" +
 	"\vReleaseTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
-	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\"\x81\x01\n" +
+	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x1d\n" +
+	"\n" +
+	"lease_lost\x18\x04 \x01(\bR\tleaseLost\x12'\n" +
+	"\x0fafter_reconnect\x18\x05 \x01(\bR\x0eafterReconnect\"\x81\x01\n" +
 	"\vTimeOutTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -7867,7 +7963,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),              // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),             // 1: fanfold.fsm.v1.Overlap
@@ -7910,66 +8006,67 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*DrainSession)(nil),     // 38: fanfold.fsm.v1.DrainSession
 	(*SetPrefetch)(nil),      // 39: fanfold.fsm.v1.SetPrefetch
 	(*SetConnected)(nil),     // 40: fanfold.fsm.v1.SetConnected
-	(*Fence)(nil),            // 41: fanfold.fsm.v1.Fence
-	(*TaskRef)(nil),          // 42: fanfold.fsm.v1.TaskRef
-	(*CompleteTask)(nil),     // 43: fanfold.fsm.v1.CompleteTask
-	(*CompleteItems)(nil),    // 44: fanfold.fsm.v1.CompleteItems
-	(*FailTask)(nil),         // 45: fanfold.fsm.v1.FailTask
-	(*Error)(nil),            // 46: fanfold.fsm.v1.Error
-	(*ReleaseTask)(nil),      // 47: fanfold.fsm.v1.ReleaseTask
-	(*TimeOutTask)(nil),      // 48: fanfold.fsm.v1.TimeOutTask
-	(*StartRedrive)(nil),     // 49: fanfold.fsm.v1.StartRedrive
-	(*DeadFilter)(nil),       // 50: fanfold.fsm.v1.DeadFilter
-	(*StopRedrive)(nil),      // 51: fanfold.fsm.v1.StopRedrive
-	(*DiscardJob)(nil),       // 52: fanfold.fsm.v1.DiscardJob
-	(*PutChunk)(nil),         // 53: fanfold.fsm.v1.PutChunk
-	(*HashState)(nil),        // 54: fanfold.fsm.v1.HashState
-	(*InitCluster)(nil),      // 55: fanfold.fsm.v1.InitCluster
-	(*FinishUpgrade)(nil),    // 56: fanfold.fsm.v1.FinishUpgrade
-	(*SetDiskPause)(nil),     // 57: fanfold.fsm.v1.SetDiskPause
-	(*SetQueue)(nil),         // 58: fanfold.fsm.v1.SetQueue
-	(*Limit)(nil),            // 59: fanfold.fsm.v1.Limit
-	(*SetLimit)(nil),         // 60: fanfold.fsm.v1.SetLimit
-	(*DeleteLimit)(nil),      // 61: fanfold.fsm.v1.DeleteLimit
-	(*SaveTask)(nil),         // 62: fanfold.fsm.v1.SaveTask
-	(*LogTask)(nil),          // 63: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),        // 64: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),          // 65: fanfold.fsm.v1.LogLine
-	(*WebhookName)(nil),      // 66: fanfold.fsm.v1.WebhookName
-	(*SetWebhook)(nil),       // 67: fanfold.fsm.v1.SetWebhook
-	(*WebhookSource)(nil),    // 68: fanfold.fsm.v1.WebhookSource
-	(*WebhookEndpoint)(nil),  // 69: fanfold.fsm.v1.WebhookEndpoint
-	(*ChangeWebhook)(nil),    // 70: fanfold.fsm.v1.ChangeWebhook
-	(*ReceiveWebhook)(nil),   // 71: fanfold.fsm.v1.ReceiveWebhook
-	(*DeliveryRef)(nil),      // 72: fanfold.fsm.v1.DeliveryRef
-	(*ReportDelivery)(nil),   // 73: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),   // 74: fanfold.fsm.v1.ReplayDelivery
-	(*PauseQueue)(nil),       // 75: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),      // 76: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),       // 77: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),     // 78: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),       // 79: fanfold.fsm.v1.PurgeQueue
-	(*SetBudget)(nil),        // 80: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),           // 81: fanfold.fsm.v1.Budget
-	(*Retention)(nil),        // 82: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),       // 83: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),       // 84: fanfold.fsm.v1.CreateLink
-	(*Choice)(nil),           // 85: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),          // 86: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),         // 87: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),      // 88: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),   // 89: fanfold.fsm.v1.SetNodeRemoved
-	nil,                      // 90: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                      // 91: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                      // 92: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                      // 93: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                      // 94: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),      // 95: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),       // 96: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),      // 97: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),      // 98: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),       // 99: fanfold.fsm.v1.PurgeBatch
-	(*Unique)(nil),           // 100: fanfold.fsm.v1.Unique
+	(*DetachSessions)(nil),   // 41: fanfold.fsm.v1.DetachSessions
+	(*Fence)(nil),            // 42: fanfold.fsm.v1.Fence
+	(*TaskRef)(nil),          // 43: fanfold.fsm.v1.TaskRef
+	(*CompleteTask)(nil),     // 44: fanfold.fsm.v1.CompleteTask
+	(*CompleteItems)(nil),    // 45: fanfold.fsm.v1.CompleteItems
+	(*FailTask)(nil),         // 46: fanfold.fsm.v1.FailTask
+	(*Error)(nil),            // 47: fanfold.fsm.v1.Error
+	(*ReleaseTask)(nil),      // 48: fanfold.fsm.v1.ReleaseTask
+	(*TimeOutTask)(nil),      // 49: fanfold.fsm.v1.TimeOutTask
+	(*StartRedrive)(nil),     // 50: fanfold.fsm.v1.StartRedrive
+	(*DeadFilter)(nil),       // 51: fanfold.fsm.v1.DeadFilter
+	(*StopRedrive)(nil),      // 52: fanfold.fsm.v1.StopRedrive
+	(*DiscardJob)(nil),       // 53: fanfold.fsm.v1.DiscardJob
+	(*PutChunk)(nil),         // 54: fanfold.fsm.v1.PutChunk
+	(*HashState)(nil),        // 55: fanfold.fsm.v1.HashState
+	(*InitCluster)(nil),      // 56: fanfold.fsm.v1.InitCluster
+	(*FinishUpgrade)(nil),    // 57: fanfold.fsm.v1.FinishUpgrade
+	(*SetDiskPause)(nil),     // 58: fanfold.fsm.v1.SetDiskPause
+	(*SetQueue)(nil),         // 59: fanfold.fsm.v1.SetQueue
+	(*Limit)(nil),            // 60: fanfold.fsm.v1.Limit
+	(*SetLimit)(nil),         // 61: fanfold.fsm.v1.SetLimit
+	(*DeleteLimit)(nil),      // 62: fanfold.fsm.v1.DeleteLimit
+	(*SaveTask)(nil),         // 63: fanfold.fsm.v1.SaveTask
+	(*LogTask)(nil),          // 64: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),        // 65: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),          // 66: fanfold.fsm.v1.LogLine
+	(*WebhookName)(nil),      // 67: fanfold.fsm.v1.WebhookName
+	(*SetWebhook)(nil),       // 68: fanfold.fsm.v1.SetWebhook
+	(*WebhookSource)(nil),    // 69: fanfold.fsm.v1.WebhookSource
+	(*WebhookEndpoint)(nil),  // 70: fanfold.fsm.v1.WebhookEndpoint
+	(*ChangeWebhook)(nil),    // 71: fanfold.fsm.v1.ChangeWebhook
+	(*ReceiveWebhook)(nil),   // 72: fanfold.fsm.v1.ReceiveWebhook
+	(*DeliveryRef)(nil),      // 73: fanfold.fsm.v1.DeliveryRef
+	(*ReportDelivery)(nil),   // 74: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),   // 75: fanfold.fsm.v1.ReplayDelivery
+	(*PauseQueue)(nil),       // 76: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),      // 77: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),       // 78: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),     // 79: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),       // 80: fanfold.fsm.v1.PurgeQueue
+	(*SetBudget)(nil),        // 81: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),           // 82: fanfold.fsm.v1.Budget
+	(*Retention)(nil),        // 83: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),       // 84: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),       // 85: fanfold.fsm.v1.CreateLink
+	(*Choice)(nil),           // 86: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),          // 87: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),         // 88: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),      // 89: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),   // 90: fanfold.fsm.v1.SetNodeRemoved
+	nil,                      // 91: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                      // 92: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                      // 93: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                      // 94: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                      // 95: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),      // 96: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),       // 97: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),      // 98: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),      // 99: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),       // 100: fanfold.fsm.v1.PurgeBatch
+	(*Unique)(nil),           // 101: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -7979,130 +8076,131 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	25,  // 4: fanfold.fsm.v1.Command.purge_job:type_name -> fanfold.fsm.v1.PurgeJob
 	32,  // 5: fanfold.fsm.v1.Command.open_session:type_name -> fanfold.fsm.v1.OpenSession
 	37,  // 6: fanfold.fsm.v1.Command.close_session:type_name -> fanfold.fsm.v1.CloseSession
-	43,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
-	45,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
-	47,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
-	53,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
-	54,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
+	44,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
+	46,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
+	48,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
+	54,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
+	55,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
 	38,  // 12: fanfold.fsm.v1.Command.drain_session:type_name -> fanfold.fsm.v1.DrainSession
-	55,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
+	56,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
 	39,  // 14: fanfold.fsm.v1.Command.set_prefetch:type_name -> fanfold.fsm.v1.SetPrefetch
 	40,  // 15: fanfold.fsm.v1.Command.set_connected:type_name -> fanfold.fsm.v1.SetConnected
-	56,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
+	57,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
 	26,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
 	17,  // 18: fanfold.fsm.v1.Command.set_zones:type_name -> fanfold.fsm.v1.SetZones
 	33,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
-	58,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
-	60,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
-	61,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	80,  // 23: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	75,  // 24: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	76,  // 25: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	77,  // 26: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	78,  // 27: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	79,  // 28: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	59,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
+	61,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
+	62,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
+	81,  // 23: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	76,  // 24: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	77,  // 25: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	78,  // 26: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	79,  // 27: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	80,  // 28: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
 	16,  // 29: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
 	19,  // 30: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
 	20,  // 31: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
 	21,  // 32: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
 	22,  // 33: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
-	49,  // 34: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
-	51,  // 35: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
-	52,  // 36: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
-	48,  // 37: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	95,  // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	96,  // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	97,  // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	98,  // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	99,  // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	67,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	70,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	71,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	73,  // 46: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	74,  // 47: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
-	62,  // 48: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	63,  // 49: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
-	87,  // 50: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	88,  // 51: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	50,  // 34: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
+	52,  // 35: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
+	53,  // 36: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
+	49,  // 37: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
+	96,  // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	97,  // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	98,  // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	99,  // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	100, // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	68,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	71,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	72,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	74,  // 46: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	75,  // 47: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	63,  // 48: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
+	64,  // 49: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	88,  // 50: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	89,  // 51: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	11,  // 52: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	89,  // 53: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
-	57,  // 54: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
-	8,   // 55: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
-	10,  // 56: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
-	83,  // 57: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	84,  // 58: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	86,  // 59: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
-	27,  // 60: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
-	28,  // 61: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
-	29,  // 62: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
-	30,  // 63: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	31,  // 64: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	44,  // 65: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
-	7,   // 66: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
-	9,   // 67: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
-	13,  // 68: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
-	12,  // 69: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	100, // 70: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	90,  // 71: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	91,  // 72: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	12,  // 73: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 74: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 75: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	18,  // 76: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	41,  // 77: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 78: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	92,  // 79: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	12,  // 80: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	35,  // 81: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	36,  // 82: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	93,  // 83: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	33,  // 84: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	34,  // 85: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 86: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	41,  // 87: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 88: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	12,  // 89: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	41,  // 90: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 91: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	41,  // 92: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 93: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	46,  // 94: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	41,  // 95: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 96: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	41,  // 97: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 98: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	50,  // 99: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	94,  // 100: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	82,  // 101: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	82,  // 102: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	82,  // 103: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	81,  // 104: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 105: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 106: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	59,  // 107: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	59,  // 108: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	41,  // 109: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 110: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	64,  // 111: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	41,  // 112: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 113: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	65,  // 114: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	66,  // 115: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	68,  // 116: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
-	69,  // 117: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
-	66,  // 118: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	4,   // 119: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
-	12,  // 120: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	72,  // 121: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	72,  // 122: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	81,  // 123: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	14,  // 124: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	85,  // 125: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	126, // [126:126] is the sub-list for method output_type
-	126, // [126:126] is the sub-list for method input_type
-	126, // [126:126] is the sub-list for extension type_name
-	126, // [126:126] is the sub-list for extension extendee
-	0,   // [0:126] is the sub-list for field type_name
+	90,  // 53: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	41,  // 54: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
+	58,  // 55: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	8,   // 56: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
+	10,  // 57: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
+	84,  // 58: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	85,  // 59: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	87,  // 60: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	27,  // 61: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
+	28,  // 62: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
+	29,  // 63: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
+	30,  // 64: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
+	31,  // 65: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	45,  // 66: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	7,   // 67: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
+	9,   // 68: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
+	13,  // 69: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
+	12,  // 70: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
+	101, // 71: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	91,  // 72: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	92,  // 73: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	12,  // 74: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 75: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 76: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	18,  // 77: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	42,  // 78: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 79: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	93,  // 80: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	12,  // 81: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	35,  // 82: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	36,  // 83: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	94,  // 84: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	33,  // 85: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	34,  // 86: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	7,   // 87: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	42,  // 88: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 89: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	12,  // 90: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	42,  // 91: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 92: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 93: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 94: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	47,  // 95: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	42,  // 96: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 97: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 98: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 99: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	51,  // 100: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	95,  // 101: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	83,  // 102: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	83,  // 103: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	83,  // 104: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	82,  // 105: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 106: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 107: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	60,  // 108: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	60,  // 109: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	42,  // 110: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 111: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	65,  // 112: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	42,  // 113: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 114: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	66,  // 115: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	67,  // 116: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	69,  // 117: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
+	70,  // 118: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
+	67,  // 119: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	4,   // 120: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
+	12,  // 121: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	73,  // 122: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	73,  // 123: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	82,  // 124: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	14,  // 125: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	86,  // 126: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	127, // [127:127] is the sub-list for method output_type
+	127, // [127:127] is the sub-list for method input_type
+	127, // [127:127] is the sub-list for extension type_name
+	127, // [127:127] is the sub-list for extension extendee
+	0,   // [0:127] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -8165,6 +8263,7 @@ func file_fsmpb_command_proto_init() {
 		(*Command_DeleteToken)(nil),
 		(*Command_Note)(nil),
 		(*Command_SetNodeRemoved)(nil),
+		(*Command_DetachSessions)(nil),
 		(*Command_SetDiskPause)(nil),
 		(*Command_SetNamespace)(nil),
 		(*Command_DeleteNamespace)(nil),
@@ -8180,8 +8279,8 @@ func file_fsmpb_command_proto_init() {
 	}
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[26].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[53].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[61].OneofWrappers = []any{
+	file_fsmpb_command_proto_msgTypes[54].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[62].OneofWrappers = []any{
 		(*WebhookName_Source)(nil),
 		(*WebhookName_Endpoint)(nil),
 	}
@@ -8191,7 +8290,7 @@ func file_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   90,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

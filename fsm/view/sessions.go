@@ -23,6 +23,7 @@ type SessionView struct {
 	TTLMS     int64
 	Draining  bool
 	Away      bool   // disconnected: it gets no tasks until it reconnects
+	SilentMS  int64  // if Away: how much of the TTL had passed at the last entry
 	Shared    uint32 // if nonzero, slots shared by all queues; Queues then has weights as Slots
 	Strict    bool   // with Shared: the queue with the greatest weight always goes first
 	Version   string // the worker's version; "" if it gave none
@@ -87,7 +88,7 @@ func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) Sessio
 			view.Stuck++
 		}
 	})
-	view.Hosting = s.Hosting()
+	view.Hosting, view.SilentMS = s.Hosting(), s.SilenceMS(v.State.NowMS)
 	for _, g := range s.Slots {
 		view.Queues = append(view.Queues, QueueSlots{Queue: queues[g.Queue].Name, Slots: g.Slots, Prefetch: g.Prefetch, Used: used[g.Queue]})
 	}
@@ -109,18 +110,18 @@ func (v View) EachLease(session uint64, f func(record.Fence, *kernel.Lease)) {
 // still occupy a slot.
 func (v View) Leases(session uint64) (grants []kernel.Grant, revokes []kernel.Revoke, err error) {
 	defer record.Catch(&err)
-	queues := v.QueuesByID()
+	queues, overlaps := v.QueuesByID(), overlapRules{v: v}
 	v.EachLease(session, func(f record.Fence, l *kernel.Lease) {
 		if l.Revoked {
 			revokes = append(revokes, kernel.Revoke{Session: session, Fence: f, Task: l.Ref, Cause: l.Cause, Reason: v.endReason(l.Ref.Job)})
 			return
 		}
-		grants = append(grants, v.grant(session, f, l, queues[l.Queue].Name))
+		grants = append(grants, v.grant(session, f, l, queues[l.Queue].Name, &overlaps))
 	})
 	return grants, revokes, nil
 }
 
-func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue string) kernel.Grant {
+func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue string, overlaps *overlapRules) kernel.Grant {
 	j := kernel.ReadJob(v.Disk, l.Ref.Job)
 	g := v.StoredGraph(j.Graph)
 	s := g.Step(dag.StepID(l.Ref.Step))
@@ -136,7 +137,7 @@ func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue strin
 		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: s.Options.TimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
 		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
-		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s),
+		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), MayOverlap: overlaps.allow(j, g, queue, kind),
 	}
 }
 

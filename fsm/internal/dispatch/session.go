@@ -29,6 +29,10 @@ type Session struct {
 	Key       uint64 // the secret by which its worker names it; 0 if it was opened before VersionSessionKeys
 	Version   string // the version of its tasks; "" if it declared none
 
+	// SilentSinceMS is set while the session is Away, from VersionSilence on. It is as far in the
+	// past as the worker has been silent under serving leaders.
+	SilentSinceMS int64
+
 	Announced      bool  // the worker has sent an Announce command
 	isolate        bool  // if it is lost, its tasks become suspects
 	disconnectedMS int64 // when it disconnected; set only with isolate
@@ -74,7 +78,7 @@ func (s *Session) Encode() []byte {
 		e.Str(k)
 		e.Str(s.Labels[k])
 	}
-	extended := s.Announced || s.host.reserved || s.Key != 0
+	extended := s.Announced || s.host.reserved || s.Key != 0 || s.SilentSinceMS != 0
 	// Optional fields follow in the order of their introduction. Each is written only if it or a
 	// later one is set.
 	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) {
@@ -97,8 +101,11 @@ func (s *Session) Encode() []byte {
 		e.Fence(s.host.trial)
 		e.Int(s.host.untilMS)
 	}
-	if s.Key != 0 {
+	if s.Key != 0 || s.SilentSinceMS != 0 {
 		e.Uint(s.Key)
+	}
+	if s.SilentSinceMS != 0 {
+		e.Int(s.SilentSinceMS)
 	}
 	return e
 }
@@ -136,6 +143,9 @@ func DecodeSession(id uint64, b []byte) *Session {
 	if len(d.B) > 0 && !d.Bad {
 		s.Key = d.Uint()
 	}
+	if len(d.B) > 0 && !d.Bad {
+		s.SilentSinceMS = d.Int()
+	}
 	d.End()
 	return s
 }
@@ -169,6 +179,14 @@ func (s *Session) LostAtMS(now int64) int64 {
 		return s.disconnectedMS
 	}
 	return now
+}
+
+// SilenceMS returns how much of the session's TTL has passed at the time of an entry.
+func (s *Session) SilenceMS(now int64) int64 {
+	if s.SilentSinceMS == 0 {
+		return 0
+	}
+	return max(0, now-s.SilentSinceMS)
 }
 
 // SlotGroup is a session's capacity in one queue.
@@ -291,15 +309,18 @@ func (d *Dispatcher) DrainSession(s *Session) {
 	d.SaveSession(s)
 }
 
-// SetConnected stops grants to a session whose connection has ended, or resumes them.
-func (d *Dispatcher) SetConnected(s *Session, connected bool) {
-	if s.Away != connected {
+// SetConnected stops grants to a session whose connection has ended, or resumes them. It also sets
+// SilentSinceMS.
+func (d *Dispatcher) SetConnected(s *Session, connected bool, silentSinceMS int64) {
+	if s.Away != connected && s.SilentSinceMS == silentSinceMS {
 		return
 	}
-	s.Away, s.disconnectedMS = !connected, 0
-	if s.Away && s.isolate {
+	if connected {
+		s.disconnectedMS = 0
+	} else if !s.Away && s.isolate {
 		s.disconnectedMS = d.state.NowMS
 	}
+	s.Away, s.SilentSinceMS = !connected, silentSinceMS
 	d.SaveSession(s)
 	d.work.Visits += len(s.Slots)
 	for _, g := range s.Slots {

@@ -28,6 +28,14 @@ func clearAttemptTimeout(t *txn.Tx, l *dispatch.Lease) {
 	}
 }
 
+// PostponeAttemptTimeout moves the timeout of a valid lease that has one.
+func PostponeAttemptTimeout(t *txn.Tx, s *dispatch.Session, f record.Fence, l *dispatch.Lease, due int64) {
+	clearAttemptTimeout(t, l)
+	l.LimitMS = due
+	t.SetTimer(due, record.DutyAttempt, l.Ref)
+	t.SaveLease(s.ID, f, l)
+}
+
 const (
 	// TrialWaitMS is how long a task that may have crashed its worker waits for a trial, a run in
 	// isolation, before it runs without one. See worker/crash_isolation.go.

@@ -35,6 +35,7 @@ func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant 
 		Queue: m.Names.Queues[sp.Queue].Name, Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: sp.Opts.TimeoutMS, HeartbeatMS: sp.Opts.HeartbeatMS,
 		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: sp.Open, Undone: j.TimesUndone(t, ref.Step, sp.Step),
+		MayOverlap: mayOverlap(t, j, sp.Queue, sp.KindOf(ref)),
 	}
 }
 

@@ -65,6 +65,7 @@ const (
 	VersionWording       = Version5 // stored messages use the terms of the manual
 
 	VersionSessionKeys = Version6 // OpenSession.key
+	VersionSilence     = Version6 // sessions attach to each leader, their silence is stored, and workers report lost leases
 
 	VersionDiskPause = Version6 // the SetDiskPause command
 

@@ -184,4 +184,7 @@ var Table = []Row{
 	{Golden: &fsmpb.FailTask{Session: 1, Stuck: true}},
 	{Golden: submitWith(Version5Options)},
 	{NotModeled: dispatchOnly, Golden: &fsmpb.SetDiskPause{Paused: true}},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.DetachSessions{ServingMs: 1}},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.SetConnected{Session: 9, SilentMs: 1}},
+	{Golden: &fsmpb.ReleaseTask{Session: 9, LeaseLost: true, AfterReconnect: true}},
 }

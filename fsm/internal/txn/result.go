@@ -107,6 +107,9 @@ type Grant struct {
 	// Undone is a part of the task's idempotency key. It grows when the step must repeat its side
 	// effects, such as after a compensation (job.Job.TimesUndone).
 	Undone uint32
+	// MayOverlap lets the attempt continue when its worker cannot renew the lease. It is never set
+	// before VersionSilence.
+	MayOverlap bool
 	// Input is the task's input, if Apply had it in memory. If it is nil, kernel.Machine.GrantInput
 	// reads it.
 	Input []byte

@@ -55,7 +55,8 @@ func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Le
 }
 
 // ReleaseTask requeues a task that its worker gives up unfinished, for example while it shuts down.
-// The task keeps its position in the queue, and the attempt does not count.
+// The task keeps its position in the queue, and the attempt does not count. If the worker could not
+// renew the lease, endLostLease applies instead.
 //
 // Refusals: STALE, CANCELED and INVALID as for CompleteTask.
 //
@@ -73,8 +74,13 @@ func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 		return RejectRevoked(t, ref, fence, l)
 	}
 	j := t.Job(ref.Job)
-	requeueReleased(t, j, ref, t.Task(j, ref), s, fence, l)
-	return txn.Answer{Job: j.ID, State: j.State}
+	dead := t.M.State.Dead
+	if lostLease(t, c, s, j.CrashLimit(ref)) {
+		endLostLease(t, j, ref, t.Task(j, ref), s, fence, l)
+	} else {
+		requeueReleased(t, j, ref, t.Task(j, ref), s, fence, l)
+	}
+	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
 // requeueReleased records a released attempt, without counting it, and returns the task to its

@@ -126,23 +126,6 @@ func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	return txn.Answer{Session: s.ID}
 }
 
-// SetConnected stops grants to a session whose worker has disconnected, or resumes them when it has
-// reconnected. Its leases stay valid meanwhile. Without this, tasks would be granted to a process
-// that has exited, and wait there until the session expires while its replacement is idle. The
-// engine proposes it from VersionConnected on.
-//
-// Refusals: NOT_FOUND (the session has ended).
-//
-// If repeated: nothing changes.
-func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
-	s := t.M.Session(c.Session)
-	if s == nil {
-		return unknownSession(c.Session)
-	}
-	t.M.SetConnected(s, c.Connected)
-	return txn.Answer{Session: s.ID}
-}
-
 // SetPrefetch sets how many tasks of a queue a session may hold beyond its slots. A worker raises
 // the number when its tasks finish faster than new ones arrive, and lowers it when they no longer
 // do. Lowering it revokes nothing: the worker releases the tasks that it has not started.

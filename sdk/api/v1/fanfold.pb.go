@@ -3062,9 +3062,13 @@ type Hello struct {
 	Items   bool   `protobuf:"varint,90,opt,name=items,proto3" json:"items,omitempty"`    // the worker accepts several map items in one assignment
 	// The worker never runs a handler without holding its slot. If it is lost, the cluster isolates
 	// the tasks that it held, so that only the one that crashes workers reaches its crash limit.
-	Isolate       bool `protobuf:"varint,91,opt,name=isolate,proto3" json:"isolate,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Isolate bool `protobuf:"varint,91,opt,name=isolate,proto3" json:"isolate,omitempty"`
+	// Numbers the worker's hellos from 1. One that arrives after a later one is rejected with STALE,
+	// so that it cannot replace the stream in use. 0 is not compared.
+	Sequence          uint64 `protobuf:"varint,92,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	ReportsLostLeases bool   `protobuf:"varint,93,opt,name=reports_lost_leases,json=reportsLostLeases,proto3" json:"reports_lost_leases,omitempty"` // the worker sets Report.lease_lost whenever it applies
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -3195,6 +3199,20 @@ func (x *Hello) GetIsolate() bool {
 	return false
 }
 
+func (x *Hello) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *Hello) GetReportsLostLeases() bool {
+	if x != nil {
+		return x.ReportsLostLeases
+	}
+	return false
+}
+
 type QueueSlots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -3320,6 +3338,9 @@ type Report struct {
 	//	*Report_Failure
 	//	*Report_Release
 	Outcome isReport_Outcome `protobuf_oneof:"outcome"`
+	// With release: the handler had started, and the worker gave up because it could not reach the
+	// cluster. A task with a crash limit of 1 does not run again.
+	LeaseLost bool `protobuf:"varint,6,opt,name=lease_lost,json=leaseLost,proto3" json:"lease_lost,omitempty"`
 	// Instead of an outcome: the results of items that came in one assignment, starting at task. At
 	// most 128 JSON documents and 256 KiB in total.
 	Items         [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
@@ -3401,6 +3422,13 @@ func (x *Report) GetRelease() bool {
 		if x, ok := x.Outcome.(*Report_Release); ok {
 			return x.Release
 		}
+	}
+	return false
+}
+
+func (x *Report) GetLeaseLost() bool {
+	if x != nil {
+		return x.LeaseLost
 	}
 	return false
 }
@@ -3735,6 +3763,10 @@ type Assignment struct {
 	// In a compensation job, which also runs the finally steps of a job that did not succeed: the ID,
 	// state and error of the compensated job. The state is RUNNING for the losers of a race.
 	Outcome *JobResult `protobuf:"bytes,55,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// The attempt continues when the worker cannot renew its lease. Without this mark, which clusters
+	// before version 6 never set, the worker must stop it then, because it must not overlap with
+	// whatever the cluster starts next.
+	MayOverlap bool `protobuf:"varint,13,opt,name=may_overlap,json=mayOverlap,proto3" json:"may_overlap,omitempty"`
 	// The inputs of the following items, if the worker accepts them. Each is a separate task whose
 	// shard and fence position are one greater than those of the previous item.
 	Items         [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
@@ -3910,6 +3942,13 @@ func (x *Assignment) GetOutcome() *JobResult {
 		return x.Outcome
 	}
 	return nil
+}
+
+func (x *Assignment) GetMayOverlap() bool {
+	if x != nil {
+		return x.MayOverlap
+	}
+	return false
 }
 
 func (x *Assignment) GetItems() [][]byte {
@@ -6462,7 +6501,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12)\n" +
 	"\x05lines\x18\x03 \x03(\v2\x13.fanfold.v1.LogLineR\x05lines\x12\x18\n" +
-	"\adropped\x18\x04 \x01(\rR\adropped\"\xf1\x03\n" +
+	"\adropped\x18\x04 \x01(\rR\adropped\"\xbd\x04\n" +
 	"\x05Hello\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12%\n" +
 	"\x04held\x18\x02 \x03(\v2\x11.fanfold.v1.FenceR\x04held\x12\x1c\n" +
@@ -6477,7 +6516,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06strict\x18\x1a \x01(\bR\x06strict\x12\x18\n" +
 	"\aversion\x18P \x01(\tR\aversion\x12\x14\n" +
 	"\x05items\x18Z \x01(\bR\x05items\x12\x18\n" +
-	"\aisolate\x18[ \x01(\bR\aisolate\x1a9\n" +
+	"\aisolate\x18[ \x01(\bR\aisolate\x12\x1a\n" +
+	"\bsequence\x18\\ \x01(\x04R\bsequence\x12.\n" +
+	"\x13reports_lost_leases\x18] \x01(\bR\x11reportsLostLeases\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
@@ -6488,13 +6529,15 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bTaskKind\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05types\x18\x02 \x01(\tR\x05types\x12\x1a\n" +
-	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\xf2\x01\n" +
+	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\x91\x02\n" +
 	"\x06Report\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12+\n" +
 	"\x06result\x18\x03 \x01(\v2\x11.fanfold.v1.ValueH\x00R\x06result\x12/\n" +
 	"\afailure\x18\x04 \x01(\v2\x13.fanfold.v1.FailureH\x00R\afailure\x12\x1a\n" +
-	"\arelease\x18\x05 \x01(\bH\x00R\arelease\x12\x14\n" +
+	"\arelease\x18\x05 \x01(\bH\x00R\arelease\x12\x1d\n" +
+	"\n" +
+	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
 	"\aoutcome\"\x84\x02\n" +
 	"\aFailure\x12+\n" +
@@ -6519,7 +6562,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\x12\x18\n" +
 	"\aresumed\x18\x04 \x01(\bR\aresumed\x12%\n" +
 	"\x04drop\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\x04drop\x12#\n" +
-	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\"\xa2\x05\n" +
+	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\"\xc3\x05\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6543,7 +6586,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\atick_ms\x18\x1f \x01(\x03R\x06tickMs\x12\x12\n" +
 	"\x04open\x185 \x01(\bR\x04open\x12\x16\n" +
 	"\x06undone\x186 \x01(\rR\x06undone\x12/\n" +
-	"\aoutcome\x187 \x01(\v2\x15.fanfold.v1.JobResultR\aoutcome\x12\x14\n" +
+	"\aoutcome\x187 \x01(\v2\x15.fanfold.v1.JobResultR\aoutcome\x12\x1f\n" +
+	"\vmay_overlap\x18\r \x01(\bR\n" +
+	"mayOverlap\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -1,0 +1,32 @@
+package job
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Exclusive reports whether the cluster promises that something starts only after the job's tasks
+// have stopped: the next holder of a unique key, a compensation or a finally step. That covers the
+// child jobs that are not detached. g is the job's graph, and load returns a job with its graph, or
+// nils.
+func (j *Job) Exclusive(g *dag.Graph, load func(record.JobID) (*Job, *dag.Graph)) bool {
+	for range j.Opts.GetDepth() + 1 {
+		if heldWhileRunning(j.Opts.GetUnique()) || len(j.Opts.GetUndoOf()) > 0 || g.Undoable() || len(g.FinallySteps()) > 0 {
+			return true
+		}
+		at, isChild := j.PlaceInParent()
+		if !isChild {
+			return false
+		}
+		j, g = load(at.Job)
+		if j == nil || int(at.Step) >= len(g.Steps) || g.Steps[at.Step].Options.Detached {
+			return false
+		}
+	}
+	return false
+}
+
+func heldWhileRunning(u *fsmpb.Unique) bool {
+	return u != nil && (u.Mode == fsmpb.Unique_KEEP_LATEST || u.Mode == fsmpb.Unique_UNIQUE && u.Scope != fsmpb.Unique_UNTIL_START)
+}

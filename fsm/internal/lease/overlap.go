@@ -1,0 +1,25 @@
+package lease
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// mayOverlap returns the value of txn.Grant.MayOverlap for a task of j.
+func mayOverlap(t *txn.Tx, j *job.Job, queue, kind uint32) bool {
+	if !t.Since(meta.VersionSilence) || t.M.ForbidsOverlap(queue, kind) {
+		return false
+	}
+	last := t.Op.LastJob
+	exclusive := j.Exclusive(j.Plan.Graph, func(id record.JobID) (*job.Job, *dag.Graph) {
+		if p := t.Job(id); p != nil {
+			return p, p.Plan.Graph
+		}
+		return nil, nil
+	})
+	t.Op.LastJob = last
+	return !exclusive
+}

@@ -1,0 +1,43 @@
+package view
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// overlapRules gives kernel.Grant.MayOverlap for the stored leases of one session.
+type overlapRules struct {
+	v      View
+	loaded bool
+	limits []*kernel.Limit // those that forbid overlap
+}
+
+func (r *overlapRules) allow(j *kernel.Job, g *dag.Graph, queue, kind string) bool {
+	if r.v.State.Version < meta.VersionSilence {
+		return false
+	}
+	if !r.loaded {
+		r.loaded = true
+		r.v.Disk.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(k, b []byte) bool {
+			if l := kernel.DecodeLimit(record.BigEndian.Uint32(k[1:]), b); l.Namespace == j.Namespace && l.ForbidsOverlap() {
+				r.limits = append(r.limits, l)
+			}
+			return true
+		})
+	}
+	limited := slices.ContainsFunc(r.limits, func(l *kernel.Limit) bool {
+		return l.Bounds(&kernel.Queue{Namespace: j.Namespace, Name: queue}, &kernel.Kind{Name: kind})
+	})
+	return !limited && !j.Exclusive(g, r.load)
+}
+
+func (r *overlapRules) load(id record.JobID) (*kernel.Job, *dag.Graph) {
+	if j := kernel.ReadJob(r.v.Disk, id); j != nil && !j.Purged {
+		return j, r.v.StoredGraph(j.Graph)
+	}
+	return nil, nil
+}
