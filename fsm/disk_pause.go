@@ -8,6 +8,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
+// Results, child jobs and scheduled runs fill the disks without any submission. While the leader
+// has set the disk pause, the dispatcher grants nothing, and steps and schedules that would create
+// a job set a held timer instead (txn.Tx.HoldTimer). Everything else goes on: reports, timeouts,
+// retention, and the commands that free space.
+
 // setDiskPause starts or ends the disk pause. Repeating it changes nothing.
 //
 // Refusals: INVALID (the cluster version is too old).

@@ -83,7 +83,9 @@ func randomCommands(t *testing.T, first ...*fsmpb.Command) {
 			"clocks":   s.Clocks,
 			"upgrade":  s.Upgrade,
 			"sample":   applySample(s),
+			"disk":     func(t *rapid.T) { s.Apply(fsmtest.DiskPause(rapid.IntRange(0, 2).Draw(t, "disk") == 0)) },
 		})
+		s.Apply(fsmtest.DiskPause(false))
 		s.Settle(rt)
 		for _, n := range []int{1, 7, 1000} {
 			s.H.Replay(n)

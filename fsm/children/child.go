@@ -28,6 +28,9 @@ func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 	switch c := t.Child(ref); {
 	case WrittenOff(t, ref):
 		t.collect(j, i)
+	case c == nil && t.DiskPaused():
+		t.Del(record.KeyChild(ref)) // FireMany starts a step that has no link
+		t.HoldTimer(record.DutyMany, ref)
 	case c == nil:
 		err = t.submit(j, i)
 	case t.mustReopen(c):

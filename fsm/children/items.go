@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -58,7 +59,11 @@ func (t Tx) FireMany(ref record.TaskRef) {
 	case m != nil:
 		t.advance(j, ref, m)
 	case t.Since(kernel.VersionFamily):
-		if kind := j.Plan.Steps[ref.Step].Step.Kind; kind == dag.StepJob || kind == dag.StepExpand {
+		switch kind := j.Plan.Steps[ref.Step].Step.Kind; {
+		case kind != dag.StepJob && kind != dag.StepExpand:
+		case t.Since(meta.VersionDiskPause) && waits(j, ref.Step) && t.Get(record.KeyChild(ref)) == nil:
+			t.StepWaits(j, ref.Step) // the disk pause has kept it from creating its child
+		default:
 			t.collect(j, ref.Step)
 		}
 	}
@@ -93,12 +98,16 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 	}
 	if m.Next == m.Total && m.Live == 0 {
 		t.finish(j, ref, m)
+	} else if m.Next < m.Total && t.DiskPaused() {
+		t.HoldTimer(record.DutyMany, ref)
 	}
 }
 
-// mayAdd reports whether quotas allow another child job. The first child is always allowed, because
-// the parent counts toward the quota too and could otherwise never finish.
-func (t Tx) mayAdd(j *kernel.Job, m *Many) bool { return m.Live == 0 || !t.AtQuota(j.Namespace) }
+// mayAdd reports whether the disks and the quotas allow another child job. A quota always allows the
+// first child, because the parent counts toward it too and could otherwise never finish.
+func (t Tx) mayAdd(j *kernel.Job, m *Many) bool {
+	return !t.DiskPaused() && (m.Live == 0 || !t.AtQuota(j.Namespace))
+}
 
 func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
 	doc, err := t.TakeItems(j, ref.Step, m.Total)

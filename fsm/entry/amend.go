@@ -111,5 +111,5 @@ func WithoutTimer(data []byte, timer string) ([]byte, error) {
 var timerSize = len(record.KeyTimer(0, 0, record.TaskRef{}))
 
 func isTimer(key []byte) bool {
-	return len(key) == timerSize && (key[0] == record.TagTimer || key[0] == record.TagWall)
+	return len(key) == timerSize && (key[0] == record.TagTimer || key[0] == record.TagWall || key[0] == record.TagHeld)
 }

@@ -27,6 +27,7 @@ type Machine struct {
 
 	jobBytes    atomic.Uint64     // see Usage
 	version     atomic.Uint32     // a copy of State.Version for readers
+	diskPaused  atomic.Int64      // see DiskPausedMS
 	activity    namespaceActivity // see worthEarlyCommit
 	uncommitted atomic.Bool       // Tx may have changes that are not in Pebble yet
 	applying    applyLock         // guards Env and the fields down to featureTx
@@ -149,6 +150,7 @@ func (m *Machine) publish() {
 	}
 	m.cluster = m.State.Cluster
 	m.version.Store(m.State.Version)
+	m.diskPaused.Store(m.State.Shown(m.State.DiskPausedMS))
 	m.jobBytes.Store(m.storedJobBytes())
 	close(m.wake)
 	m.wake = make(chan struct{})
@@ -192,6 +194,9 @@ func (m *Machine) ClusterID() string {
 // Version returns the cluster's version, which decides what may be proposed: a command of a later
 // version stops the binaries that do not know it.
 func (m *Machine) Version() uint32 { return m.version.Load() }
+
+// DiskPausedMS returns since when the disk pause is in effect, in Unix milliseconds, or 0.
+func (m *Machine) DiskPausedMS() int64 { return m.diskPaused.Load() }
 
 // TwoTimes reports whether entries may carry a wall time in addition to the elapsed time.
 func (m *Machine) TwoTimes() bool { return m.Version() >= meta.VersionTwoClocks }

@@ -151,6 +151,10 @@ func (m *Machine) TaskInputBytes(ref record.TaskRef, max int) (doc []byte, large
 // minInputsForIterator is the fewest missing inputs for which LoadInputs opens an iterator.
 const minInputsForIterator = 4
 
+// maxLoadedInputs is the total size at which LoadInputs stops, because a worker with thousands of
+// slots may be granted gigabytes of input at once.
+const maxLoadedInputs = 1 << 20
+
 // LoadInputs fills in the missing inputs of new grants with one iterator, if they are stored values
 // of at most max bytes. Tasks leave a backlog in the order of their submission, so their inputs are
 // adjacent, and advancing the iterator is much cheaper than a lookup for each. GrantInput reads the
@@ -172,7 +176,7 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 	defer m.Readers.Leave()
 	it := m.reads.Iter([]byte{record.TagData}, []byte{record.TagData + 1})
 	defer func() { err = errors.Join(err, it.Close()) }()
-	for i := range grants {
+	for i, room := 0, m.Opts.Scaled(maxLoadedInputs); i < len(grants) && room > 0; i++ {
 		g := &grants[i]
 		if g.Input != nil || g.InputKey == nil || !it.SeekGE(g.InputKey) || !bytes.Equal(it.Key(), g.InputKey) {
 			continue
@@ -183,6 +187,7 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 		}
 		if doc := job.StoredValue(g.InputKey, b).Inline; len(doc) <= max {
 			g.Input = bytes.Clone(doc)
+			room -= len(doc)
 		}
 	}
 	return nil

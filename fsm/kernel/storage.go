@@ -107,6 +107,9 @@ func (m *Machine) Flushed() Witness {
 // on a busy machine; as long as this number grows, the disk is not hung.
 func (m *Machine) TableWrites() uint64 { return m.Store.TableWrites() }
 
+// CommittedBytes is the size of all changes that were written to the store since it was opened.
+func (m *Machine) CommittedBytes() uint64 { return m.Store.CommittedBytes() }
+
 // DiskBytes is the approximate size of the store's files, or 0 when it is closed.
 func (m *Machine) DiskBytes() uint64 { return m.Store.DiskBytes() }
 

@@ -78,7 +78,13 @@ func (v *View) NextDueMS() (due int64) {
 		}
 		return due
 	}
-	return meta.Earliest(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
+	due = meta.Earliest(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
+	if !v.State.DiskPaused() {
+		for range v.Disk.ScanTag(record.TagHeld) {
+			return meta.Earliest(due, max(1, v.State.NowMS))
+		}
+	}
+	return due
 }
 
 // StoredGraph returns the graph with the given hash, which must exist.

@@ -44,6 +44,7 @@ import "encoding/binary"
 //	14 <queue u32> <kind u32> <part u64> <prio u8> <seq u64> <shard u64>   runnable: task or group, in its lane
 //	15 <due u64> <duty u8> <ref>           timer
 //	33 <due u64> <duty u8> <ref>           timer by the wall clock
+//	3b 00..00 <duty u8> <ref>              timer that is held until the disk pause ends
 //	16 <session u64>                       session
 //	17 <session u64> <index u64> <pos u32> lease
 //	18 <queue u32>                         queue
@@ -99,6 +100,7 @@ const (
 	TagRunnable = 0x14
 	TagTimer    = 0x15
 	TagWall     = 0x33
+	TagHeld     = 0x3b
 	TagSession  = 0x16
 	TagLease    = 0x17
 	TagQueue    = 0x18
@@ -339,7 +341,14 @@ func KeyWallTimer(due int64, duty Duty, r TaskRef) []byte {
 	return k
 }
 
-// ParseTimer is the inverse of KeyTimer and KeyWallTimer.
+// KeyHeldTimer returns the key of a timer that is due when the disk pause ends.
+func KeyHeldTimer(duty Duty, r TaskRef) []byte {
+	k := KeyTimer(0, duty, r)
+	k[0] = TagHeld
+	return k
+}
+
+// ParseTimer is the inverse of KeyTimer, KeyWallTimer and KeyHeldTimer.
 func ParseTimer(k []byte) (due int64, d Duty, r TaskRef) {
 	r, _ = ParseRef(k[10:])
 	return int64(BigEndian.Uint64(k[1:])), Duty(k[9]), r

@@ -45,12 +45,11 @@ const (
 	DutyNamespace  Duty = 34 // continues the deletion of a namespace; ref.Shard is its ID
 	DutyCopies     Duty = 56 // starts speculative attempts for the slow items of map step ref
 	DutyZones      Duty = 31 // updates the zone rules of schedules after ID ref.Job, or only of ref.Job if ref.Step is 1
-	DutyResume     Duty = 70 // releases the timers that were held during the disk pause
 )
 
 // OfNoRecord reports whether key is a timer that no stored record refers to. The consistency check
 // cannot predict such timers.
 func OfNoRecord(key []byte) bool {
-	return (key[0] == TagTimer || key[0] == TagWall) &&
+	return (key[0] == TagTimer || key[0] == TagWall || key[0] == TagHeld) &&
 		slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyRecount}, Duty(key[9]))
 }

@@ -59,12 +59,16 @@ func (c Checker) checkProgress(s *schedule, a *progress, running uint64) {
 	if a.running != running {
 		c.Bad("schedule %s has %d running jobs and says %d", s.name, running, a.running)
 	}
-	if a.due != 0 && s.everyMS > 0 {
+	if a.due == held {
+		c.Timers[string(record.KeyHeldTimer(record.DutyTick, s.id.ref()))] = true
+	} else if a.due != 0 && s.everyMS > 0 {
 		c.Timers[string(record.KeyTimer(a.due, record.DutyTick, s.id.ref()))] = true
 	} else if a.due != 0 {
 		c.Timers[string(c.WallKey(a.due, record.DutyTick, s.id.ref()))] = true
 	}
-	if a.release != 0 {
+	if a.release == held {
+		c.Timers[string(record.KeyHeldTimer(record.DutyRelease, s.id.ref()))] = true
+	} else if a.release != 0 {
 		c.Timers[string(record.KeyTimer(a.release, record.DutyRelease, s.id.ref()))] = true
 	}
 	switch {

@@ -179,7 +179,7 @@ func (t Tx) keepStart(s, old *schedule) {
 // fireJittered fires a run whose time has come but that is still delayed by jitter, before the
 // schedule's times are changed.
 func (t Tx) fireJittered(old *schedule, a *progress) {
-	if t.Since(kernel.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) {
+	if t.Since(kernel.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) && a.due != held {
 		t.disarm(a)
 		t.FireTick(a.id)
 	}
@@ -223,9 +223,7 @@ func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
 	}
 	a := t.progress(s.id)
 	t.disarm(a)
-	if a.release != 0 {
-		t.ClearTimer(a.release, record.DutyRelease, a.id.ref())
-	}
+	t.clearRelease(a)
 	a.deleted = true
 	t.Del(keyProgress(s.id))
 	t.Del(keySchedule(s.namespace, s.name))

@@ -121,6 +121,11 @@ func (t Tx) FireRelease(id ScheduleID) {
 	if a.running > 0 {
 		return
 	}
+	if t.DiskPaused() {
+		a.release = held
+		t.HoldTimer(record.DutyRelease, a.id.ref())
+		return
+	}
 	if t.busy(a) {
 		a.release = t.Now + stopRecheckMS
 		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
@@ -179,10 +184,17 @@ func (t Tx) dropWaiting(a *progress) {
 	}
 	t.skippedTick(a, a.waiting, "")
 	a.waiting = 0
-	if a.release != 0 {
+	t.clearRelease(a)
+}
+
+// clearRelease removes the timer that starts the waiting run, if there is one.
+func (t Tx) clearRelease(a *progress) {
+	if a.release == held {
+		t.ClearHeldTimer(record.DutyRelease, a.id.ref())
+	} else if a.release != 0 {
 		t.ClearTimer(a.release, record.DutyRelease, a.id.ref())
-		a.release = 0
 	}
+	a.release = 0
 }
 
 // A job that was canceled or timed out keeps running until its workers release their leases, and

@@ -2,6 +2,7 @@ package schedules
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -14,6 +15,9 @@ const (
 	countMax = 100
 	// cancelMax limits how many jobs CANCEL_OLD cancels in one firing.
 	cancelMax = 100
+	// held is the due time that a schedule stores for a timer that the disk pause holds. Afterwards
+	// the missed-run policy applies, as it does after an outage.
+	held = math.MaxInt64
 )
 
 // arm sets the timer for a schedule's next run.
@@ -26,9 +30,12 @@ func (t Tx) arm(s *schedule, a *progress) {
 
 func (t Tx) armAt(s *schedule, a *progress, due int64) {
 	a.due, a.dirty = due, true
-	if s.everyMS > 0 {
+	switch {
+	case due == held:
+		t.HoldTimer(record.DutyTick, a.id.ref())
+	case s.everyMS > 0:
 		t.SetTimer(due, record.DutyTick, a.id.ref())
-	} else {
+	default:
 		t.SetWallTimer(due, record.DutyTick, a.id.ref())
 	}
 }
@@ -43,10 +50,15 @@ func (t Tx) clock(s *schedule) int64 {
 }
 
 func (t Tx) disarm(a *progress) {
-	if a.due != 0 {
+	switch a.due {
+	case 0:
+		return
+	case held:
+		t.ClearHeldTimer(record.DutyTick, a.id.ref())
+	default:
 		t.ClearWallTimer(a.due, record.DutyTick, a.id.ref())
-		a.due, a.dirty = 0, true
 	}
+	a.due, a.dirty = 0, true
 }
 
 // FireTick handles a schedule's next run and accounts for any missed runs. One firing creates at
@@ -56,8 +68,15 @@ func (t Tx) FireTick(id ScheduleID) {
 	a := t.progress(id)
 	s := t.schedule(a.namespace, a.name)
 	now := t.clock(s)
-	if a.due > now { // the timer dates from before version 2, which separated the two clocks
+	switch {
+	case a.due == held: // the wall clock may have been set back meanwhile, so it need not be due
+		t.armAt(s, a, s.dueAt(a.next))
+		return
+	case a.due > now: // the timer dates from before version 2, which separated the two clocks
 		t.armAt(s, a, a.due)
+		return
+	case t.DiskPaused():
+		t.armAt(s, a, held)
 		return
 	}
 	a.due, a.dirty = 0, true

@@ -84,6 +84,9 @@ func (v View) schedule(namespace, name string) *ScheduleView {
 	}
 	a := decodeProgress(s.id, v.Disk.MustGet(keyProgress(s.id)))
 	wall := func(at int64) int64 { return s.toWall(&v.State, at) }
+	if a.due == held {
+		a.due = s.dueAt(a.next)
+	}
 	view := &ScheduleView{
 		Set: &fsmpb.SetSchedule{
 			Namespace: namespace, Name: name, Cron: s.cron, EveryMs: s.everyMS, Zone: s.zone, ZoneData: s.zoneData, Graph: s.graph,

@@ -143,6 +143,10 @@ func (t Tx) updateRules(id ScheduleID) {
 	}
 	t.Spend(updateCost)
 	s := t.schedule(a.namespace, a.name)
+	if a.due == held {
+		t.HoldTimer(record.DutyZones, record.TaskRef{Job: record.JobID(id), Step: 1})
+		return
+	}
 	if a.next != 0 && a.next <= t.Wall { // a run is due but delayed: let it fire first, then try again
 		due := a.due
 		t.disarm(a)

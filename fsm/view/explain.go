@@ -48,6 +48,7 @@ const (
 	WhyKeepLatest  Why = "KEEP_LATEST"  // another job with the same unique key has to end first
 	WhyIsolation   Why = "ISOLATION"    // it may have crashed workers, and waits to run alone on one
 	WhyDebounce    Why = "DEBOUNCE"     // it starts once submissions with its key have paused
+	WhyDiskFull    Why = "DISK_FULL"    // the cluster is paused until its disks have room
 )
 
 // Reason is one reason why a task is not done.
@@ -236,6 +237,14 @@ func (x *explainer) paused() {
 	})
 }
 
+// diskPaused adds the disk pause, if it is in effect, as the reason why what does not happen.
+func (x *explainer) diskPaused(what string) {
+	if s := &x.v.State; s.DiskPaused() {
+		x.add(Reason{Why: WhyDiskFull, SinceMS: s.Shown(s.DiskPausedMS), Text: "the cluster " + what +
+			" while its disks are nearly full: enlarge them or delete finished jobs; see `fanfold doctor`"})
+	}
+}
+
 func (x *explainer) lastError(ref record.TaskRef) string {
 	find := x.v.taskError
 	if x.item {
@@ -284,6 +293,9 @@ func (x *explainer) waiting(tk *kernel.Task) {
 		return
 	}
 	if m := children.ManyOf(x.v.Disk, x.j.Ref(x.step)); x.sp.Step.Kind == dag.StepJobs && m != nil {
+		if m.Next < m.Total {
+			x.diskPaused("starts no child jobs")
+		}
 		x.add(x.waitingForChildren(m, tk))
 		return
 	}
@@ -292,6 +304,8 @@ func (x *explainer) waiting(tk *kernel.Task) {
 		if b := x.v.Disk.Get(record.KeyChild(x.j.Ref(x.step))); b != nil {
 			r.Job = record.JobID(b)
 			r.Text = "waiting for child job " + r.Job.String()
+		} else {
+			x.diskPaused("starts no child jobs")
 		}
 		x.add(r)
 		return

@@ -16,6 +16,7 @@ import (
 func (x *explainer) pending(ref record.TaskRef) {
 	w, err := x.v.WhyNot(ref)
 	record.Must(err)
+	x.diskPaused("dispatches no tasks")
 	q, err := x.v.Queue(x.j.Namespace, w.Queue)
 	paused := w.QueuePaused || err == nil && q.Paused
 	if paused {

@@ -66,6 +66,7 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 	c.Index("runnable key", record.TagRunnable, c.runnable)
 	c.Index("timer", record.TagTimer, byTag(c.Timers, record.TagTimer))
 	c.Index("wall timer", record.TagWall, byTag(c.Timers, record.TagWall))
+	c.Index("held timer", record.TagHeld, byTag(c.Timers, record.TagHeld))
 	c.Index("ended key", record.TagEnded, c.retentionKeys)
 	c.checkRegistry()
 	m.CheckPins(m.Disk, c.pinned, c.Bad)

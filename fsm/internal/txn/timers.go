@@ -53,25 +53,23 @@ const (
 
 // Timer is a stored timer. All its fields are encoded in its key.
 type Timer struct {
-	Due    int64 // unix ms
-	Kind   record.Duty
-	Ref    record.TaskRef // its subject; the meaning depends on Kind
-	ByWall bool           // Due is a wall time, not an elapsed time
+	Due  int64 // unix ms; 0 for a held timer
+	Kind record.Duty
+	Ref  record.TaskRef // its subject; the meaning depends on Kind
+	Tag  byte           // record.TagTimer, record.TagWall if Due is a wall time, or record.TagHeld
 }
 
 // ParseTimer is the inverse of Timer.Key.
 func ParseTimer(key []byte) Timer {
 	due, kind, ref := record.ParseTimer(key)
-	return Timer{due, kind, ref, key[0] == record.TagWall}
+	return Timer{due, kind, ref, key[0]}
 }
 
 // Key returns the timer's key in the store. It must stay small enough to be inlined, so that the
 // key is not allocated.
 func (x Timer) Key() []byte {
 	key := record.KeyTimer(x.Due, x.Kind, x.Ref)
-	if x.ByWall {
-		key[0] = record.TagWall
-	}
+	key[0] = x.Tag
 	return key
 }
 
@@ -79,8 +77,8 @@ func (x Timer) item() window.Item {
 	return window.Item{Major: uint64(x.Due), Minor: uint64(x.Kind), Ref: x.Ref}
 }
 
-func timerOf(i window.Item, byWall bool) Timer {
-	return Timer{int64(i.Major), record.Duty(i.Minor), i.Ref, byWall}
+func timerOf(i window.Item, tag byte) Timer {
+	return Timer{int64(i.Major), record.Duty(i.Minor), i.Ref, tag}
 }
 
 // TimerOwner says what the Ref of a timer refers to.
@@ -92,17 +90,20 @@ const (
 	OwnerStep // the timer exists only while a step of the job is in a certain state
 )
 
-// timerQueues holds the earliest timers of each clock in memory.
-type timerQueues struct{ elapsed, wall *window.Window }
+// timerQueues holds the earliest timers of each key range in memory.
+type timerQueues struct{ elapsed, wall, held *window.Window }
 
 // newTimerQueues returns queues that fill themselves from the store when they are first read.
 func newTimerQueues() timerQueues {
-	return timerQueues{window.NewUnread(timerWindow), window.NewUnread(timerWindow)}
+	return timerQueues{window.NewUnread(timerWindow), window.NewUnread(timerWindow), window.NewUnread(timerWindow)}
 }
 
-func (q *timerQueues) of(byWall bool) *window.Window {
-	if byWall {
+func (q *timerQueues) of(tag byte) *window.Window {
+	switch tag {
+	case record.TagWall:
 		return q.wall
+	case record.TagHeld:
+		return q.held
 	}
 	return q.elapsed
 }
@@ -110,23 +111,41 @@ func (q *timerQueues) of(byWall bool) *window.Window {
 // SetTimer sets a timer of kind d for an elapsed time. If that time has already come, the timer
 // fires in the next entry.
 func (t *Tx) SetTimer(due int64, d record.Duty, ref record.TaskRef) {
-	t.addTimer(Timer{due, d, ref, false})
+	t.addTimer(Timer{due, d, ref, record.TagTimer})
 }
 
 // SetWallTimer is SetTimer for a wall time.
 func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
-	t.addTimer(Timer{due, d, ref, t.Since(meta.VersionTwoClocks)})
+	x := Timer{due, d, ref, record.TagTimer}
+	if t.Since(meta.VersionTwoClocks) {
+		x.Tag = record.TagWall
+	}
+	t.addTimer(x)
+}
+
+// DiskPaused reports whether work that needs disk space must wait; see HoldTimer.
+func (t *Tx) DiskPaused() bool { return t.M.State.DiskPaused() }
+
+// HoldTimer sets a timer of kind d that fires when the disk pause has ended. Work that waits this
+// way costs neither log entries nor writes, however long the pause lasts.
+func (t *Tx) HoldTimer(d record.Duty, ref record.TaskRef) {
+	t.addTimer(Timer{0, d, ref, record.TagHeld})
+}
+
+// ClearHeldTimer removes a timer that HoldTimer has set, if it still exists.
+func (t *Tx) ClearHeldTimer(d record.Duty, ref record.TaskRef) {
+	t.DropTimer(Timer{0, d, ref, record.TagHeld})
 }
 
 func (t *Tx) addTimer(x Timer) {
 	t.Set(x.Key(), nil)
-	t.M.timers.of(x.ByWall).Push(x.item())
+	t.M.timers.of(x.Tag).Push(x.item())
 }
 
 // SetTimerSoon sets a timer of kind d that is due in 1 ms, unless the same timer exists, and
 // returns the due time.
 func (t *Tx) SetTimerSoon(d record.Duty, ref record.TaskRef) (due int64) {
-	x := Timer{t.Now + 1, d, ref, false}
+	x := Timer{t.Now + 1, d, ref, record.TagTimer}
 	if key := x.Key(); t.Get(key) == nil {
 		t.SetNew(key, nil) // most are cleared before the next commit, and need no tombstone
 		t.M.timers.elapsed.Push(x.item())
@@ -136,7 +155,7 @@ func (t *Tx) SetTimerSoon(d record.Duty, ref record.TaskRef) (due int64) {
 
 // ClearTimer removes a timer that SetTimer has set, if it still exists.
 func (t *Tx) ClearTimer(due int64, d record.Duty, ref record.TaskRef) {
-	t.DropTimer(Timer{due, d, ref, false})
+	t.DropTimer(Timer{due, d, ref, record.TagTimer})
 }
 
 // ClearWallTimer removes a timer that SetWallTimer has set, whether before or after
@@ -144,45 +163,60 @@ func (t *Tx) ClearTimer(due int64, d record.Duty, ref record.TaskRef) {
 func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 	t.ClearTimer(due, d, ref)
 	if t.Since(meta.VersionTwoClocks) {
-		t.DropTimer(Timer{due, d, ref, true})
+		t.DropTimer(Timer{due, d, ref, record.TagWall})
 	}
 }
 
 // DropTimer removes a timer, if it still exists.
 func (t *Tx) DropTimer(x Timer) {
 	t.Del(x.Key())
-	t.M.timers.of(x.ByWall).Remove(x.item())
+	t.M.timers.of(x.Tag).Remove(x.item())
 }
 
-// DueTimer returns the most overdue timer of both clocks. ok is false if none is due.
+// DueTimer returns the most overdue timer of both clocks, or else a held timer that may fire. ok is
+// false if none is due.
 func (t *Tx) DueTimer() (x Timer, ok bool) {
-	x, ok = t.firstTimer(false)
+	x, ok = t.firstTimer(record.TagTimer)
 	ok = ok && x.Due <= t.Now
-	if w, has := t.firstTimer(true); has && w.Due <= t.Wall && (!ok || t.Wall-w.Due > t.Now-x.Due) {
+	if w, has := t.firstTimer(record.TagWall); has && w.Due <= t.Wall && (!ok || t.Wall-w.Due > t.Now-x.Due) {
 		return w, true
 	}
-	return x, ok
+	if !ok {
+		return t.releasedTimer()
+	}
+	return x, true
+}
+
+// releasedTimer returns a timer that a past disk pause has held.
+func (t *Tx) releasedTimer() (Timer, bool) {
+	if t.DiskPaused() {
+		return Timer{}, false
+	}
+	return t.firstTimer(record.TagHeld)
 }
 
 // NextDue returns when the next timer is due, in elapsed time, or 0 if there is no timer.
 func (t *Tx) NextDue() (due int64) {
-	if x, ok := t.firstTimer(false); ok {
+	if x, ok := t.firstTimer(record.TagTimer); ok {
 		due = x.Due
 	}
-	if w, ok := t.firstTimer(true); ok {
+	if w, ok := t.firstTimer(record.TagWall); ok {
 		due = meta.Earliest(due, max(1, t.M.State.Elapsed(w.Due)))
+	}
+	if _, ok := t.releasedTimer(); ok {
+		due = meta.Earliest(due, max(1, t.Now))
 	}
 	return due
 }
 
-// firstTimer returns the earliest timer of one clock.
-func (t *Tx) firstTimer(byWall bool) (Timer, bool) {
-	first, ok := t.M.timers.of(byWall).First(func(after window.Item, n int) (items []window.Item) {
-		key := timerOf(after, byWall).Key()
+// firstTimer returns the earliest timer of one key range.
+func (t *Tx) firstTimer(tag byte) (Timer, bool) {
+	first, ok := t.M.timers.of(tag).First(func(after window.Item, n int) (items []window.Item) {
+		key := timerOf(after, tag).Key()
 		t.AscendUncharged(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) { items = append(items, ParseTimer(k).item()) })
 		return items
 	})
-	return timerOf(first, byWall), ok
+	return timerOf(first, tag), ok
 }
 
 // Some work cannot be done at the point where it becomes necessary, because callers further up the
@@ -203,7 +237,7 @@ type promptTimers struct {
 func (t *Tx) SetPromptTimer(d record.Duty, ref record.TaskRef) {
 	due := t.SetTimerSoon(d, ref)
 	if t.prompt.active {
-		t.prompt.list = append(t.prompt.list, Timer{due, d, ref, false})
+		t.prompt.list = append(t.prompt.list, Timer{due, d, ref, record.TagTimer})
 	}
 }
 
