@@ -2022,6 +2022,10 @@ type JobOptions struct {
 	ParentStep uint32 `protobuf:"varint,81,opt,name=parent_step,json=parentStep,proto3" json:"parent_step,omitempty"`
 	ParentItem uint64 `protobuf:"varint,90,opt,name=parent_item,json=parentItem,proto3" json:"parent_item,omitempty"` // item of the parent's step, from 1; 0 if the step has a single child
 	Depth      uint32 `protobuf:"varint,91,opt,name=depth,proto3" json:"depth,omitempty"`                             // number of ancestors
+	// Attached children and compensation jobs: 92, 93. Only the state machine sets these, from version
+	// 6. They let a retry respect the key and the schedule of a top-level job that was purged.
+	TopKey      []byte `protobuf:"bytes,92,opt,name=top_key,json=topKey,proto3" json:"top_key,omitempty"`                // 16-byte hash of the top-level job's unique key
+	TopSchedule []byte `protobuf:"bytes,93,opt,name=top_schedule,json=topSchedule,proto3" json:"top_schedule,omitempty"` // schedule_id of the top-level job
 	// Managing one job: 100-109.
 	Version       string            `protobuf:"bytes,100,opt,name=version,proto3" json:"version,omitempty"`                                                                                 // worker version that the job is pinned to; "" = any
 	Attributes    map[string]string `protobuf:"bytes,101,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // search attributes
@@ -2193,6 +2197,20 @@ func (x *JobOptions) GetDepth() uint32 {
 		return x.Depth
 	}
 	return 0
+}
+
+func (x *JobOptions) GetTopKey() []byte {
+	if x != nil {
+		return x.TopKey
+	}
+	return nil
+}
+
+func (x *JobOptions) GetTopSchedule() []byte {
+	if x != nil {
+		return x.TopSchedule
+	}
+	return nil
 }
 
 func (x *JobOptions) GetVersion() string {
@@ -7483,7 +7501,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rnot_before_ms\x18\x05 \x01(\x03R\vnotBeforeMs\x12\x1b\n" +
 	"\tretain_ms\x18\x06 \x01(\x03R\bretainMs\x12\x10\n" +
 	"\x03key\x18\a \x01(\tR\x03key\x12\x18\n" +
-	"\aoptions\x18\b \x01(\fR\aoptions\"\xb1\a\n" +
+	"\aoptions\x18\b \x01(\fR\aoptions\"\xed\a\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -7510,7 +7528,9 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"parentStep\x12\x1f\n" +
 	"\vparent_item\x18Z \x01(\x04R\n" +
 	"parentItem\x12\x14\n" +
-	"\x05depth\x18[ \x01(\rR\x05depth\x12\x18\n" +
+	"\x05depth\x18[ \x01(\rR\x05depth\x12\x17\n" +
+	"\atop_key\x18\\ \x01(\fR\x06topKey\x12!\n" +
+	"\ftop_schedule\x18] \x01(\fR\vtopSchedule\x12\x18\n" +
 	"\aversion\x18d \x01(\tR\aversion\x12J\n" +
 	"\n" +
 	"attributes\x18e \x03(\v2*.fanfold.fsm.v1.JobOptions.AttributesEntryR\n" +

@@ -38,6 +38,7 @@ import "encoding/binary"
 //	11 <job> w                             how often the job has continued as new
 //	11 <job> x <blob>                      the job owns this blob
 //	11 <job> y <run u64>                   attempts of an earlier run of a job that has continued as new
+//	11 <job> z                             how many descendants were retried alone, and under which job this one was
 //	11 <job> z <job>                       descendant that was retried alone and has not settled
 //	12 <graph>                             graph, by content hash
 //	13 <graph>                             how many jobs refer to the graph
