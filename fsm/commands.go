@@ -68,7 +68,7 @@ var commands = []command{
 	core(inOrder, (*fsmpb.Command).GetInitCluster, manage.InitCluster),
 	core(inOrder, (*fsmpb.Command).GetFinishUpgrade, manage.FinishUpgrade),
 	core(inOrder, (*fsmpb.Command).GetHashState, manage.HashState),
-	row(inOrder, (*fsmpb.Command).GetSetDiskPause, setDiskPause).since(meta.VersionDiskPause),
+	core(inOrder, (*fsmpb.Command).GetSetDiskPause, manage.SetDiskPause).since(meta.VersionDiskPause),
 	feature(inOrder, (*fsmpb.Command).GetSetNodeRemoved, tokens.In, tokens.Tx.SetNodeRemoved).since(meta.VersionRemovedNodes),
 
 	// Queues, limits and quotas.

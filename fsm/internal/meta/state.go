@@ -26,7 +26,7 @@ type State struct {
 	NextSession uint64
 	Cluster     [16]byte
 	Version     uint32 // the cluster version; see version.go
-	// DiskPausedMS is the elapsed time at which the disk pause began, or 0; see fsm/disk_pause.go.
+	// DiskPausedMS is the elapsed time at which the disk pause began, or 0; see manage.SetDiskPause.
 	DiskPausedMS int64
 	Counters
 }

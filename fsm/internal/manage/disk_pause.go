@@ -1,11 +1,10 @@
-package fsm
+package manage
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // Results, child jobs and scheduled runs fill the disks without any submission. While the leader
@@ -13,10 +12,10 @@ import (
 // a job set a held timer instead (txn.Tx.HoldTimer). Everything else goes on: reports, timeouts,
 // retention, and the commands that free space.
 
-// setDiskPause starts or ends the disk pause. Repeating it changes nothing.
+// SetDiskPause starts or ends the disk pause. Repeating it changes nothing.
 //
 // Refusals: INVALID (the cluster version is too old).
-func setDiskPause(t *kernel.Tx, c *fsmpb.SetDiskPause) kernel.Answer {
+func SetDiskPause(t *txn.Tx, c *fsmpb.SetDiskPause) txn.Answer {
 	switch s := &t.M.State; {
 	case !t.Since(meta.VersionDiskPause):
 		return txn.Reject(refusal.CodeInvalid, "the disk pause needs cluster version %d", meta.VersionDiskPause)
@@ -26,5 +25,5 @@ func setDiskPause(t *kernel.Tx, c *fsmpb.SetDiskPause) kernel.Answer {
 	default:
 		s.DiskPausedMS = 0
 	}
-	return kernel.Answer{}
+	return txn.Answer{}
 }
