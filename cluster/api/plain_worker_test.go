@@ -1,0 +1,104 @@
+package api
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// wantOutcome waits for a job, and checks the status and a part of the body of its result.
+func (w *serverWorld) wantOutcome(id string, status int, part string) {
+	w.t.Helper()
+	if got, body := w.plain("GET", "/v1/jobs/"+id+"/result?waitMs=30000", ""); got != status || !strings.Contains(body, part) {
+		w.t.Errorf("the job's result is %d %.300s, want %d with %q", got, body, status, part)
+	}
+}
+
+func TestPlain_AMalformedReportFailsItsOwnAttempt(t *testing.T) {
+	w := newServerWorld(t)
+	w.upgrade()
+	session := w.poll("0").Session
+	for _, fields := range []string{
+		`"error":{"message":{"detail":"x"}}`, `"error":{"type":5}`, `"error":{"retryAfterMs":1234.5}`, `"error":{"code":"E"}`,
+		`"error":"no"`, `"result":1,"release":true`, `"reslut":1`, "\"result\":\"\xff\"",
+	} {
+		bad := w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1}`).ID
+		good := w.plainOK("/v1/jobs", `{"task":"a"}`).ID
+		tasks := w.poll(session).Tasks
+		res := w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{%s,"lease":%q},{"lease":"x"},7,{"lease":%q,"result":42}]}`,
+			session, fields, tasks[0].Lease, tasks[1].Lease)
+		if got := fmt.Sprint(res.Rejected); got != "[{INVALID} {INVALID} {INVALID}]" {
+			t.Errorf("%s: rejected %s", fields, got)
+		}
+		w.wantOutcome(bad, http.StatusUnprocessableEntity, "fanfold.InvalidReport")
+		w.wantOutcome(good, http.StatusOK, "42")
+	}
+}
+
+func TestPlain_AWorkerCannotRepeatATaskForever(t *testing.T) {
+	for name, c := range map[string]struct {
+		release   bool
+		runs      int
+		errorType string
+	}{
+		"never reports":   {false, 5, "fanfold.NotReported"},
+		"always releases": {true, 11, "fanfold.Released"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newServerWorld(t)
+			w.upgrade()
+			session := w.poll("0").Session
+			id := w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1}`).ID
+			runs := 0
+			for tasks := w.poll(session).Tasks; len(tasks) > 0 && runs < 30; tasks = w.poll(session).Tasks {
+				runs++
+				w.plainOK("/v1/worker/heartbeat", `{"session":%q,"running":[%q]}`, session, tasks[0].Lease)
+				if c.release {
+					w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{"lease":%q,"release":true}]}`, session, tasks[0].Lease)
+				}
+			}
+			if runs != c.runs {
+				t.Fatalf("%d runs, want %d", runs, c.runs)
+			}
+			w.wantOutcome(id, http.StatusUnprocessableEntity, c.errorType)
+		})
+	}
+}
+
+func TestPlain_ATimeoutIsCanceledAndItsReleaseCounts(t *testing.T) {
+	w := newServerWorld(t)
+	w.upgrade()
+	session := w.poll("0").Session
+	id := w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1,"timeoutMs":20}`).ID
+	lease := w.poll(session).Tasks[0].Lease
+	poll := w.poll(session, lease) // it waits for longer than the timeout
+	beat := w.plainOK("/v1/worker/heartbeat", `{"session":%q,"running":[%q]}`, session, lease)
+	if len(poll.Cancel) != 1 || len(beat.Cancel) != 1 {
+		t.Fatalf("cancellations: %v by poll, %v by heartbeat", poll.Cancel, beat.Cancel)
+	}
+	w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{"lease":%q,"release":true}]}`, session, lease)
+	w.wantOutcome(id, http.StatusUnprocessableEntity, "exceeded its timeout of 20ms")
+}
+
+func TestPlain_ARepeatedFirstPollFindsItsSession(t *testing.T) {
+	w := newServerWorld(t)
+	w.upgrade()
+	w.plainOK("/v1/jobs", `{"task":"a"}`)
+	first := func(worker, key string) (res plainResponse) {
+		status, body := w.plain("POST", "/v1/worker/poll", `{"worker":"`+worker+`","tasks":["a"],"queues":{"default":1}}`, "Idempotency-Key", key)
+		if err := json.Unmarshal([]byte(body), &res); err != nil || status != http.StatusOK {
+			t.Fatalf("%d %s", status, body)
+		}
+		return res
+	}
+	const key = "0123456789abcdef"
+	lost, again := first("w", key), first("w", key)
+	if again.Session != lost.Session || len(again.Tasks) != 1 || again.Tasks[0].Lease != lost.Tasks[0].Lease {
+		t.Errorf("%+v, then %+v", lost, again)
+	}
+	if first("v", key).Session == lost.Session || first("w", key+"x").Session == lost.Session || first("w", "1").Session == first("w", "1").Session {
+		t.Error("two workers share a session")
+	}
+}
