@@ -3651,8 +3651,9 @@ type Welcome struct {
 	TtlMs         int64    `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	HeartbeatMs   int64    `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	Resumed       bool     `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
-	Drop          []*Fence `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                      // held attempts whose lease the worker has lost
-	StuckReports  bool     `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"` // the cluster supports Failure.stuck
+	Drop          []*Fence `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                       // held attempts whose lease the worker has lost
+	StuckReports  bool     `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"`  // the cluster supports Failure.stuck
+	MarksOverlap  bool     `protobuf:"varint,21,opt,name=marks_overlap,json=marksOverlap,proto3" json:"marks_overlap,omitempty"` // the cluster sets Assignment.may_overlap wherever it applies
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3732,6 +3733,13 @@ func (x *Welcome) GetDrop() []*Fence {
 func (x *Welcome) GetStuckReports() bool {
 	if x != nil {
 		return x.StuckReports
+	}
+	return false
+}
+
+func (x *Welcome) GetMarksOverlap() bool {
+	if x != nil {
+		return x.MarksOverlap
 	}
 	return false
 }
@@ -6554,7 +6562,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
 	"\x04acks\x18\x03 \x03(\v2\x0f.fanfold.v1.AckR\x04acks\x12,\n" +
 	"\arevokes\x18\x04 \x03(\v2\x12.fanfold.v1.RevokeR\arevokes\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xd3\x01\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xf8\x01\n" +
 	"\aWelcome\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x0e\n" +
 	"\x02id\x18\x14 \x01(\x04R\x02id\x12\x15\n" +
@@ -6562,7 +6570,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\x12\x18\n" +
 	"\aresumed\x18\x04 \x01(\bR\aresumed\x12%\n" +
 	"\x04drop\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\x04drop\x12#\n" +
-	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\"\xc3\x05\n" +
+	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\x12#\n" +
+	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\"\xc3\x05\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
