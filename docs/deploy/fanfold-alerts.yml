@@ -71,11 +71,12 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.instance }} is off by {{ $value }} seconds.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldclockoff
+      # A ServiceMonitor or PodMonitor renames Fanfold's label namespace to exported_namespace.
       - alert: FanfoldQueueWithoutWorkers
         expr: |
-          max by (job, namespace, queue) (fanfold_queue_oldest_wait_seconds) > 120
-          unless max by (job, namespace, queue) (fanfold_queue_slots) > 0
-          unless max by (job, namespace, queue) (fanfold_queue_paused) > 0
+          max by (job, namespace, exported_namespace, queue) (fanfold_queue_oldest_wait_seconds) > 120
+          unless max by (job, namespace, exported_namespace, queue) (fanfold_queue_slots) > 0
+          unless max by (job, namespace, exported_namespace, queue) (fanfold_queue_paused) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -83,7 +84,7 @@ groups:
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldqueuewithoutworkers
       - alert: FanfoldBudgetUsed
         expr: |
-          max by (job, namespace, queue) (fanfold_queue_budget_used_ratio) > 0.9
+          max by (job, namespace, exported_namespace, queue) (fanfold_queue_budget_used_ratio) > 0.9
           or max by (job) (fanfold_budget_used_ratio) > 0.9
         for: 1m
         labels: {severity: warning}

@@ -103,6 +103,18 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldQueueWithoutWorkers"}', value: 1}
+  - name: on Kubernetes, nobody serves a queue whose name another namespace also has
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_queue_oldest_wait_seconds{job="f", namespace="prod", exported_namespace="eu", queue="mail"}', values: 0+60x60}
+      - {series: 'fanfold_queue_slots{job="f", namespace="prod", exported_namespace="eu", queue="mail"}', values: 0x60}
+      - {series: 'fanfold_queue_slots{job="f", namespace="prod", exported_namespace="us", queue="mail"}', values: 8x60}
+    promql_expr_test:
+      - expr: count by (alertname, exported_namespace) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="FanfoldQueueWithoutWorkers", exported_namespace="eu"}', value: 1}
   - name: a queue is full
     interval: 1m
     input_series:
