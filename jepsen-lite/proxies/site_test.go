@@ -37,16 +37,21 @@ func TestMain(m *testing.M) {
 	os.Exit(enter())
 }
 
+// enter skips the tests unless a flag asks for them. In that case, tests that cannot run fail.
 func enter() int {
+	if *fanfold == "" && !*all {
+		fmt.Println("skipped: the tests need -fanfold or -all")
+		return 0
+	}
 	for _, program := range []string{"nginx", "haproxy", "ip", "nsenter", "unshare", "openssl"} {
 		if _, err := exec.LookPath(program); err != nil {
-			fmt.Println("skipped: there is no", program)
-			return 0
+			fmt.Println("the tests cannot run:", err)
+			return 1
 		}
 	}
-	if *fanfold == "" && !*all || exec.Command("unshare", "-n", "true").Run() != nil {
-		fmt.Println("skipped: the tests need -fanfold or -all, and the right to create network namespaces")
-		return 0
+	if out, err := exec.Command("unshare", "-n", "true").CombinedOutput(); err != nil {
+		fmt.Printf("the tests need the right to create network namespaces, so run them as root: %v: %s", err, out)
+		return 1
 	}
 	args := append([]string{"-n"}, os.Args...)
 	if *fanfold == "" {
