@@ -155,6 +155,10 @@ func (i *instance) watchLeaderExit(ctx context.Context) {
 	}
 }
 
+// wsaeConnRefused is the error of a refused connection on Windows, where syscall.ECONNREFUSED is a
+// number that the system never returns. Other systems do not use this one.
+const wsaeConnRefused = syscall.Errno(10061)
+
 // refusesConnections reports whether the host at an address responds, but nothing listens on the
 // port.
 func (i *instance) refusesConnections(ctx context.Context, address raft.ServerAddress) bool {
@@ -162,7 +166,7 @@ func (i *instance) refusesConnections(ctx context.Context, address raft.ServerAd
 	for range probeAttempts {
 		conn, err := i.node.cfg.DialRaft(raftAddress, probeTimeout)
 		if err != nil {
-			return errors.Is(err, syscall.ECONNREFUSED)
+			return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaeConnRefused)
 		}
 		_ = conn.Close()
 		if !sleep(ctx.Done(), probeInterval) {

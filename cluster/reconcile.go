@@ -17,8 +17,7 @@ import (
 // discarded log reached the snapshot's index. It can do nothing in between: its main loop waits for
 // restore, and restore waits for the shutdown.
 func (i *instance) restore(source io.ReadCloser) error {
-	meta, done := i.snapshots.TakeReceived()
-	defer done()
+	meta := i.snapshots.TakeReceived()
 	if meta == nil {
 		return errors.New("cluster: Raft restores a snapshot that was not received")
 	}

@@ -121,6 +121,31 @@ func TestInstall_WaitsForRoom(t *testing.T) {
 	}
 }
 
+func TestSnapshot_AReceivedFileIsRemovedOnWindows(t *testing.T) {
+	disk := vfs.NewMem()
+	disk.UseWindowsSemantics(true)
+	store := replica.NewSnapshotStore(openTestReplica(t, disk), nil, nil)
+	sink, err := store.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = sink.Write([]byte("state"))
+	if err := errors.Join(err, sink.Close()); err != nil {
+		t.Fatal(err)
+	}
+	received := func() bool {
+		_, err := disk.Stat("state/" + sink.ID())
+		return err == nil
+	}
+	_, source, err := store.Open(sink.ID())
+	if err != nil || store.TakeReceived() == nil || !received() {
+		t.Fatalf("the snapshot was not received: %v", err)
+	}
+	if err := source.Close(); err != nil || received() {
+		t.Errorf("the file is still there: %v", err)
+	}
+}
+
 // slowSpool writes outgoing snapshots as slowly as a state of many gigabytes.
 type slowSpool struct {
 	vfs.FS

@@ -71,9 +71,27 @@ func (s *SnapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	s.mu.Unlock()
 	if meta != nil && meta.ID == id {
 		f, err := s.fs.Open(s.path(id))
-		return meta, f, err
+		if err != nil {
+			return nil, nil, err
+		}
+		return meta, incoming{f, s, id}, nil
 	}
 	return s.spool()
+}
+
+// incoming is a received snapshot that is being restored.
+type incoming struct {
+	io.ReadCloser
+	store *SnapshotStore
+	id    string
+}
+
+// Close also removes the file, which Windows does not allow while it is open. A file that remains
+// is removed at the next start.
+func (in incoming) Close() error {
+	err := in.ReadCloser.Close()
+	_ = in.store.fs.RemoveAll(in.store.path(in.id))
+	return err
 }
 
 func (s *SnapshotStore) spool() (*raft.SnapshotMeta, io.ReadCloser, error) {
@@ -227,14 +245,11 @@ func (k *sink) Cancel() error {
 	return errors.Join(k.file.Close(), k.store.fs.RemoveAll(k.store.path(k.meta.ID)))
 }
 
-// TakeReceived returns the snapshot that was received, if any. done removes its file.
-func (s *SnapshotStore) TakeReceived() (meta *raft.SnapshotMeta, done func()) {
+// TakeReceived returns the snapshot that was received, if any.
+func (s *SnapshotStore) TakeReceived() *raft.SnapshotMeta {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	meta, s.received = s.received, nil
-	return meta, func() {
-		if meta != nil {
-			_ = s.fs.RemoveAll(s.path(meta.ID)) // leftovers are removed at the next start
-		}
-	}
+	meta := s.received
+	s.received = nil
+	return meta
 }
