@@ -91,7 +91,7 @@ func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) e
 	if _, err := os.Stat(filepath.Join(path, logstore.StableFile)); err != nil {
 		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
-	lock, err := datadir.Lock(vfs.Default, dataDir)
+	lock, err := datadir.LockToRead(dataDir)
 	if err != nil {
 		return err
 	}

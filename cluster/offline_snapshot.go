@@ -16,15 +16,25 @@ import (
 )
 
 // SnapshotOfDisk writes a snapshot of a stopped node's state with its whole log applied, including
-// the last entries, which may never have been committed. It leaves the node's data unchanged, and
-// works on a temporary copy of the state in scratch.
+// the last entries, which may never have been committed. It needs no write access to the node's
+// data, and works on a temporary copy of the state in scratch.
 func SnapshotOfDisk(ctx context.Context, dataDir, scratch string, logger *slog.Logger, to io.Writer) (w fsm.Witness, err error) {
-	copied := filepath.Join(scratch, "state")
-	machine, err := copyState(dataDir, copied, logger)
+	if err := os.MkdirAll(scratch, 0o700); err != nil {
+		return w, err
+	}
+	copied, err := os.MkdirTemp(scratch, "state")
 	if err != nil {
 		return w, err
 	}
-	defer func() { err = errors.Join(err, machine.Close(), os.RemoveAll(copied)) }()
+	defer func() { err = errors.Join(err, os.RemoveAll(copied)) }()
+	if err := copyState(dataDir, copied); err != nil {
+		return w, err
+	}
+	machine, err := fsm.Open(vfs.Default, copied, fsm.Options{Logger: logger})
+	if err != nil {
+		return w, err
+	}
+	defer func() { err = errors.Join(err, machine.Close()) }()
 	err = WalkLog(ctx, dataDir, func(e LogRecord) error {
 		if applied, term := machine.Applied(); e.Index <= applied || e.Term < term {
 			return nil // already applied, or left over from before an installed snapshot
@@ -38,36 +48,25 @@ func SnapshotOfDisk(ctx context.Context, dataDir, scratch string, logger *slog.L
 	return machine.WriteSnapshot(to)
 }
 
-func copyState(dataDir, copied string, logger *slog.Logger) (m *fsm.Machine, err error) {
-	lock, err := datadir.Lock(vfs.Default, dataDir)
+// copyState copies the files of a stopped node's state. Pebble writes to a directory that it opens,
+// and this one may be on the last surviving disk.
+func copyState(dataDir, to string) (err error) {
+	lock, err := datadir.LockToRead(dataDir)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	if _, known, err := datadir.ReadIdentity(vfs.Default, dataDir); err != nil {
-		return nil, err
+		return err
 	} else if !known {
-		return nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dataDir, datadir.IdentityFile)
+		return fmt.Errorf("%s is not a node's data directory: it has no %s", dataDir, datadir.IdentityFile)
 	}
-	dir, err := datadir.OpenStateDir(vfs.Default, filepath.Join(dataDir, "state"))
-	if err != nil {
-		return nil, err
-	}
+	dir := datadir.StateDir{FS: vfs.Default, Path: filepath.Join(dataDir, "state")}
 	current, err := dir.Current()
 	if err != nil {
-		return nil, err
+		return err
+	} else if current.Number == 0 {
+		return fmt.Errorf("%s has no state: %s is missing", dataDir, dir.Join(datadir.CurrentFile))
 	}
-	options := fsm.Options{Logger: logger}
-	source, err := fsm.Open(vfs.Default, dir.Join(current.Name()), options)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, source.Close()) }()
-	read, write := io.Pipe()
-	go func() {
-		_, err := source.WriteSnapshot(write)
-		_ = write.CloseWithError(err)
-	}()
-	m, _, err = fsm.Restore(vfs.Default, copied, read, options)
-	return m, errors.Join(err, read.Close())
+	return os.CopyFS(to, os.DirFS(dir.Join(current.Name())))
 }

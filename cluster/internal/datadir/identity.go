@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -49,20 +48,7 @@ const (
 	// IdentityFile holds the Identity, in format IdentityFormat or an older one.
 	IdentityFile   = "node.json"
 	IdentityFormat = 1
-	lockFile       = "LOCK"
 )
-
-// Lock creates the data directory if necessary, and locks it against other processes.
-func Lock(fs vfs.FS, dir string) (io.Closer, error) {
-	if err := durable.MakeDir(fs, dir); err != nil {
-		return nil, err
-	}
-	lock, err := fs.Lock(fs.PathJoin(dir, lockFile))
-	if err != nil {
-		return nil, fmt.Errorf("%w (%s is locked: %v); stop it, or give this node its own directory", durable.ErrInUse, dir, err)
-	}
-	return lock, nil
-}
 
 // ReadIdentity reads node.json. found is false in a new directory.
 func ReadIdentity(fs vfs.FS, dir string) (id Identity, found bool, err error) {
