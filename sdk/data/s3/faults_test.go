@@ -208,3 +208,64 @@ func TestRead_TakesARangeWithTheStatus200IfItSaysThatItIsOne(t *testing.T) {
 		}
 	}
 }
+
+// Google Cloud Storage rewrites Accept-Encoding before it verifies the signature.
+func TestStore_SignsNothingThatAProxyMayRewrite(t *testing.T) {
+	s, _ := behind(t, func(_ *fake, _ http.ResponseWriter, r *http.Request) bool {
+		_, signed, _ := strings.Cut(r.Header.Get("Authorization"), "SignedHeaders=")
+		if !strings.Contains(signed, "host") || strings.Contains(signed, "accept-encoding") || strings.Contains(signed, "amz-sdk") {
+			t.Errorf("%s %s signs %s", r.Method, r.URL, signed)
+		}
+		if r.URL.Query().Has("x-id") || r.Header.Get("Accept-Encoding") != "identity" {
+			t.Errorf("%s %s accepts %q", r.Method, r.URL, r.Header.Get("Accept-Encoding"))
+		}
+		return false
+	})
+	s.partSize = 4
+	for _, content := range []string{"one", "several parts"} {
+		must(t, put(t, s, "dir/file", []byte(content)))
+		if got, err := get(t, s, "dir/file", ""); err != nil || string(got) != content {
+			t.Errorf("read %q, %v; want %q", got, err, content)
+		}
+	}
+	must(t, s.Remove(t.Context(), "dir/"))
+}
+
+func TestStore_SaysThatAnObjectIsArchived(t *testing.T) {
+	for code, want := range map[string]bool{"InvalidObjectState": true, "AccessDenied": false} {
+		s, _ := behind(t, func(_ *fake, w http.ResponseWriter, _ *http.Request) bool {
+			return refuse(w, http.StatusForbidden, code)
+		})
+		_, err := get(t, s, "file", "")
+		var failure interface{ Archived() bool }
+		if !errors.As(err, &failure) || failure.Archived() != want {
+			t.Errorf("%s: %v", code, err)
+		}
+	}
+}
+
+func TestPartSize_IsEqualForR2AndReachesTheLimitOfS3(t *testing.T) {
+	for setting, wantEqual := range map[string]int64{"": 40_000 << 20, "64": 320_000 << 20} {
+		t.Setenv(partSizeVariable, setting)
+		s := serve(t, &fake{})
+		var equal, total int64
+		for sent := range 10_000 {
+			size := int64(s.nextPartSize(sent))
+			if size == s.partSize {
+				equal += size
+			} else if size > 5<<30 {
+				t.Fatalf("%q: part %d has %d bytes", setting, sent+1, size)
+			}
+			total += size
+		}
+		if equal != wantEqual || total < 5<<40 {
+			t.Errorf("%q: %d bytes in equal parts, and %d in all", setting, equal, total)
+		}
+	}
+	for _, setting := range []string{"4", "5121", "8MiB"} {
+		t.Setenv(partSizeVariable, setting)
+		if _, err := open("s3://bucket"); err == nil || !strings.Contains(err.Error(), partSizeVariable) {
+			t.Errorf("%q: %v", setting, err)
+		}
+	}
+}

@@ -43,6 +43,9 @@ func (e *requestError) Unwrap() error { return errors.Unwrap(e.err) }
 // Temporary reports whether the same request may succeed later.
 func (e *requestError) Temporary() bool { return e.temporary }
 
+// Archived reports whether the object is in a storage class that cannot be read directly.
+func (e *requestError) Archived() bool { return e.code == "InvalidObjectState" }
+
 // Is maps S3 errors to fs.ErrNotExist, fs.ErrPermission and data.ErrChanged. A missing bucket does
 // not count as a missing file.
 func (e *requestError) Is(target error) bool {

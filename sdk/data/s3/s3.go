@@ -11,6 +11,7 @@
 //	AWS_ENDPOINT_URL_S3, or AWS_ENDPOINT_URL   a compatible server, such as http://127.0.0.1:9000
 //	AWS_NO_SIGN_REQUEST=true                   anonymous access
 //	AWS_MAX_ATTEMPTS                           attempts per request; default 6
+//	FANFOLD_S3_PART_MIB                        the size of an upload's first 5,000 parts; default 8
 //
 // Errors that no retry can fix, such as a wrong secret or a missing bucket, are sdk.Permanent.
 //
@@ -50,6 +51,8 @@ type store struct {
 	prefix  string
 	pause   time.Duration // before the second attempt; doubled for each further one
 	stall   time.Duration // how long a transfer may make no progress
+
+	partSize int64
 }
 
 var _ data.ConditionalStore = (*store)(nil)
@@ -67,7 +70,11 @@ func open(address string) (*store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
-	return &store{session, bucket, prefix, 200 * time.Millisecond, time.Minute}, nil
+	size, err := configuredPartSize()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	return &store{session: session, bucket: bucket, prefix: prefix, pause: 200 * time.Millisecond, stall: time.Minute, partSize: size}, nil
 }
 
 func (s *store) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, error] {

@@ -100,6 +100,7 @@ func loadClient() (*client, error) {
 		o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 		o.ContinueHeaderThresholdBytes = -1
+		o.APIOptions = append(o.APIOptions, omitExtras)
 	})
 	if endpoint := c.api.Options().BaseEndpoint; endpoint != nil {
 		if u, err := url.Parse(*endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {

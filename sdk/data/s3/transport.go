@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
 // errNotS3 marks a successful response that no S3 server would send.
@@ -30,6 +33,23 @@ func newHTTPClient(transport *http.Transport) *http.Client {
 	}
 }
 
+// omitExtras removes, before a request is signed, what the AWS SDK adds for its own purposes.
+// Google Cloud Storage and some proxies rewrite Accept-Encoding, which breaks a signature that
+// covers it, and compatible servers need not know the rest.
+func omitExtras(stack *middleware.Stack) error {
+	omit := func(ctx context.Context, in middleware.FinalizeInput, next middleware.FinalizeHandler) (middleware.FinalizeOutput, middleware.Metadata, error) {
+		if request, ok := in.Request.(*smithyhttp.Request); ok {
+			for _, header := range []string{"Accept-Encoding", "Amz-Sdk-Invocation-Id", "Amz-Sdk-Request"} {
+				request.Header.Del(header)
+			}
+			query := slices.DeleteFunc(strings.Split(request.URL.RawQuery, "&"), func(p string) bool { return strings.HasPrefix(p, "x-id=") })
+			request.URL.RawQuery = strings.Join(query, "&")
+		}
+		return next.HandleFinalize(ctx, in)
+	}
+	return stack.Finalize.Insert(middleware.FinalizeMiddlewareFunc("OmitExtras", omit), "Signing", middleware.Before)
+}
+
 // guard is an HTTP client that cancels a request that makes no progress, and rejects a response
 // that is a web page, such as a proxy's sign-in page.
 type guard struct {
@@ -40,7 +60,8 @@ type guard struct {
 func (g guard) Do(request *http.Request) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(request.Context())
 	watchdog := time.AfterFunc(g.stall, func() { cancel(fmt.Errorf("the transfer made no progress for %v", g.stall)) })
-	request = request.WithContext(ctx)
+	request = request.Clone(ctx)
+	request.Header.Set("Accept-Encoding", "identity") // not signed: see omitExtras
 	if request.Body != nil && request.Body != http.NoBody {
 		request.Body = upload{request.Body, watchdog, g.stall}
 	}

@@ -8,6 +8,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
+	"os"
+	"strconv"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -17,9 +20,38 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// partSize is the size of the first parts of a multipart upload. It doubles every 1,000 parts,
-// because S3 accepts only 10,000.
-const partSize = 8 << 20
+const (
+	// partSize is the default size of the first parts of a multipart upload.
+	partSize = 8 << 20
+	// partSizeVariable replaces partSize, in MiB within S3's limits.
+	partSizeVariable       = "FANFOLD_S3_PART_MIB"
+	minPartMiB, maxPartMiB = 5, 5 << 10
+	// Cloudflare R2 accepts only parts of equal size, and S3 only 10,000 parts. So the first
+	// equalParts have one size, which then doubles every partsPerSize parts.
+	equalParts, partsPerSize = 5000, 500
+)
+
+// configuredPartSize returns the size of the first parts.
+func configuredPartSize() (int64, error) {
+	text := os.Getenv(partSizeVariable)
+	if text == "" {
+		return partSize, nil
+	}
+	mib, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || mib < minPartMiB || mib > maxPartMiB {
+		return 0, fmt.Errorf("%s is %q, and must be a number from %d to %d", partSizeVariable, text, minPartMiB, maxPartMiB)
+	}
+	return mib << 20, nil
+}
+
+// nextPartSize returns the size of the part that follows the given number of parts.
+func (s *store) nextPartSize(sent int) int {
+	size := s.partSize
+	if sent >= equalParts {
+		size <<= 1 + (sent-equalParts)/partsPerSize
+	}
+	return int(min(size, maxPartMiB<<20, math.MaxInt))
+}
 
 // tokenKey names the metadata by which a writer recognizes the object of its multipart upload.
 const tokenKey = "fanfold-upload"
@@ -45,7 +77,7 @@ type writer struct {
 
 func (w *writer) Write(b []byte) (n int, _ error) {
 	for n < len(b) && w.err == nil {
-		size := partSize << (len(w.parts) / 1000)
+		size := w.store.nextPartSize(len(w.parts))
 		take := min(size-len(w.buf), len(b)-n)
 		w.buf, n = append(w.buf, b[n:n+take]...), n+take
 		if len(w.buf) == size {
