@@ -74,25 +74,31 @@ func (v *Vault) Take(ctx context.Context, from Source, name string) (h backup.He
 	return h, size, v.CopyFiles(ctx)
 }
 
-// prune keeps the newest keep backups of the cluster that took the last backup, deletes that
-// cluster's older ones, and returns the names that remain. It never deletes backups of other
-// clusters: nodes that have all lost their disks bootstrap a new, empty cluster, whose backups must
-// not displace the ones that are needed for recovery.
-func (v *Vault) prune(ctx context.Context, all []string, keep int) (stay []string, err error) {
+// prune keeps the newest keep backups of the cluster that took the last backup, and deletes that
+// cluster's older ones. It returns the names that remain, and the number of older backups that are
+// archived, which it neither deletes nor returns because their cluster is unknown.
+//
+// It never deletes backups of other clusters: nodes that have all lost their disks bootstrap a new,
+// empty cluster, whose backups must not displace the ones that are needed for recovery.
+func (v *Vault) prune(ctx context.Context, all []string, keep int) (stay []string, inArchive int, err error) {
 	newest, err := v.header(ctx, all[len(all)-1], backup.State)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	foreign := 0
 	for _, name := range slices.Backward(all) {
 		switch h, err := v.header(ctx, name, backup.State); {
-		case err != nil && !errors.Is(err, backup.ErrDamaged):
-			return nil, err
+		case err != nil && !errors.Is(err, backup.ErrDamaged) && !archived(err):
+			return nil, 0, err
 		case err == nil && h.Cluster != newest.Cluster:
 			foreign++
-		case len(stay)-foreign >= keep:
+		case len(stay)-foreign < keep:
+		case archived(err):
+			inArchive++
+			continue
+		default:
 			if err := v.store.Remove(ctx, name); err != nil {
-				return nil, err
+				return nil, 0, err
 			}
 			v.Note("removed %s", v.Path(name))
 			continue
@@ -102,8 +108,11 @@ func (v *Vault) prune(ctx context.Context, all []string, keep int) (stay []strin
 	if foreign > 0 {
 		v.Note("backups in %s from another cluster or from a stopped node's disk are not deleted automatically: %d", v.Path(""), foreign)
 	}
+	if inArchive > 0 {
+		v.Note("archived backups in %s are not deleted automatically, so let a lifecycle rule expire them: %d", v.Path(""), inArchive)
+	}
 	slices.Reverse(stay)
-	return stay, nil
+	return stay, inArchive, nil
 }
 
 // RemoveOld deletes all but the newest keep backups, and the segments and file copies that no
@@ -113,13 +122,14 @@ func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	if all, err = v.prune(ctx, all, keep); err != nil {
+	all, inArchive, err := v.prune(ctx, all, keep)
+	if err != nil {
 		return err
 	}
 	var oldest backup.Header
 	needed := map[string]uint64{} // for each cluster, the index after which entries are needed
 	for _, name := range slices.Backward(all) {
-		if oldest, err = v.header(ctx, name, backup.State); errors.Is(err, backup.ErrDamaged) {
+		if oldest, err = v.header(ctx, name, backup.State); errors.Is(err, backup.ErrDamaged) || archived(err) {
 			v.Note("keeping old changes and files, because a backup's header is unreadable: %v", err)
 			return nil
 		} else if err != nil {
@@ -131,12 +141,16 @@ func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
 	if err != nil {
 		return err
 	}
+	// An archived backup may be another cluster's, and need that cluster's changes and any file.
 	for _, p := range segments {
-		if after, some := needed[p.cluster]; !some || p.last <= after {
+		if after, known := needed[p.cluster]; known && p.last <= after || !known && inArchive == 0 {
 			if err := v.store.Remove(ctx, p.name()); err != nil {
 				return err
 			}
 		}
+	}
+	if inArchive > 0 {
+		return nil
 	}
 	return v.removeGone(ctx, oldest.Taken)
 }
@@ -149,18 +163,24 @@ type Latest struct {
 
 // Clusters returns the newest backup of each cluster, newest first. Unless until is zero, it
 // ignores later backups. It also ignores damaged backups and those taken from a stopped node, which
-// have no cluster ID.
+// have no cluster ID, and warns of archived ones.
 func (v *Vault) Clusters(ctx context.Context, until time.Time) (found []Latest, err error) {
 	all, err := v.Backups(ctx)
+	var inArchive []string
 	for _, name := range slices.Backward(all) {
 		h, err := v.header(ctx, name, backup.State)
-		if err != nil && !errors.Is(err, backup.ErrDamaged) {
+		if archived(err) {
+			inArchive = append(inArchive, name)
+		} else if err != nil && !errors.Is(err, backup.ErrDamaged) {
 			return nil, err
 		}
 		known := slices.ContainsFunc(found, func(l Latest) bool { return l.Cluster == h.Cluster })
 		if err == nil && h.Cluster != "" && !known && (until.IsZero() || !h.Taken.After(until)) {
 			found = append(found, Latest{name, h})
 		}
+	}
+	if len(inArchive) > 0 {
+		v.Note("warning: archived backups cannot be read and are ignored: %d, up to %s", len(inArchive), v.Path(inArchive[0]))
 	}
 	return found, err
 }

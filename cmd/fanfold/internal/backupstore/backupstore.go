@@ -189,7 +189,11 @@ func (v *Vault) read(ctx context.Context, name string, decode func(io.Reader) er
 	if errors.Is(err, fs.ErrPermission) {
 		code = exit.Denied
 	}
-	return exit.With(code, "keep the file, and try again when it can be read", fmt.Errorf("cannot read %s: %w", v.Path(name), err))
+	hint := "keep the file, and try again when it can be read"
+	if archived(err) {
+		hint = "restore the object from the bucket's archive storage class, and try again"
+	}
+	return exit.With(code, hint, fmt.Errorf("cannot read %s: %w", v.Path(name), err))
 }
 
 // recordingReader records read errors other than io.EOF.
@@ -209,6 +213,13 @@ func (r *recordingReader) Read(b []byte) (int, error) {
 // corrupt reports whether err means that a file was read but is damaged or needs another key.
 func corrupt(err error) bool {
 	return errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrKey)
+}
+
+// archived reports whether err means that a lifecycle rule has moved the file to a storage class
+// that cannot be read directly.
+func archived(err error) bool {
+	var failure interface{ Archived() bool }
+	return errors.As(err, &failure) && failure.Archived()
 }
 
 // transient reports whether err is a temporary failure of a bucket or node.

@@ -159,3 +159,41 @@ func TestFollow_IsQuietWhileTheClusterIsIdle(t *testing.T) {
 		w.has("files/jobs/a/part", 1)
 	})
 }
+
+type inGlacier struct{ error }
+
+func (inGlacier) Archived() bool { return true }
+
+func TestArchivedBackup_BlocksNeitherRestoringNorPruning(t *testing.T) {
+	inWorld(t, func(w *world) {
+		ctx := w.t.Context()
+		bucket, _ := w.inBucket()
+		stop := w.follow(10*time.Second, 100)
+		want := w.work(45)
+		stop()
+		all, err := w.vault.Backups(ctx)
+		w.must(err)
+		bucket.prefix, bucket.after, bucket.err = all[0], -1, inGlacier{fs.ErrPermission}
+
+		if clusters, err := w.vault.Clusters(ctx, time.Time{}); err != nil || len(clusters) != 1 || clusters[0].Name != all[len(all)-1] {
+			w.t.Errorf("the clusters are %v, %v", clusters, err)
+		}
+		changes := len(w.find("changes/*"))
+		w.must(w.vault.RemoveOld(ctx, len(all)))
+		w.has("changes/*", changes) // the archived backup is among those to keep, and may need them
+		w.must(w.vault.RemoveOld(ctx, 2))
+		w.has("*.backup", 3)
+		w.has(all[0], 1)
+		if left := len(w.find("changes/*")); left >= changes {
+			w.t.Errorf("%d of %d files of changes are left", left, changes)
+		}
+		w.restores(want, time.Time{})
+
+		bucket.prefix = "fanfold-"
+		_, err = w.vault.Newest(ctx, time.Time{})
+		if _, hint := exit.Of(err); !strings.Contains(hint, "archive storage class") {
+			w.t.Errorf("the newest backup is archived: %v, hint %q", err, hint)
+		}
+		w.must((&Follower{Vault: w.vault, From: w}).resume(ctx))
+	})
+}

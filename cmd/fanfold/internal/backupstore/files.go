@@ -163,7 +163,7 @@ func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
 		if err == nil && h.Taken.Before(before) {
 			err = errors.Join(v.store.Remove(ctx, filesDir+name), v.store.Remove(ctx, goneDir+name))
 		}
-		if err != nil {
+		if err != nil && !archived(err) {
 			return err
 		}
 	}

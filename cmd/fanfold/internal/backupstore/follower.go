@@ -145,6 +145,8 @@ func (f *Follower) resume(ctx context.Context) error {
 	h, err := f.Vault.header(ctx, name, backup.State)
 	if corrupt(err) {
 		return exit.With(exit.Failure, "delete that file", err)
+	} else if archived(err) {
+		return nil // Run takes a new full backup, and never deletes an archived one
 	} else if err != nil {
 		return err
 	}
