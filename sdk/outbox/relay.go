@@ -103,7 +103,7 @@ func (r *relay) step(ctx context.Context) (int, error) {
 	began := time.Now().Round(0)
 	leased, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.cfg.Lease)
 	defer cancel()
-	rows, err := r.claim(leased, r.db, r.cfg.Lease)
+	rows, err := abandonAtDeadline(leased, func() ([]*claimed, error) { return r.claim(leased, r.db, r.cfg.Lease) })
 	if err != nil {
 		return 0, fmt.Errorf("claim rows: %w", err)
 	}
@@ -208,8 +208,8 @@ func (r *relay) postpone(row *claimed, err error) {
 func (r *relay) record(ctx context.Context, created []string, failed []*claimed) error {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Lease)
 	defer cancel()
-	removeErr := r.remove(ctx, r.db, created)
-	held, err := r.release(ctx, r.db, failed)
+	_, removeErr := abandonAtDeadline(ctx, func() (struct{}, error) { return struct{}{}, r.remove(ctx, r.db, created) })
+	held, err := abandonAtDeadline(ctx, func() (map[string]bool, error) { return r.release(ctx, r.db, failed) })
 	for _, row := range failed {
 		if row.SetAside == "" || !held[row.ID] {
 			continue
@@ -223,4 +223,24 @@ func (r *relay) record(ctx context.Context, created []string, failed []*claimed)
 		return fmt.Errorf("record outcomes: %w", err)
 	}
 	return nil
+}
+
+// abandonAtDeadline runs a database call, and stops waiting for it when ctx ends. A driver may
+// ignore ctx: lib/pq only asks the server to cancel, and blocks until TCP gives up if the server is
+// gone. A call that takes effect late is harmless, because claims are counted.
+func abandonAtDeadline[T any](ctx context.Context, call func() (T, error)) (T, error) {
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = call()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		var none T
+		return none, fmt.Errorf("the database did not respond in time: %w", ctx.Err())
+	}
 }

@@ -7,6 +7,8 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"net"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -175,5 +177,61 @@ func TestOutbox_ClaimsNothingDuringAnOutage(t *testing.T) {
 	check(must(outbox.New(down, outbox.Config{Table: f.table})).Relay(ctx, f.db, outbox.RelayConfig{Lease: time.Second}))
 	if count(f.db, f.table+" WHERE claims = 0") != 1 {
 		t.Error("the row was claimed")
+	}
+}
+
+// silentProxy forwards TCP connections to PostgreSQL. After silence, the connections that are open
+// drop everything, as when the server's host has vanished.
+func silentProxy(t *testing.T) (url string, silence func()) {
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	t.Cleanup(func() { listener.Close() })
+	var epoch atomic.Int32
+	forward := func(to, from net.Conn, opened int32) {
+		defer to.Close()
+		buffer := make([]byte, 32<<10)
+		for {
+			n, err := from.Read(buffer)
+			if err == nil && epoch.Load() == opened {
+				_, err = to.Write(buffer[:n])
+			}
+			if err != nil {
+				return
+			}
+		}
+	}
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			server := must(net.Dial("unix", filepath.Join(dir, ".s.PGSQL.5432")))
+			context.AfterFunc(t.Context(), func() { client.Close() })
+			opened := epoch.Load()
+			go forward(server, client, opened)
+			go forward(client, server, opened)
+		}
+	}()
+	return "postgres://postgres@" + listener.Addr().String() + "/postgres?sslmode=disable", func() { epoch.Add(1) }
+}
+
+func TestOutbox_ASilentDatabaseDoesNotHangTheRelay(t *testing.T) {
+	for _, driver := range []string{"pgx", "postgres"} {
+		t.Run(driver, func(t *testing.T) {
+			f := newFixture(t, driver)
+			url, silence := silentProxy(t)
+			proxied := *f
+			proxied.db = must(sql.Open(driver, url))
+			t.Cleanup(func() { proxied.db.Close() })
+			stop := proxied.relay(outbox.RelayConfig{Lease: time.Second})
+			f.enqueue("before")
+			f.await(0, "true")
+			silence()
+			f.enqueue("after")
+			f.await(0, "true")
+			f.wantJobs(2)
+			silence()
+			stop()
+		})
 	}
 }
