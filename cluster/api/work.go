@@ -107,6 +107,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	return w, &apiv1.Welcome{
 		Session: welcome.Key, Id: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
 		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces,
+		MarksOverlap: s.host.Machine().Version() >= fsm.VersionSilence,
 	}, nil
 }
 

@@ -30,10 +30,11 @@ type reportRequest struct {
 }
 
 type outcome struct {
-	Lease   *lease          `json:"lease"`
-	Result  json.RawMessage `json:"result"`
-	Error   *taskError      `json:"error"`
-	Release bool            `json:"release"`
+	Lease     *lease          `json:"lease"`
+	Result    json.RawMessage `json:"result"`
+	Error     *taskError      `json:"error"`
+	Release   bool            `json:"release"`
+	LeaseLost bool            `json:"leaseLost"`
 }
 
 type taskError struct {
@@ -109,6 +110,8 @@ func parseOutcome(doc json.RawMessage) (o outcome, err error) {
 	switch hasResult := len(o.Result) > 0 && string(o.Result) != "null"; {
 	case o.Lease == nil || o.Error != nil && (o.Release || hasResult) || o.Release && hasResult:
 		return o, errors.New("a report needs a lease, and at most one of result, error and release")
+	case o.LeaseLost && !o.Release:
+		return o, errors.New("leaseLost requires release")
 	case !utf8.Valid(doc): // the decoder lets it through in results
 		return o, errors.New("a report must be encoded as UTF-8")
 	}
@@ -172,7 +175,7 @@ func (r *reporter) translate(ctx context.Context, o outcome) (*apiv1.Report, err
 			Error: &apiv1.TaskError{Type: cmp.Or(e.Type, "Error"), Message: e.Message, Stack: e.Stack},
 		}}
 	case o.Release:
-		report.Outcome = &apiv1.Report_Release{Release: true}
+		report.Outcome, report.LeaseLost = &apiv1.Report_Release{Release: true}, o.LeaseLost
 	default:
 		value, err := r.h.value(ctx, r.q.Namespace, o.Result, true)
 		if err != nil {

@@ -53,6 +53,7 @@ type task struct {
 	Key       string            `json:"key"`
 	TimeoutMS int64             `json:"timeoutMs,omitempty"`
 	Headers   map[string]string `json:"headers,omitempty"`
+	Exclusive bool              `json:"exclusive,omitempty"`
 }
 
 func checkLeases(n int) error {
@@ -128,7 +129,10 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 		if !utf8.Valid(a.Input) {
 			a.Input = bytes.ToValidUTF8(a.Input, []byte("\uFFFD"))
 		}
-		out.Tasks = append(out.Tasks, task{leaseOf(a), a.Kind, a.Input, a.Job, a.Queue, a.Attempt, idempotencyKey(a), a.TimeoutMs, a.Headers})
+		out.Tasks = append(out.Tasks, task{
+			Lease: leaseOf(a), Task: a.Kind, Input: a.Input, Job: a.Job, Queue: a.Queue, Attempt: a.Attempt, Key: idempotencyKey(a),
+			TimeoutMS: a.TimeoutMs, Headers: a.Headers, Exclusive: welcome.MarksOverlap && !a.MayOverlap,
+		})
 	}
 	return out, nil
 }
