@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -108,16 +107,16 @@ func checkKeys(w *window, data []byte, all map[string]bool) error {
 	if err != nil || opened == 0 {
 		return err
 	}
-	var seen []string // an object of the graph has a dozen fields at most
+	seen := make(map[string]bool) // a list would make a malformed object with many fields quadratic
 	empty, err := w.first(opened)
 	for more := !empty; more && err == nil; more, err = w.separator(opened) {
 		constant := false
 		if opened == '{' {
 			field := string(data[w.member[0]:w.member[1]])
-			if slices.Contains(seen, field) || strings.Trim(field, "abcdefghijklmnopqrstuvwxyz_") != "" {
+			if seen[field] || strings.Trim(field, "abcdefghijklmnopqrstuvwxyz_") != "" {
 				return fmt.Errorf("the field %.80q is repeated or not in plain lower case: write each field once, as Encode does", field)
 			}
-			seen = append(seen, field)
+			seen[field] = true
 			constant = field == "value"
 			if all != nil {
 				all[field] = true
