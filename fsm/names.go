@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
@@ -411,6 +412,9 @@ func StoredIndex(fs vfs.FS, dir string) (index uint64, err error) {
 func ParseRole(name string) (Role, bool) {
 	return tokens.ParseRole(name)
 }
+
+// CheckGraphLists rejects an encoded graph that would take too much memory to decode.
+func CheckGraphLists(graph []byte) error { return job.CheckGraphLists(graph) }
 
 // NodesRecord returns the stored key and value of an inter-node key.
 func NodesRecord(random []byte) (key, value []byte) { return tokens.NodesRecord(random) }

@@ -131,17 +131,23 @@ func describeRequest(m protoreflect.Message) string {
 	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), " ")
 }
 
+// maxAuditedValue limits the characters of one value in an audit event.
+const maxAuditedValue = 200
+
 func formatField(f protoreflect.FieldDescriptor, v protoreflect.Value) string {
-	text := v.String()
+	var text string
 	if f.IsList() {
-		var each []string
-		for i := range v.List().Len() {
-			each = append(each, v.List().Get(i).String())
+		each := make([]string, min(v.List().Len(), maxAuditedValue+1))
+		for i := range each {
+			each[i] = fmt.Sprintf("%.*s", maxAuditedValue, v.List().Get(i).String())
 		}
 		text = strings.Join(each, ",")
+	} else {
+		text = v.String()
 	}
-	if strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == '"' }) {
+	text = fmt.Sprintf("%.*s", maxAuditedValue, text)
+	if strings.ContainsFunc(text, func(r rune) bool { return r == ' ' || r == '"' || !strconv.IsPrint(r) }) {
 		return strconv.Quote(text)
 	}
-	return fmt.Sprintf("%.200s", text)
+	return text
 }

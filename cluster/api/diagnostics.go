@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/grpchealth"
 	"connectrpc.com/grpcreflect"
 
+	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
@@ -46,7 +47,8 @@ func (s *server) unready() (why string) {
 
 // addGRPCServices adds the standard health and reflection services.
 func (s *server) addGRPCServices(mux *http.ServeMux) {
-	limit := connect.WithReadMaxBytes(64 << 10)
+	const maxBytes = 64 << 10
+	limit := connect.WithHandlerOptions(connect.WithReadMaxBytes(maxBytes), reqlimit.Gzip(maxBytes))
 	mux.Handle(grpchealth.NewHandler(readiness{s}, limit))
 	reflector := grpcreflect.NewStaticReflector(apiv1connect.FanfoldName, grpchealth.HealthV1ServiceName)
 	mux.Handle(grpcreflect.NewHandlerV1(reflector, limit))

@@ -60,7 +60,9 @@ func (c *graphCache) check(graph []byte) error {
 		return v.err
 	}
 	var v graphInfo
-	if g, err := dag.Decode(graph); err != nil {
+	if err := fsm.CheckGraphLists(graph); err != nil {
+		v.err = convert.Invalid("the graph is not right: %v", err)
+	} else if g, err := dag.Decode(graph); err != nil {
 		v.err = convert.Invalid("the graph is not right: %s%s", fmt.Sprintf("%.4096s", err.Error()), plainjson.Meant(err))
 	} else {
 		needs := offers.Of(g)

@@ -32,6 +32,9 @@ func isServerStream(path string) bool {
 		path == apiv1connect.FanfoldSubmitStreamProcedure
 }
 
+// isStream reports whether a path is a call that may keep its request open.
+func isStream(path string) bool { return isServerStream(path) || isReflection(path) }
+
 // withRelay passes streams on to the leader, and requests for another member to that member. It
 // copies bytes without decoding them, so a relayed worker costs a follower little.
 func (s *server) withRelay(next http.Handler) http.Handler {

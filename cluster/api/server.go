@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
+	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 	"github.com/fanfold/fanfold/cluster/openapi"
 	"github.com/fanfold/fanfold/cluster/people"
 	"github.com/fanfold/fanfold/cluster/plainjson"
@@ -114,9 +115,10 @@ func New(h Host, cfg Config) http.Handler {
 	}
 	json := plainjson.Codecs()
 	path, handler := apiv1connect.NewFanfoldHandler(s,
-		connect.WithCodec(wire.Codec{}),
-		connect.WithCodec(json[0]), connect.WithCodec(json[1]), connect.WithCodec(plainjson.Snake()),
-		connect.WithReadMaxBytes(readMax),
+		connect.WithCodec(reqlimit.Proto(wire.Codec{})),
+		connect.WithCodec(reqlimit.JSON(json[0])), connect.WithCodec(reqlimit.JSON(json[1])),
+		connect.WithCodec(reqlimit.JSON(plainjson.Snake())),
+		connect.WithReadMaxBytes(readMax), reqlimit.Gzip(readMax),
 		// Compressing responses costs 20-50 times what it saves on a local network. Compressed
 		// requests are accepted.
 		connect.WithCompressMinBytes(math.MaxInt32),
@@ -156,7 +158,7 @@ func New(h Host, cfg Config) http.Handler {
 			w.WriteHeader(http.StatusFound)
 		})
 	}
-	return s.ownClusterOnly(s.rejectRemovedNodes(s.authenticator().Wrap(mux)))
+	return reqlimit.WithDeadline(s.ownClusterOnly(s.rejectRemovedNodes(s.authenticator().Wrap(mux))), isStream)
 }
 
 func (s *server) authenticator() *authz.Authenticator {

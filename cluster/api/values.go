@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"net"
+	"net/http"
 
 	"connectrpc.com/connect"
 
@@ -193,4 +195,13 @@ func (b backend) CopyValue(ctx context.Context, q *apiv1.ReadValueRequest, w io.
 		return b.fail(err)
 	}
 	return b.fail(b.readValue(ctx, q, false, w))
+}
+
+// Caller identifies who has sent a request: its token, or else its host.
+func (b backend) Caller(r *http.Request) string {
+	if a := authz.FromContext(r.Context()); a != nil && a.Identity.Token != "" {
+		return "token " + a.Identity.Token
+	}
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return host
 }

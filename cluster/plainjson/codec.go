@@ -16,6 +16,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
+// maxErrorText limits how much of a request an error repeats, in characters.
+const maxErrorText = 500
+
 // Codec is a Connect codec for JSON, to be passed to connect.WithCodec. Its output is the same as
 // that of Connect's own.
 type Codec struct {
@@ -58,17 +61,23 @@ func (Codec) Unmarshal(data []byte, message any) error {
 	if len(data) == 0 {
 		return errors.New("the body is empty: send {} for a call without fields")
 	}
-	if err := json.Unmarshal(data, new(json.RawMessage)); err != nil {
-		return syntaxError(data, err) // protojson would blame the first inline document instead
+	if !json.Valid(data) { // protojson would blame the first inline document instead
+		return syntaxError(data, json.Unmarshal(data, new(json.RawMessage)))
 	}
 	if object := gjson.ParseBytes(data); object.IsObject() {
 		var err error
-		if data, err = rewrite(m.ProtoReflect().Descriptor(), object); err != nil {
+		if data, err = appendMessage(make([]byte, 0, len(data)), m.ProtoReflect().Descriptor(), object); err != nil {
 			return err
 		}
 	}
 	err := protojson.Unmarshal(data, m)
-	if err != nil && strings.Contains(err.Error(), "for bytes field") {
+	if err == nil {
+		return nil
+	}
+	if text := err.Error(); len(text) > maxErrorText { // it quotes the offending value
+		err = fmt.Errorf("%.*s", maxErrorText, text)
+	}
+	if strings.Contains(err.Error(), "for bytes field") {
 		return fmt.Errorf("%w: give a JSON object or array directly; a quoted string is decoded as base64", err)
 	}
 	return err

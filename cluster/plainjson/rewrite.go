@@ -13,10 +13,11 @@ import (
 // documents are the bytes fields that hold a JSON document. The others hold IDs and checksums.
 var documents = map[protoreflect.Name]bool{"graph": true, "inline": true, "data": true, "input": true, "result": true}
 
-// rewrite converts a valid JSON object to the form that protojson expects for a message of type d.
-func rewrite(d protoreflect.MessageDescriptor, object gjson.Result) ([]byte, error) {
-	out := make([]byte, 0, len(object.Raw))
+// appendMessage appends a valid JSON object in the form that protojson expects for a message of type
+// d.
+func appendMessage(out []byte, d protoreflect.MessageDescriptor, object gjson.Result) ([]byte, error) {
 	out = append(out, '{')
+	start := len(out)
 	var err error
 	object.ForEach(func(key, value gjson.Result) bool {
 		f := d.Fields().ByJSONName(key.String())
@@ -24,10 +25,10 @@ func rewrite(d protoreflect.MessageDescriptor, object gjson.Result) ([]byte, err
 			f = d.Fields().ByTextName(key.String())
 		}
 		if f == nil {
-			err = unknownField(d, key.String())
+			err = unknownField(d, fmt.Sprintf("%.*s", maxErrorText, key.String()))
 			return false
 		}
-		if len(out) > 1 {
+		if len(out) > start {
 			out = append(out, ',')
 		}
 		out = append(append(out, key.Raw...), ':')
@@ -66,8 +67,7 @@ func appendField(out []byte, f protoreflect.FieldDescriptor, value gjson.Result)
 func appendValue(out []byte, f protoreflect.FieldDescriptor, value gjson.Result) ([]byte, error) {
 	switch {
 	case f.Message() != nil && value.IsObject():
-		b, err := rewrite(f.Message(), value)
-		return append(out, b...), err
+		return appendMessage(out, f.Message(), value)
 	case f.Kind() == protoreflect.BytesKind && documents[f.Name()] && value.Type != gjson.String && value.Type != gjson.Null:
 		out = append(out, '"')
 		out = base64.StdEncoding.AppendEncode(out, []byte(value.Raw))

@@ -8,6 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -65,6 +67,11 @@ func (t Tx) submit(j *kernel.Job, i uint32) error {
 		var plan struct{ Graph, Input json.RawMessage }
 		if err := json.Unmarshal(input, &plan); err != nil || len(plan.Graph) == 0 || len(plan.Input) == 0 {
 			return fmt.Errorf("the plan is not {\"graph\": ..., \"input\": ...}: %.100s", input)
+		}
+		if t.Since(meta.VersionPlanLists) {
+			if err := job.CheckGraphLists(plan.Graph); err != nil {
+				return fmt.Errorf("the plan's graph is invalid: %w", err)
+			}
 		}
 		graph, input = t.withQueue(plan.Graph, s.Options.PlanQueue), plan.Input
 		if graph, err = t.applyScope(j.Namespace, graph, s.Options.PlanScope); err != nil {

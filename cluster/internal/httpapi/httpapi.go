@@ -5,20 +5,16 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
-	"errors"
 	"io"
-	"mime"
 	"net/http"
-	"time"
-	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -33,47 +29,35 @@ const Path = "/v1/"
 //go:embed openapi.json
 var OpenAPI []byte
 
-const (
-	bodyMax = 65 << 20 // the largest value, and room for the rest of the request
-	// largeBodiesMax limits the requests above smallBody that are in memory at once.
-	largeBodiesMax = 4
-	smallBody      = 1 << 20
-	bodyTimeout    = 2 * time.Minute
-)
-
 // Backend is the main API of this node.
 type Backend interface {
 	apiv1connect.FanfoldHandler
 	CopyValue(context.Context, *apiv1.ReadValueRequest, io.Writer) error
+	// Caller identifies who has sent a request. One caller cannot take all room for large requests.
+	Caller(*http.Request) string
 }
 
 type handler struct {
 	api         Backend
-	largeBodies chan struct{}
+	largeBodies *reqlimit.Slots // in bytes
 }
 
 // New returns the handler for everything under Path.
 func New(api Backend) http.Handler {
-	h := &handler{api: api, largeBodies: make(chan struct{}, largeBodiesMax)}
+	h := &handler{api: api, largeBodies: reqlimit.NewSlots(largeBodiesMax)}
 	mux := http.NewServeMux()
-	mux.Handle("POST /v1/jobs", post(h, h.submit))
+	mux.Handle("POST /v1/jobs", post(h, bodyMax, h.submit))
 	mux.HandleFunc("GET /v1/jobs/{id}/result", h.result)
-	mux.Handle("POST /v1/worker/poll", withIdempotencyKey(post(h, h.poll)))
-	mux.Handle("POST /v1/worker/heartbeat", post(h, h.heartbeat))
-	mux.Handle("POST /v1/worker/report", post(h, h.report))
+	mux.Handle("POST /v1/worker/poll", withIdempotencyKey(post(h, pollBodyMax, h.poll)))
+	mux.Handle("POST /v1/worker/heartbeat", post(h, pollBodyMax, h.heartbeat))
+	mux.Handle("POST /v1/worker/report", post(h, bodyMax, h.report))
 	return mux
 }
 
-// post adapts a function from one JSON document to another.
-func post[Q, R any](h *handler, call func(context.Context, *Q) (*R, error)) http.Handler {
+// post adapts a function from one JSON document, of up to limit bytes, to another.
+func post[Q, R any](h *handler, limit int64, call func(context.Context, *Q) (*R, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		q := new(Q)
-		release, err := h.decode(w, r, q)
-		defer release()
-		var res *R
-		if err == nil {
-			res, err = call(r.Context(), q)
-		}
+		res, err := serve(h, w, r, limit, call)
 		if err != nil {
 			WriteError(w, infoOf(err))
 			return
@@ -82,46 +66,22 @@ func post[Q, R any](h *handler, call func(context.Context, *Q) (*R, error)) http
 	})
 }
 
-// decode reads a request's body. Requiring its content type keeps web pages from posting forms
-// here.
-func (h *handler) decode(w http.ResponseWriter, r *http.Request, into any) (release func(), err error) {
-	release = func() {}
-	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
-		return release, invalid("send JSON with the header Content-Type: application/json")
+// serve holds a large request's room until the call returns, but not while the client reads the
+// response.
+func serve[Q, R any](h *handler, w http.ResponseWriter, r *http.Request, limit int64, call func(context.Context, *Q) (*R, error)) (*R, error) {
+	body, release, err := h.readBody(w, r, limit)
+	defer release()
+	if err != nil {
+		return nil, err
 	}
-	control := http.NewResponseController(w)
-	_ = control.SetReadDeadline(time.Now().Add(bodyTimeout))
-	defer func() { _ = control.SetReadDeadline(time.Time{}) }()
-	var body bytes.Buffer
-	if _, err = io.CopyN(&body, r.Body, smallBody); err == nil {
-		select {
-		case h.largeBodies <- struct{}{}:
-			release = func() { <-h.largeBodies }
-		case <-r.Context().Done():
-			return release, r.Context().Err()
-		}
-		if _, err = io.CopyN(&body, r.Body, bodyMax-smallBody); err == nil {
-			return release, &apiError{&apiv1.ErrorInfo{
-				Code: "TOO_LARGE", Message: "the request exceeds 65 MiB: store large values elsewhere and pass a reference",
-			}}
-		}
+	q := new(Q)
+	if err := decode(body, q); err != nil {
+		return nil, err
 	}
-	if !errors.Is(err, io.EOF) {
-		return release, invalid("cannot read the request: %v", err)
+	if _, waits := any(q).(*pollRequest); waits {
+		release()
 	}
-	_, checkedLater := into.(*reportRequest)
-	if !checkedLater && !utf8.Valid(body.Bytes()) { // the decoder lets it through in inputs
-		return release, invalid("the request must be encoded as UTF-8")
-	}
-	decoder := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body.Bytes(), []byte("\xef\xbb\xbf"))))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(into); err != nil {
-		return release, invalid("the request is invalid: %.500v", err)
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return release, invalid("the request must be one JSON object")
-	}
-	return release, nil
+	return call(r.Context(), q)
 }
 
 func write(w http.ResponseWriter, status int, doc any) {

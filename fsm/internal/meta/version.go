@@ -80,6 +80,7 @@ const (
 	VersionErrorDetails = Version6 // errors keep their details, and a parent keeps the cause of its child's failure
 	VersionTypedValues  = Version6 // graphs, plans and task defaults describe the Go types of their values (dag.As)
 
+	VersionPlanLists      = Version6 // the lists of a dynamic workflow's plan are counted before it is decoded
 	VersionNameReserve    = Version6 // small namespaces may add names after others have reached the limit
 	VersionScopedDefaults = Version6 // a scoped worker's task defaults apply only in its queues, and changes are audited
 )

@@ -16,6 +16,9 @@ const TokenCookie = "fanfold_token"
 // signInPage is the path of the sign-in form, below the dashboard's.
 const signInPage = "sign-in"
 
+// maxSignInForm limits the body that is read from a caller who has not signed in.
+const maxSignInForm = 4 << 10
+
 // signIn handles the sign-in form. It stores a valid token in a cookie and redirects to the page
 // that the user asked for.
 func (s *Authenticator) signIn(w http.ResponseWriter, r *http.Request, set *fsm.Tokens) {
@@ -23,7 +26,7 @@ func (s *Authenticator) signIn(w http.ResponseWriter, r *http.Request, set *fsm.
 		s.askToSignIn(w, r, http.StatusOK, "")
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, 4<<10)
+	r.Body = http.MaxBytesReader(w, r.Body, maxSignInForm)
 	secret := strings.TrimSpace(r.PostFormValue("token"))
 	if set == nil {
 		s.askToSignIn(w, r, http.StatusUnauthorized, "This cluster has no tokens.")
@@ -59,6 +62,7 @@ func (s *Authenticator) askToSignIn(w http.ResponseWriter, r *http.Request, stat
 		"default-src 'none'; style-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'")
 	h.Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
+	r.Body = http.MaxBytesReader(w, r.Body, maxSignInForm)
 	back := r.PostFormValue("back")
 	if r.Method == http.MethodGet {
 		back = strings.TrimPrefix(r.URL.RequestURI(), s.PagesPath)

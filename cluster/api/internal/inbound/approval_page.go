@@ -88,6 +88,14 @@ func (a *approvals) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return
 	}
+	// The form is read first, so that a stalled request holds no slot.
+	answer, ok := uint32(0), true
+	if r.Method == http.MethodPost {
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(approvalTimeout))
+		r.Body = http.MaxBytesReader(w, r.Body, 1<<10)
+		n, err := strconv.ParseUint(r.PostFormValue("answer"), 10, 32)
+		answer, ok = uint32(n), err == nil && n > 0
+	}
 	busy := &approvalPage{
 		Title: "Please try again in a moment", Note: "The service is temporarily unavailable.", Again: true,
 		status: http.StatusServiceUnavailable,
@@ -98,13 +106,6 @@ func (a *approvals) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		a.show(w, busy)
 		return
-	}
-	answer, ok := uint32(0), true
-	if r.Method == http.MethodPost {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(approvalTimeout))
-		r.Body = http.MaxBytesReader(w, r.Body, 1<<10)
-		n, err := strconv.ParseUint(r.PostFormValue("answer"), 10, 32)
-		answer, ok = uint32(n), err == nil && n > 0
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), approvalTimeout)
 	defer cancel()

@@ -12,13 +12,13 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -30,17 +30,17 @@ import (
 type message struct {
 	namespace, source string
 	body              []byte
-	oversized         bool // the body exceeds the source's limit, and the rest is unread
-	large             bool // it holds a slot of receiver.large
-	forwarded         bool // another node forwarded it, and does the retrying
+	oversized         bool     // the body exceeds the source's limit, and the rest is unread
+	release           []func() // of the slots that its body holds
+	forwarded         bool     // another node forwarded it, and does the retrying
 	began             time.Time
 	receivedAt        time.Time // by Config.Now, for checking the signature's timestamp
 	job               fsm.JobID // the same for every retry
 }
 
 const (
-	// receiveMax limits the webhooks that a node reads at once. Further ones wait, or are told to
-	// retry.
+	// receiveMax limits the webhooks that a node processes at once, and separately the bodies over
+	// smallBody that it holds. Further ones wait, or are told to retry.
 	receiveMax = 64
 	// receiveTimeout limits the time to read and commit one webhook.
 	receiveTimeout = 30 * time.Second
@@ -55,16 +55,19 @@ const (
 // receiver serves POST /hooks/{namespace}/{source}. It verifies a webhook on the leader, and
 // responds when the resulting job or signal is committed.
 type receiver struct {
-	cfg   Config
-	room  chan struct{} // semaphore of capacity receiveMax
-	large chan struct{} // semaphore for bodies over largeBody
-	held  HoldBudget
+	cfg    Config
+	room   *reqlimit.Slots // for messages that have been read, so that a stalled sender holds none
+	medium *reqlimit.Slots // for bodies over smallBody, shared out by source
+	large  *reqlimit.Slots // for bodies over largeBody, likewise
+	held   HoldBudget
 }
 
 // NewWebhookHandler returns the handler of incoming webhooks. It takes the source from the route's
 // wildcards {namespace} and {source}, or else from the query.
 func NewWebhookHandler(cfg Config) http.Handler {
-	return &receiver{cfg: cfg, room: make(chan struct{}, receiveMax), large: make(chan struct{}, largeBodies())}
+	return &receiver{
+		cfg: cfg, room: reqlimit.NewSlots(receiveMax), medium: reqlimit.NewSlots(receiveMax), large: reqlimit.NewSlots(largeBodies()),
+	}
 }
 
 // receipt is the response body for an accepted webhook.
@@ -92,23 +95,38 @@ func (rc *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		forwarded: r.Header.Get(authz.ForwardedHeader) != "",
 	}
 	m.namespace, m.source = sourceName(r)
-	if !rc.acquire(ctx, rc.room, !m.forwarded) {
-		rc.reject(&engine.OverloadedError{What: "webhook receiver", RetryAfter: time.Second}).write(w)
-		return
-	}
-	leave := sync.OnceFunc(func() { <-rc.room })
-	defer leave()
-	answer := rc.read(ctx, m, r)
-	if m.large {
-		defer func() { <-rc.large }()
-	}
-	if answer == nil {
-		answer = rc.tryWithRetries(ctx, m, r, leave)
-	}
+	answer := rc.process(ctx, m, r)
 	if m.oversized {
 		_, _ = io.CopyN(io.Discard, r.Body, drainMax)
 	}
 	answer.write(w)
+}
+
+// process reads a webhook and handles it. It holds no slot when it returns.
+func (rc *receiver) process(ctx context.Context, m *message, r *http.Request) *reply {
+	defer func() {
+		m.body = nil
+		for _, release := range m.release {
+			release()
+		}
+	}()
+	if refused := rc.read(ctx, m, r); refused != nil {
+		return refused
+	}
+	if m.oversized { // a follower passes on the rest of the body, which may stall
+		return rc.try(ctx, m, r)
+	}
+	// Each message counts as a caller of its own, so that one source can use all slots.
+	leave, ok := rc.acquire(ctx, rc.room, string(m.job[:]), m, !m.forwarded)
+	if !ok {
+		return rc.overloaded()
+	}
+	defer leave()
+	return rc.tryWithRetries(ctx, m, r, leave)
+}
+
+func (rc *receiver) overloaded() *reply {
+	return rc.reject(&engine.OverloadedError{What: "webhook receiver", RetryAfter: time.Second})
 }
 
 func (a *reply) write(w http.ResponseWriter) {
@@ -123,26 +141,32 @@ func (a *reply) write(w http.ResponseWriter) {
 // read reads the body up to the source's size limit. An unknown source is not rejected here,
 // because this node may be behind the leader.
 func (rc *receiver) read(ctx context.Context, m *message, r *http.Request) (refused *reply) {
-	limit := unknownMax
+	limit, caller := unknownMax, ""
 	if source, err := rc.source(m.namespace, m.source); err == nil {
-		limit = int(source.MaxBytes)
+		limit, caller = int(source.MaxBytes), m.namespace+" "+m.source
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, int64(min(limit, largeBody))+1))
-	if err == nil && len(body) > largeBody && limit > largeBody {
-		m.large = rc.acquire(ctx, rc.large, true)
-		if !m.large {
-			m.oversized = true
-			return rc.reject(&engine.OverloadedError{What: "webhook receiver", RetryAfter: time.Second})
+	for _, stage := range []struct {
+		slots *reqlimit.Slots
+		upTo  int
+	}{{nil, smallBody}, {rc.medium, largeBody}, {rc.large, limit}} {
+		body, upTo := bytes.NewBuffer(m.body), min(stage.upTo, limit)
+		if stage.slots != nil {
+			release, ok := rc.acquire(ctx, stage.slots, caller, m, !m.forwarded || stage.slots == rc.large)
+			if !ok {
+				m.oversized = true
+				return rc.overloaded()
+			}
+			m.release = append(m.release, release)
+			body.Grow(int(min(max(r.ContentLength, 0), int64(upTo))) + bytes.MinRead)
 		}
-		all := bytes.NewBuffer(body)
-		all.Grow(int(min(max(r.ContentLength, 0), int64(limit))))
-		_, err = all.ReadFrom(io.LimitReader(r.Body, int64(limit+1-len(body))))
-		body = all.Bytes()
+		if _, err := body.ReadFrom(io.LimitReader(r.Body, int64(upTo+1-body.Len()))); err != nil {
+			return rc.reject(fmt.Errorf("%w: the body is truncated: %w", webhook.ErrIncomplete, err))
+		}
+		m.body, m.oversized = body.Bytes(), body.Len() > limit
+		if m.oversized || body.Len() <= upTo {
+			break
+		}
 	}
-	if err != nil {
-		return rc.reject(fmt.Errorf("%w: the body is truncated: %w", webhook.ErrIncomplete, err))
-	}
-	m.body, m.oversized = body, len(body) > limit
 	return nil
 }
 

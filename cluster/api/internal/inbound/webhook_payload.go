@@ -20,13 +20,17 @@ import (
 // when the connection closes never sees the error response.
 const drainMax = 64 << 20
 
+// smallBody is the size up to which a body is read without a slot. It costs about as much as its
+// connection.
+const smallBody = 64 << 10
+
 // largeBody is the size above which only a few bodies are in memory at once. Anyone can send them,
 // because the signature can only be checked afterwards.
 const largeBody = 1 << 20
 
 // largeBodies returns how many large bodies may be in memory: one per 256 MiB of the Go memory
 // limit, from 1 to 8.
-func largeBodies() int { return int(min(max(debug.SetMemoryLimit(-1)>>28, 1), 8)) }
+func largeBodies() int64 { return min(max(debug.SetMemoryLimit(-1)>>28, 1), 8) }
 
 // ParsePayload returns the JSON document of a verified body. It runs before the event filter, so
 // that even a ping fails for a sender with the wrong format. A 200 would suggest that later events

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 )
 
 const (
@@ -52,31 +53,27 @@ func (h *HoldBudget) Reserve(bytes int) (done func(), ok bool) {
 	}, true
 }
 
-// acquire takes a slot of the given semaphore. If there is none and mayWait is set, it waits for up
-// to holdMax.
-func (rc *receiver) acquire(ctx context.Context, room chan struct{}, mayWait bool) bool {
-	select {
-	case room <- struct{}{}:
-		return true
-	default:
+// acquire takes a slot for m. If there is none and mayWait is set, it waits for up to holdMax.
+func (rc *receiver) acquire(ctx context.Context, slots *reqlimit.Slots, caller string, m *message, mayWait bool) (release func(), ok bool) {
+	release, ok = slots.TryAcquire(caller, 1)
+	if ok || !mayWait {
+		return release, ok
 	}
-	if !mayWait {
-		return false
-	}
-	done, ok := rc.held.Reserve(0)
+	done, ok := rc.held.Reserve(min(len(m.body), smallBody)) // the rest has a slot
 	if !ok {
-		return false
+		return nil, false
 	}
 	defer done()
 	ctx, cancel := context.WithTimeout(ctx, holdMax)
 	defer cancel()
-	select {
-	case room <- struct{}{}:
-		return true
-	case <-ctx.Done():
-	case <-rc.cfg.Stopping(ctx):
-	}
-	return false
+	go func() {
+		select {
+		case <-rc.cfg.Stopping(ctx):
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return slots.Acquire(ctx, caller, 1)
 }
 
 // tryWithRetries tries a webhook until it is accepted, is rejected for good, or has waited for
@@ -85,7 +82,7 @@ func (rc *receiver) tryWithRetries(ctx context.Context, m *message, r *http.Requ
 	last := m.began.Add(holdMax)
 	for pause := holdFirst; ; pause = min(2*pause, holdLast) {
 		answer := rc.try(ctx, m, r)
-		if !transient[answer.code] || m.forwarded || m.oversized || time.Now().Add(pause).After(last) {
+		if !transient[answer.code] || m.forwarded || time.Now().Add(pause).After(last) {
 			return answer
 		}
 		if pause == holdFirst {
