@@ -57,6 +57,9 @@ type Config struct {
 	// Intake returns why new jobs are rejected now, or nil if they are accepted. It is called for
 	// each submission. Default: always accept.
 	Intake func() *fsm.Refusal
+	// ResultIntake returns why a worker must keep a large result for now, or nil. upload is set for a
+	// chunk of a blob, and unset for a result inside a report. Default: always accept.
+	ResultIntake func(upload bool) *fsm.Refusal
 	// Calm is for tests under virtual time. It returns a channel that is closed before any
 	// connection can fail, and until then the engine skips its liveness checks of workers. It
 	// returns nil if a connection may fail at any time, which is the default.

@@ -114,13 +114,13 @@ func (e *Engine) DiscardJob(ctx context.Context, job fsm.JobID, reason string) (
 // Signal sends a value to a step that waits for it. job is zero if the signal is buffered for the
 // first job that waits.
 func (e *Engine) Signal(ctx context.Context, c *fsmpb.SendSignal) (job fsm.JobID, existing bool, index uint64, err error) {
-	a, index, err := e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_SendSignal{SendSignal: c}})
+	a, index, err := e.executeNewWork(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SendSignal{SendSignal: c}})
 	return a.Job, a.Existing, index, err
 }
 
 // CreateLink creates an approval link, with which one person can signal a job once.
 func (e *Engine) CreateLink(ctx context.Context, c *fsmpb.CreateLink) (index uint64, err error) {
-	_, index, err = e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_CreateLink{CreateLink: c}})
+	_, index, err = e.executeNewWork(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CreateLink{CreateLink: c}})
 	return index, err
 }
 

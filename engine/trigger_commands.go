@@ -41,7 +41,7 @@ func (e *Engine) ResumeSchedule(ctx context.Context, namespace, name string) (in
 func (e *Engine) TriggerSchedule(
 	ctx context.Context, namespace, name string, job fsm.JobID, tickMS int64,
 ) (existing bool, index uint64, err error) {
-	a, index, err := e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_TriggerSchedule{
+	a, index, err := e.executeNewWork(ctx, &fsmpb.Command{Kind: &fsmpb.Command_TriggerSchedule{
 		TriggerSchedule: &fsmpb.TriggerSchedule{Namespace: namespace, Name: name, Job: job[:], TickMs: tickMS}}})
 	return a.Existing, index, err
 }
@@ -59,7 +59,7 @@ func (e *Engine) BackfillSchedule(
 	if _, now, _ := e.cfg.Time.Times(); toMS > now && toMS < now+clientSkewMS {
 		toMS = now
 	}
-	a, index, err := e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_BackfillSchedule{
+	a, index, err := e.executeNewWork(ctx, &fsmpb.Command{Kind: &fsmpb.Command_BackfillSchedule{
 		BackfillSchedule: &fsmpb.BackfillSchedule{Namespace: namespace, Name: name, FromMs: fromMS, ToMs: toMS}}})
 	return a.Made, a.Present, a.NextMS, index, err
 }
