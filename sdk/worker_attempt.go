@@ -172,7 +172,7 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 func (a *attempt) value(result []byte) (*apiv1.Value, error) {
 	ctx := context.WithoutCancel(a.ctx) // a result that arrives after the timeout still counts
 	for {
-		value, err := a.session.worker.client.value(ctx, result, true)
+		value, err := a.session.worker.client.valueWhile(ctx, result, true, func() bool { return !a.interrupted() })
 		if err == nil || !errors.Is(err, context.DeadlineExceeded) || a.interrupted() {
 			return value, err
 		}
