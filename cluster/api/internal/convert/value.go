@@ -94,8 +94,8 @@ func InvalidJSON(what string, doc []byte) error {
 	return Invalid("%s is not valid JSON: encode it with encoding/json", what)
 }
 
-// StoreValue returns doc as an inline value if it is small. Otherwise it commits doc in chunks and
-// returns a reference to the blob.
+// StoreValue returns a job's input as an inline value if it is small. Otherwise it commits doc in
+// chunks and returns a reference to the blob.
 func StoreValue(ctx context.Context, eng *engine.Engine, doc []byte) (*fsmpb.Value, error) {
 	if len(doc) <= InlineMax {
 		return &fsmpb.Value{Inline: doc}, nil
@@ -105,6 +105,9 @@ func StoreValue(ctx context.Context, eng *engine.Engine, doc []byte) (*fsmpb.Val
 	var sums []byte
 	n := uint32(0)
 	for part := range slices.Chunk(doc, fsm.ChunkBytes) {
+		if r := eng.Refuses(); r != nil {
+			return nil, r
+		}
 		if _, err := eng.PutChunk(ctx, &fsmpb.PutChunk{Blob: id, Index: n, Data: part}); err != nil {
 			return nil, err
 		}

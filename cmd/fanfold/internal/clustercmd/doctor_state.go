@@ -60,13 +60,18 @@ func CheckNodeDisk(s *apiv1.ClusterStatusResponse) []Finding {
 	return []Finding{f}
 }
 
-// CheckIntake reports a cluster that rejects new jobs for lack of disk space.
-func CheckIntake(s *apiv1.ClusterStatusResponse) []Finding {
+// CheckIntake reports a cluster that rejects new jobs, or is paused, for lack of disk space.
+func CheckIntake(s *apiv1.ClusterStatusResponse) (all []Finding) {
 	if why := s.GetDisk().GetRejecting(); why != "" {
-		return []Finding{{"submissions", Fail, why,
-			"enlarge the disks, or purge jobs: submissions then resume automatically"}}
+		all = append(all, Finding{"submissions", Fail, why,
+			"enlarge the disks, or purge jobs: submissions then resume automatically"})
 	}
-	return nil
+	if ms := s.GetDisk().GetPausedMs(); ms != 0 {
+		all = append(all, Finding{"dispatch", Fail,
+			"tasks, child jobs and scheduled runs are paused for lack of disk space, since " + time.UnixMilli(ms).UTC().Format(time.RFC3339),
+			"enlarge the disks, or delete finished jobs with fanfold queue set QUEUE --keep success:count=N: work then resumes automatically"})
+	}
+	return all
 }
 
 const (
