@@ -41,7 +41,7 @@ func (s *server) PutChunk(
 					"chunk %d exceeds the limit of %d MiB: store the data elsewhere and pass a reference",
 					q.GetIndex(), convert.BlobMax>>20)
 			}
-			if r := eng.Refuses(); r != nil && !q.GetResult() {
+			if r := refuseChunk(eng, q); r != nil {
 				return nil, r
 			}
 			namespace := uploadNamespace(authz.FromContext(ctx), req.Header().Get(wire.NamespaceHeader))

@@ -218,6 +218,9 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report) error 
 			f.Stuck = false
 		}
 	}
+	if eng, leading := w.s.host.Leading(); leading {
+		cmds, fences = deferResults(eng, cmds, fences, &wrong)
+	}
 	w.out.Answer(wrong)
 	return w.out.Report(ctx, cmds, fences)
 }
