@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,7 @@ func (i *instance) runTerm(ctx context.Context) {
 
 // runEngine brings the state up to date, and then runs an engine that serves requests.
 func (i *instance) runEngine(ctx context.Context) error {
-	n := i.node
+	n, term := i.node, i.raft.CurrentTerm()
 	// Entries of earlier terms may be committed and not yet applied here. After the barrier they are.
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
 		return notLeading(ctx, err)
@@ -85,7 +86,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 		return err
 	}
 	e, err := engine.New(engine.Config{
-		Log: i.log, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
+		Log: termLog{i.log, term}, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
 		Intake: n.rejectNewJobs, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling,
 	})
 	if err != nil {
@@ -95,7 +96,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 	defer i.startZoneUpdater(ctx, e)()
 	n.leading.Store(e)
 	defer n.leading.Store(nil)
-	n.logger.Info("became leader", "term", i.raft.CurrentTerm())
+	n.logger.Info("became leader", "term", term)
 	return e.Run(ctx)
 }
 
@@ -130,11 +131,44 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 		return refusal(fsm.CodeConflict, "node %s remains the leader: %s; fix that first, or choose another node",
 			n.cfg.NodeID, strings.Join(reasons, ", "))
 	}
-	err = i.log.wait(ctx, func() raft.Future { return i.raft.LeadershipTransferToServer(available[0].ID, available[0].Address) })
-	if err != nil && ctx.Err() == nil && i.raft.State() == raft.Leader {
+	err = i.transferTo(ctx, available[0])
+	if err != nil && ctx.Err() == nil && i.leads() {
 		return refusal(fsm.CodeConflict, "node %s remains the leader: node %s did not take over (%v); try again", n.cfg.NodeID, available[0].ID, err)
 	}
 	return err
+}
+
+const (
+	// lateTransferWait is how long a transfer may take effect after Raft has given up on it.
+	lateTransferWait = 3 * time.Second
+	// stepDownPoll is how often a node that is giving up leadership checks whether it has.
+	stepDownPoll = 20 * time.Millisecond
+)
+
+// transferTo asks a voter to take over, and returns nil if this node's term of leadership has ended.
+// Raft's error does not decide that: it reports a timeout when a slow disk, here or at the target,
+// delays an election that is under way.
+func (i *instance) transferTo(ctx context.Context, target raft.Server) error {
+	term := i.raft.CurrentTerm()
+	err := i.log.wait(ctx, func() raft.Future { return i.raft.LeadershipTransferToServer(target.ID, target.Address) })
+	if err == nil || errors.Is(err, engine.ErrNotLeader) { // the latter: it has not begun
+		return err
+	}
+	if i.awaitStepDown(ctx, term, lateTransferWait) {
+		return nil
+	}
+	return cmp.Or(ctx.Err(), err)
+}
+
+// awaitStepDown waits until this node does not lead in term, and reports whether that happened
+// within limit.
+func (i *instance) awaitStepDown(ctx context.Context, term uint64, limit time.Duration) bool {
+	for began := time.Now(); i.leads() && i.raft.CurrentTerm() == term; {
+		if time.Since(began) >= limit || !sleep(ctx.Done(), stepDownPoll) {
+			return false
+		}
+	}
+	return true
 }
 
 // startDeliveries sends outgoing webhooks for one term. stop ends that and waits.

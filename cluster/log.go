@@ -168,6 +168,24 @@ func (l *raftLog) VerifyLeader(ctx context.Context) error {
 	}
 }
 
+// termLog is the log of one engine. The engine is canceled by a goroutine that may run late, after
+// this node has lost its leadership and won it again. Until that term's barrier, the state can lack
+// what another leader has acknowledged, so the old engine must not answer reads.
+type termLog struct {
+	*raftLog
+	term uint64
+}
+
+func (l termLog) VerifyLeader(ctx context.Context) error {
+	if err := l.raftLog.VerifyLeader(ctx); err != nil {
+		return err
+	}
+	if l.raft.CurrentTerm() != l.term {
+		return engine.ErrNotLeader
+	}
+	return nil
+}
+
 // wait starts a future and waits for it, or for ctx. It maps a loss of leadership to
 // engine.ErrNotLeader, and returns other Raft errors unchanged.
 func (l *raftLog) wait(ctx context.Context, begin func() raft.Future) error {

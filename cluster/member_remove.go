@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -61,7 +60,7 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 // transferBeforeRemoval transfers leadership to the first of the nodes, and reports whether this
 // node has stopped leading.
 func (n *Node) transferBeforeRemoval(ctx context.Context, i *instance, to []raft.Server) bool {
-	if i.log.wait(ctx, func() raft.Future { return i.raft.LeadershipTransferToServer(to[0].ID, to[0].Address) }) != nil {
+	if i.transferTo(ctx, to[0]) != nil {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, quickStatusTimeout)
@@ -70,7 +69,7 @@ func (n *Node) transferBeforeRemoval(ctx context.Context, i *instance, to []raft
 		if _, leader := i.raft.LeaderWithID(); leader != "" && string(leader) != n.cfg.NodeID {
 			return true
 		}
-		if !sleep(ctx.Done(), 20*time.Millisecond) {
+		if !sleep(ctx.Done(), stepDownPoll) {
 			return i.raft.State() != raft.Leader
 		}
 	}

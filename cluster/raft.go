@@ -57,6 +57,7 @@ func (n *Node) startInstance() (*instance, error) {
 	}
 	n.logs.Floor = i.logFloor
 	i.addresses.Redial = n.redialRaft
+	i.followers = raftadapter.NewReachability(i.gate.Term)
 	i.store = logstore.NewLeaderLog(n.logs, i.leadsOthers, i.down)
 	if err := n.reconcile(); err != nil {
 		return nil, err
@@ -99,7 +100,6 @@ func (i *instance) start() error {
 	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, stable, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
-	i.followers = raftadapter.ObservePeers(i.raft)
 	i.started.Store(true)
 	i.log = newRaftLog(i.raft, conf, i.rounds, n.fail)
 	return nil
@@ -170,16 +170,16 @@ func (i *instance) transferOnShutdown() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	if err := i.log.wait(ctx, i.raft.LeadershipTransfer); err != nil && ctx.Err() == nil {
+	if err := i.log.wait(ctx, i.raft.LeadershipTransfer); err != nil && ctx.Err() == nil && i.leads() {
 		i.node.logger.Warn("leadership transfer failed; the other nodes will elect a leader after the heartbeat timeout", "error", err)
 	}
 }
 
-// leadsOthers reports whether this node leads a cluster with other voters. It may be called while
-// Raft starts.
-func (i *instance) leadsOthers() bool {
-	return i.started.Load() && i.raft.State() == raft.Leader && i.otherVoters() > 0
-}
+// leads reports whether this node is Raft's leader. It may be called while Raft starts.
+func (i *instance) leads() bool { return i.started.Load() && i.raft.State() == raft.Leader }
+
+// leadsOthers reports whether this node leads a cluster with other voters.
+func (i *instance) leadsOthers() bool { return i.leads() && i.otherVoters() > 0 }
 
 // follows implements transport.HeartbeatGate.Follows.
 func (i *instance) follows(term uint64) bool {
@@ -217,7 +217,7 @@ var errShutdownHangs = errors.New("cluster: Raft did not shut down")
 // logFloor returns the first log index that must be kept.
 func (i *instance) logFloor() uint64 {
 	floor := i.node.replica.Machine().Flushed().Index
-	if !i.started.Load() || i.raft.State() != raft.Leader {
+	if !i.leads() {
 		i.catchUps.Clear()
 	}
 	if needed, ok := i.catchUps.Lowest(); ok {

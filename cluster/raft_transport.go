@@ -21,12 +21,17 @@ func (i *instance) wrapTransport(t raft.Transport) (raft.Transport, error) {
 	return &serialTransport{
 		Transport: t, preVote: preVote, written: i.store.Written, catchUps: i.catchUps, rounds: i.rounds,
 		addresses: &i.addresses, stillCandidate: i.stillCandidate, awaitFollower: i.awaitFollower,
+		followers: i.followers, term: i.gate.Term, leads: i.leads, self: i.conf.LocalID, transferTimeout: i.conf.ElectionTimeout,
 	}, nil
 }
 
 // serialTransport disables pipelining for any transport, as transport.NewRaft does for its own. It
 // also applies address overrides, and tells the instance which followers have responded and how
 // much of the log they have.
+//
+// Raft builds a leader's requests on goroutines that outlive its term, from values that they read
+// at different times. serialTransport corrects or withholds what is then unsafe to send
+// (docs/internals/raft.md).
 type serialTransport struct {
 	raft.Transport
 	preVote        raft.WithPreVote
@@ -36,6 +41,12 @@ type serialTransport struct {
 	addresses      *raftadapter.AddressOverrides
 	stillCandidate func(term uint64) bool
 	awaitFollower  func(id raft.ServerID, term uint64)
+
+	followers       *raftadapter.Reachability
+	term            func() uint64
+	leads           func() bool
+	self            raft.ServerID
+	transferTimeout time.Duration
 }
 
 func (t *serialTransport) RequestVote(id raft.ServerID, target raft.ServerAddress,
@@ -61,39 +72,71 @@ func (t *serialTransport) RequestPreVote(id raft.ServerID, target raft.ServerAdd
 	}
 }
 
+// TimeoutNow makes a node start an election. The request has no term, so one from a former leader
+// would depose its successor. Raft rejects all entries until the call returns, even in a later
+// term, so it does not wait for a target that hangs.
 func (t *serialTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress,
-	args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return t.addresses.Call(id, target, func(at raft.ServerAddress) error {
-		return t.Transport.TimeoutNow(id, at, args, resp)
-	})
+	args *raft.TimeoutNowRequest, _ *raft.TimeoutNowResponse) error {
+	if id != t.self && !t.leads() { // a follower calls itself in watchLeaderExit
+		return raft.ErrLeadershipLost
+	}
+	done := make(chan error, 1)
+	go func() {
+		done <- t.addresses.Call(id, target, func(at raft.ServerAddress) error {
+			return t.Transport.TimeoutNow(id, at, args, new(raft.TimeoutNowResponse))
+		})
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-time.After(t.transferTimeout):
+		return fmt.Errorf("no response in %v", t.transferTimeout)
+	}
 }
 
-// AppendEntries caps the commit index that it sends at what is on this node's own disk.
+// AppendEntries sends a request only in the term for which it was built. Raft reads it from the log
+// entry by entry, and the next leader may have replaced the log in between. The term changes before
+// the log does, so a complete request whose term is still current comes from one log.
+//
+// The commit index is capped at what is on this node's own disk, and at the request's last entry. A
+// follower commits up to the end of its own log, which may continue with entries of an older term.
 func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress,
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if args.Term != t.term() {
+		return raft.ErrLeadershipLost
+	}
+	committed, last := t.written(args.LeaderCommitIndex), args.PrevLogEntry+uint64(len(args.Entries))
 	// Write only when necessary: a heartbeat's request has no commit index, and may still be read
 	// concurrently.
-	if written := t.written(args.LeaderCommitIndex); written < args.LeaderCommitIndex {
-		args.LeaderCommitIndex = written
+	if capped := min(committed, last); capped < args.LeaderCommitIndex {
+		args.LeaderCommitIndex = capped
 	}
 	round := t.rounds.Current()
 	err := t.addresses.CallVerified(id, target, &resp.RPCHeader, func(at raft.ServerAddress) error {
 		return t.Transport.AppendEntries(id, at, args, resp)
 	})
+	if last == 0 { // a heartbeat has no log position
+		t.followers.Record(id, args.Term, err == nil)
+	}
 	if err != nil && args.PrevLogEntry > 0 {
 		t.awaitFollower(id, args.Term)
 	}
 	if err == nil && resp.Term == args.Term {
 		t.rounds.Record(id, raftadapter.Ack{Term: args.Term, Round: round})
 	}
-	if err == nil && resp.Success && args.PrevLogEntry > 0 { // a heartbeat has no log position
-		t.catchUps.Reached(id, args.PrevLogEntry+uint64(len(args.Entries)), args.LeaderCommitIndex)
+	if err == nil && resp.Success && args.PrevLogEntry > 0 {
+		t.catchUps.Reached(id, last, committed)
 	}
 	return err
 }
 
+// InstallSnapshot sends a snapshot only in the request's term. In a later one, the state may include
+// entries of a term that the receiver does not know yet.
 func (t *serialTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if args.Term != t.term() {
+		return raft.ErrLeadershipLost
+	}
 	err := t.addresses.Call(id, target, func(at raft.ServerAddress) error {
 		return t.Transport.InstallSnapshot(id, at, args, resp, data)
 	})

@@ -7,34 +7,39 @@ import (
 )
 
 // Reachability tracks which followers did not answer the leader's last heartbeat.
+//
+// Raft's own observations of heartbeats name no term, and come from goroutines that outlive theirs.
+// A call of an earlier term that times out would mark a follower as lost for all of the current one.
 type Reachability struct {
+	term func() uint64
+
 	mu   sync.Mutex
-	lost map[raft.ServerID]bool
+	lost map[raft.ServerID]uint64 // the term of the heartbeat that failed
 }
 
-// ObservePeers starts tracking the followers of a Raft instance. Raft calls the filter in its own
-// goroutines, and no channel is involved, so nothing can block Raft.
-func ObservePeers(r *raft.Raft) *Reachability {
-	p := &Reachability{lost: map[raft.ServerID]bool{}}
-	r.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		switch seen := o.Data.(type) {
-		case raft.FailedHeartbeatObservation:
-			p.lost[seen.PeerID] = true
-		case raft.ResumedHeartbeatObservation:
-			delete(p.lost, seen.PeerID)
-		case raft.PeerObservation:
-			delete(p.lost, seen.Peer.ID)
-		}
-		return false
-	}))
-	return p
+// NewReachability returns a tracker to which all followers are reachable. term returns the node's
+// current term.
+func NewReachability(term func() uint64) *Reachability {
+	return &Reachability{term: term, lost: map[raft.ServerID]uint64{}}
 }
 
-// Reachable reports false if the last heartbeat to a follower failed.
+// Record notes the outcome of a heartbeat that was sent in a term.
+func (p *Reachability) Record(id raft.ServerID, term uint64, answered bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case term < p.lost[id]:
+	case answered:
+		delete(p.lost, id)
+	default:
+		p.lost[id] = term
+	}
+}
+
+// Reachable reports false if the last heartbeat of the current term to a follower failed.
 func (p *Reachability) Reachable(id raft.ServerID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.lost[id]
+	term, lost := p.lost[id]
+	return !lost || term != p.term()
 }

@@ -26,6 +26,9 @@ type HeartbeatGate struct {
 	term atomic.Uint64 // the last one given to the stable store, which is ahead of Raft's memory
 }
 
+// Term returns the node's term. It changes before Raft acts in the new term.
+func (g *HeartbeatGate) Term() uint64 { return g.term.Load() }
+
 // handleDirectly passes a heartbeat to Raft's handler if that is safe, and reports whether it did.
 func (g *HeartbeatGate) handleDirectly(rpc raft.RPC, handle func(raft.RPC)) bool {
 	g.mu.RLock()
