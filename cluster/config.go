@@ -56,7 +56,8 @@ type Config struct {
 
 	// Peers bootstrap a new cluster together. Each is started with the same list, which includes
 	// itself. If Peers and Join are both empty, the node bootstraps a single-node cluster.
-	// Ignored when the data directory already belongs to a cluster.
+	// A member of a cluster uses the list only to find nodes whose addresses have changed, and as
+	// the default of its advertised addresses.
 	Peers []Peer
 	// WaitForPeers bootstraps a cluster only when all Peers respond and have no data. By default a
 	// majority is enough, so nodes that lost their disks can start an empty cluster while the node
@@ -295,7 +296,8 @@ func (c *Config) peerProblems() (all []error) {
 		}
 	}
 	if len(c.Peers) > 0 && !self {
-		all = append(all, fmt.Errorf("cluster: the peers must include this node, %q", c.NodeID))
+		all = append(all, fmt.Errorf("cluster: the peers must include this node, %q: correct its ID, or add it to --peers. "+
+			"An empty node that finds the other peers running joins their cluster", c.NodeID))
 	}
 	return all
 }

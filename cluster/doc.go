@@ -10,7 +10,7 @@
 //	log.go                engine.Log over Raft: which errors are failures, and which unknown outcomes
 //	reconcile.go          consistency of the log with the state, at startup and after a snapshot
 //	member*.go            adding, removing and joining; members' addresses and certificates
-//	state_*.go            comparison of the replicas' state hashes
+//	state_*.go            comparison of the replicas' state hashes and internal errors
 //	disk_space.go         backpressure when disks fill up
 //	restore.go            a new cluster from a backup
 //	offline_*.go          tools for the data directory of a stopped node

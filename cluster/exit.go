@@ -28,6 +28,17 @@ const (
 // message in Reason. Run returns it when Config.Exit returns, which happens only in tests.
 type ExitError = exit.Error
 
+// ErrConfig reports that a Config is invalid. Starting the node again with it does not help.
+var ErrConfig = errors.New("cluster: invalid configuration")
+
+// markedError is an error that also matches mark, without mark's text.
+type markedError struct {
+	error
+	mark error
+}
+
+func (e markedError) Unwrap() []error { return []error{e.error, e.mark} }
+
 // failStore ends the process after an error of the log store or the stable store.
 func (n *Node) failStore(operation string, err error) {
 	n.fail(storeExitCode(err), operation+": "+err.Error())
@@ -55,8 +66,11 @@ func exitIfCorrupt(dir string, err error) error {
 // classifyStateError marks a failure to open the state as corruption, unless the disk failed or the
 // binary is too old.
 func classifyStateError(err error) error {
+	if errors.Is(err, fsm.ErrFormat) {
+		return markedError{err, &ExitError{Code: ExitVersion, Reason: err.Error()}}
+	}
 	var disk syscall.Errno
-	if errors.As(err, &disk) && disk != syscall.ENOENT || errors.Is(err, fsm.ErrFormat) {
+	if errors.As(err, &disk) && disk != syscall.ENOENT {
 		return err
 	}
 	return fmt.Errorf("%w: %w", durable.ErrCorrupt, err)

@@ -9,8 +9,9 @@ import (
 func (n *Node) openIdentity() (known bool, err error) {
 	n.identity, known, err = datadir.ReadIdentity(n.cfg.FS, n.cfg.DataDir)
 	if known && n.identity.Node != n.cfg.NodeID {
-		return known, fmt.Errorf("cluster: the data directory %s belongs to node %q, not %q: start it as %q, or give this node its own directory",
+		err := fmt.Errorf("cluster: the data directory %s belongs to node %q, not %q: start it as %q, or give this node its own directory",
 			n.cfg.DataDir, n.identity.Node, n.cfg.NodeID, n.identity.Node)
+		return known, markedError{err, ErrMisfit}
 	}
 	if known && n.identity.Removed {
 		return known, n.removedError()

@@ -15,18 +15,19 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// openListeners opens both ports, so that a port in use is reported before anything starts. A
-// bootstrap peer advertises the addresses of its entry in Peers by default.
+// openListeners opens both ports, so that a port in use is reported before anything starts.
 func (n *Node) openListeners() (err error) {
 	c := &n.cfg
 	if p, ok := c.peer(); ok {
-		c.RaftAdvertise, c.APIAdvertise = cmp.Or(c.RaftAdvertise, p.RaftAddress), cmp.Or(c.APIAdvertise, p.APIAddress)
+		c.RaftAdvertise = cmp.Or(c.RaftAdvertise, n.peerAddress(p.RaftAddress, c.RaftAddress, n.identity.ListenedRaft))
+		c.APIAdvertise = cmp.Or(c.APIAdvertise, n.peerAddress(p.APIAddress, c.APIAddress, n.identity.ListenedAPI))
 	}
 	n.api = c.APIListener
 	if n.api == nil {
@@ -55,6 +56,30 @@ func (n *Node) openListeners() (err error) {
 	return nil
 }
 
+// peerAddress returns the address that a bootstrap peer advertises by default. That is the one in
+// its entry of Peers, which may be a name, a proxy or a public address in front of the listener.
+// But an entry on which the node has listened itself is none of those: if the node listens
+// elsewhere, it has moved.
+func (n *Node) peerAddress(listed, listens, listened string) string {
+	host, port, _ := net.SplitHostPort(listens)
+	if listed != listened || n.identity.Cluster == "" || host == "" || port == "0" || net.ParseIP(host).IsUnspecified() {
+		return listed
+	}
+	return listens
+}
+
+// noteListened records in id which addresses of its entry in Peers a node listens on, for
+// peerAddress. c is the configuration before the ports were opened.
+func noteListened(id *datadir.Identity, c *Config) {
+	p, ok := c.peer()
+	if ok && p.RaftAddress == c.RaftAddress {
+		id.ListenedRaft = p.RaftAddress
+	}
+	if ok && p.APIAddress == c.APIAddress {
+		id.ListenedAPI = p.APIAddress
+	}
+}
+
 // warnIfOpen logs a warning if the node listens beyond loopback without requiring client
 // certificates.
 func (n *Node) warnIfOpen() {
@@ -80,7 +105,8 @@ func advertised(address string, listening net.Addr) (string, error) {
 		return address, nil
 	}
 	if tcp, ok := listening.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
-		return "", fmt.Errorf("the listener on %s accepts on all interfaces; set an address to advertise to other nodes", listening)
+		err := fmt.Errorf("the listener on %s accepts on all interfaces; set an address to advertise to other nodes", listening)
+		return "", markedError{err, ErrConfig}
 	}
 	return listening.String(), nil
 }

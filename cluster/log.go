@@ -25,6 +25,7 @@ type raftLog struct {
 	raft        *raft.Raft
 	self        raft.ServerID
 	rounds      *raftadapter.Rounds
+	committed   func(took time.Duration) // called for each proposal that was applied
 	fail        func(code int, reason string)
 	lease       time.Duration // how long the leader leads without contact with a majority
 	maxTransfer time.Duration // how long a leadership transfer may block proposals
@@ -42,9 +43,9 @@ type proposal struct {
 	done func(*fsm.Result, error)
 }
 
-func newRaftLog(r *raft.Raft, conf *raft.Config, rounds *raftadapter.Rounds, fail func(int, string)) *raftLog {
+func newRaftLog(r *raft.Raft, conf *raft.Config, rounds *raftadapter.Rounds, committed func(time.Duration), fail func(int, string)) *raftLog {
 	return &raftLog{
-		raft: r, self: conf.LocalID, rounds: rounds, fail: fail,
+		raft: r, self: conf.LocalID, rounds: rounds, committed: committed, fail: fail,
 		lease: conf.LeaderLeaseTimeout, maxTransfer: 4*conf.ElectionTimeout + 5*time.Second,
 		pending: map[*proposal]bool{}, ended: make(chan struct{}),
 	}
@@ -64,6 +65,7 @@ func (l *raftLog) Propose(data []byte, done func(*fsm.Result, error)) {
 		go done(nil, engine.ErrNotLeader)
 		return
 	}
+	began := time.Now()
 	future := l.raft.Apply(data, 0)
 	endWith(future, l.ended)
 	go func() { // one goroutine per entry is cheap, because an entry carries many commands
@@ -71,6 +73,9 @@ func (l *raftLog) Propose(data []byte, done func(*fsm.Result, error)) {
 		result, _ := future.Response().(*fsm.Result)
 		if err == nil && result == nil {
 			err = fmt.Errorf("cluster: the entry was not applied here: %v", future.Response())
+		}
+		if err == nil {
+			l.committed(time.Since(began))
 		}
 		l.complete(p, result, l.classify(err))
 	}()

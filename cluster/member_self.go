@@ -100,8 +100,15 @@ func (n *Node) checkMembership(ctx context.Context, i *instance) (reached bool, 
 }
 
 func (n *Node) removedError() error {
-	return &ExitError{Code: ExitRemoved, Reason: fmt.Sprintf("node %s was removed from cluster %s; to rejoin, "+
-		"empty its data directory %s and start it with --join and a member's address", n.cfg.NodeID, n.ClusterID(), n.cfg.DataDir)}
+	how := "with --join and a member's address"
+	if len(n.seedAddresses()) > 0 {
+		how = "with the same --peers or --join"
+	}
+	if n.cfg.Certificates != "" {
+		how += ", and then run `fanfold cluster add`, because its certificate was revoked"
+	}
+	return &ExitError{Code: ExitRemoved, Reason: fmt.Sprintf("node %s was removed from cluster %s; to rejoin, empty its data "+
+		"directory %s (on Kubernetes, delete its volume claim) and start it %s", n.cfg.NodeID, n.ClusterID(), n.cfg.DataDir, how)}
 }
 
 // checkNoDuplicate fails if another process runs with this node's identity, from a copy of its data
@@ -117,6 +124,10 @@ func (n *Node) checkNoDuplicate(ctx context.Context) error {
 	}
 	for _, address := range slices.Compact(addresses) {
 		other, err := n.quickStatusOf(ctx, address)
+		if err != nil && ctx.Err() == nil && address == n.cfg.APIAdvertise && address != n.cfg.APIAddress {
+			n.logger.Warn("this node cannot reach itself at its advertised address; if it has moved, correct its entry in "+
+				"--peers, or --api-advertise and --raft-advertise", "advertised", address, "listening", n.api.Addr().String(), "error", err)
+		}
 		if err == nil && other.NodeId == n.cfg.NodeID && other.ClusterId == n.ClusterID() && other.Process != "" && other.Process != n.process {
 			return fmt.Errorf("%w: node %s is already running at %s, and %s is a copy of its data directory: stop the "+
 				"other process, or give this node its own ID and an empty directory",

@@ -39,6 +39,8 @@ type Node struct {
 	replica       *replica.Replica
 	history       history.Recorder
 	logs          *logstore.GuardedLog
+	timedLog      *logstore.TimedLog
+	latencies     *metrics.Latencies
 	stable        *logstore.GuardedStable
 	watch         *diskguard.Watchdog
 	api           net.Listener
@@ -65,6 +67,9 @@ type Node struct {
 	instance      atomic.Pointer[instance]
 	leading       atomic.Pointer[engine.Engine] // this term's engine, once it is ready to serve
 	zonesScanned  atomic.Bool                   // see zoneUpdater
+
+	replicating       context.Context                // ends when Raft is about to stop for good
+	applyingIncidents atomic.Pointer[[]fsm.Incident] // of the last entry that had any; see confirmIncidents
 
 	process string // random; distinguishes two processes with the same node ID
 
@@ -95,18 +100,25 @@ type Node struct {
 
 var _ api.Host = (*Node)(nil)
 
+// timedHost is a Node whose API reports how long its calls take.
+type timedHost struct {
+	*Node
+	*metrics.Latencies
+}
+
 // Open validates the configuration and the data directory, and opens the node's files and ports. It
 // starts nothing. It reports all problems with the configuration at once.
 func Open(cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
-		return nil, err
+		return nil, markedError{err, ErrConfig}
 	}
 	n := &Node{
 		cfg:            cfg,
 		logger:         cfg.Logger.With("node", cfg.NodeID),
 		process:        rand.Text(),
 		checks:         newStateChecks(),
+		latencies:      metrics.NewLatencies(),
 		membershipLock: make(chan struct{}, 1),
 		bootstrapDone:  make(chan struct{}),
 		writesPending:  make(chan struct{}, 1),
@@ -140,6 +152,7 @@ func (n *Node) open() error {
 	if n.secure, err = transport.OpenTLS(n.cfg.Certificates, n.cfg.NodeID, n.logger); err != nil {
 		return err
 	}
+	given := n.cfg
 	if err := n.openListeners(); err != nil {
 		return err
 	}
@@ -152,14 +165,18 @@ func (n *Node) open() error {
 	if index, _ := n.replica.Machine().Applied(); index > 0 && !known {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s contains a state, but %s is missing", n.cfg.DataDir, datadir.IdentityFile)}
 	}
-	if err := n.changeIdentity(func(id *datadir.Identity) { id.Node = n.cfg.NodeID }); err != nil {
+	err = n.changeIdentity(func(id *datadir.Identity) {
+		id.Node = n.cfg.NodeID
+		noteListened(id, &given)
+	})
+	if err != nil {
 		return err
 	}
 	n.openHistory()
 	n.http = newHTTPClient(n.cfg, n.secure)
 	n.http.Transport = &wire.Bearer{Token: n.ownToken, By: n.http.Transport}
 	n.closers = append(n.closers, func() error { n.http.CloseIdleConnections(); return nil })
-	n.server = n.newServer(api.New(n, n.apiConfig()))
+	n.server = n.newServer(api.New(timedHost{n, n.latencies}, n.apiConfig()))
 	n.learnClusterID()
 	if failed := n.failed.Load(); failed != nil {
 		return failed
@@ -177,7 +194,7 @@ func (n *Node) apiConfig() api.Config {
 		Now:          n.now,
 		Zones:        n.cfg.zones,
 		Acknowledged: n.cfg.Acknowledged,
-		Metrics:      metrics.New(n),
+		Metrics:      metrics.New(n, n.latencies),
 		History:      n.history.Store,
 		Changes:      n.changesAfter,
 		BackedUp:     n.noteBackup,
@@ -195,7 +212,8 @@ func (n *Node) openLogs() error {
 		return err
 	}
 	n.closers = append(n.closers, stores.Close)
-	cache, err := raft.NewLogCache(n.cfg.LogCacheEntries, &logstore.ChecksumLog{LogStore: stores.Log})
+	n.timedLog = &logstore.TimedLog{LogStore: stores.Log, Observe: n.latencies.ObserveSync, Logger: n.logger}
+	cache, err := raft.NewLogCache(n.cfg.LogCacheEntries, &logstore.ChecksumLog{LogStore: n.timedLog})
 	if err != nil {
 		return err
 	}
@@ -222,7 +240,7 @@ func (n *Node) openState() error {
 	options := fsm.Options{
 		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes,
 		CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
-		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident,
+		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident, ConfirmIncidents: n.confirmIncidents,
 		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.noteWritesPending,
 		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(started) }, Background: func(read func()) { go read() },
 	}
@@ -289,6 +307,7 @@ func (n *Node) Run(ctx context.Context) error {
 
 // replicate runs Raft, and restarts it whenever the log has to be discarded.
 func (n *Node) replicate(ctx context.Context) error {
+	n.replicating = ctx
 	if err := n.bootstrapOrJoin(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}

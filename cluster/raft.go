@@ -101,7 +101,7 @@ func (i *instance) start() error {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
 	i.started.Store(true)
-	i.log = newRaftLog(i.raft, conf, i.rounds, n.fail)
+	i.log = newRaftLog(i.raft, conf, i.rounds, n.latencies.ObserveCommit, n.fail)
 	return nil
 }
 
@@ -233,13 +233,20 @@ type raftFSM instance
 func (f *raftFSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log})[0] }
 
 // ApplyBatch applies entries once they are on this node's disk. If that write failed, it responds
-// with the error, and the node stops.
+// with the error, and the node stops. A leader that has stepped down because it diverged keeps its
+// results to itself.
 func (f *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 	if err := f.store.Wait(logs[len(logs)-1].Index); err != nil {
 		return slices.Repeat([]any{err}, len(logs))
 	}
-	return f.node.replica.ApplyBatch(logs)
+	responses := f.node.replica.ApplyBatch(logs)
+	if !(*instance)(f).leads() && f.node.divergedAt() != 0 {
+		return slices.Repeat([]any{errDiverged}, len(logs))
+	}
+	return responses
 }
+
+var errDiverged = errors.New("cluster: this node has diverged")
 
 func (f *raftFSM) Snapshot() (raft.FSMSnapshot, error)      { return f.node.replica.Snapshot() }
 func (f *raftFSM) Restore(source io.ReadCloser) (err error) { return (*instance)(f).restore(source) }

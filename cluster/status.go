@@ -4,6 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
@@ -28,6 +29,11 @@ func (n *Node) Status() Status {
 		s.AbsentFounders = *absent
 	}
 	s.Disk = n.diskStatus()
+	s.Disk.SyncTime = n.timedLog.Median()
+	s.Disk.Slow = s.Disk.SyncTime >= logstore.SlowSync
+	if incidents := n.applyingIncidents.Load(); incidents != nil {
+		s.LastIncidents = *incidents
+	}
 	s.DivergedIndex = n.divergedAt()
 	s.VerifiedIndex, s.DisputedIndex = n.checks.results()
 	s.ClockMS = n.cfg.Now().UnixMilli()

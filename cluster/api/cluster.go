@@ -37,9 +37,19 @@ func (s *server) ClusterStatus(
 		Proxied: s.proxied(ctx), AbsentFounders: st.AbsentFounders,
 		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
 	}
-	// The counters cover all namespaces, so workers and tokens that are scoped to namespaces do not
-	// get them.
-	if a := authz.FromContext(ctx); !req.Msg.GetBrief() && (a == nil || len(a.Scope.Namespaces) == 0 && a.Role != fsm.RoleWork) {
+	res.Disk.SyncMicros, res.Disk.Slow = uint64(st.Disk.SyncTime.Microseconds()), st.Disk.Slow
+	switch a := authz.FromContext(ctx); {
+	case a != nil && (len(a.Scope.Namespaces) > 0 || a.Role == fsm.RoleWork): // the rest covers all namespaces
+	case req.Msg.GetWithInternalErrors():
+		stored, err := s.host.Machine().StoredIncidents() // after Status, so that it covers AppliedIndex
+		if err != nil {
+			return nil, s.fail(err)
+		}
+		if last := st.LastIncidents; len(last) > 0 && (len(stored) == 0 || stored[len(stored)-1].Index < last[0].Index) {
+			stored = append(stored, last...)
+		}
+		res.InternalErrors = convert.InternalErrors(stored)
+	case !req.Msg.GetBrief():
 		v := s.host.Machine().View()
 		res.Counters = convert.Counters(v.Counters())
 		res.Disk.StateBytes, res.Disk.KeptBytes = st.Disk.StateBytes, st.Disk.KeptBytes

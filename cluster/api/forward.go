@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -36,9 +37,13 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q],
 	if !leading {
 		return forward(ctx, s, req, there)
 	}
-	res, err := here(s.withAuditEvent(ctx, any(req.Msg).(proto.Message)), eng, req.Msg)
+	msg, began := any(req.Msg).(proto.Message), time.Now()
+	res, err := here(s.withAuditEvent(ctx, msg), eng, req.Msg)
 	if errors.Is(err, engine.ErrNotLeader) { // deposed before anything was proposed
 		return forward(ctx, s, req, there)
+	}
+	if timed, ok := s.host.(requestObserver); ok {
+		timed.ObserveRequest(strings.TrimSuffix(string(proto.MessageName(msg).Name()), "Request"), time.Since(began))
 	}
 	if err != nil {
 		return nil, s.fail(err)

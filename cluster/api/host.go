@@ -40,6 +40,11 @@ type Host interface {
 	NodeHash(ctx context.Context, index uint64) (hash string, known bool)
 }
 
+// requestObserver is a Host that records how long it took to serve each call as the leader.
+type requestObserver interface {
+	ObserveRequest(call string, took time.Duration)
+}
+
 // Status is what this node knows about the cluster and itself.
 type Status struct {
 	ClusterID     string // "" = not yet known
@@ -77,6 +82,10 @@ type Status struct {
 	VerifiedIndex uint64 // the latest at which this node agreed with a majority
 	DivergedIndex uint64 // where it differed from an agreeing majority
 	DisputedIndex uint64 // where it differed from another voter, and no majority agreed
+
+	// LastIncidents are the internal errors of the last entry that had any since this node started.
+	// The node may still be applying that entry.
+	LastIncidents []fsm.Incident
 }
 
 // NodeStatus describes a member as this node sees it.
@@ -112,4 +121,7 @@ type DiskStatus struct {
 	KeptBytes     uint64 // of the stored jobs
 	Rejecting     string // why the cluster rejects new jobs, as this node sees it; "": it accepts them
 	Rejected      uint64 // requests that this node has rejected for that reason since it started
+
+	SyncTime time.Duration // the median of recent appends to the log; 0: there were too few
+	Slow     bool          // SyncTime is too long
 }

@@ -1,5 +1,5 @@
 // Package metrics exports Prometheus metrics for a node, its cluster and the queues.
 //
-// Values are read at scrape time, so metrics add no cost to a task. docs/metrics.md describes each
-// metric, and a test checks that page against what is served.
+// Apart from Latencies, values are read at scrape time, so metrics add no cost to a task.
+// docs/metrics.md describes each metric, and a test checks that page against what is served.
 package metrics

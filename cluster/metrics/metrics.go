@@ -20,12 +20,13 @@ type Node interface {
 	DiskFree() (free uint64, known bool)
 }
 
-// New returns the handler for GET /metrics.
-func New(n Node) http.Handler {
+// New returns the handler for GET /metrics. It also serves the collectors in more.
+func New(n Node, more ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
 	c := &catchUp{Node: n}
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		node{n}, totals{c}, incidents{c}, queues{c}, &failedCompensations{catchUp: c})
+	r.MustRegister(more...)
 	// Limit concurrent scrapes, so that they cannot overload the node.
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
 }

@@ -49,11 +49,15 @@ func (m *Machine) Apply(entries []txn.LogEntry) (results []*txn.Result, err erro
 			result = m.recoverEntry(e, f)
 		}
 		results[i] = result
-		m.reportIncidents()
+		incidents := m.reportIncidents()
+		if err := m.confirmIncidents(incidents); err != nil {
+			completed = true // the state is whole, as of the previous entry
+			return nil, err
+		}
 		t := m.Tx
 		t.Journal, t.JournalBytes = append(t.Journal, e), t.JournalBytes+len(e.Data)
 		m.Progress.BeginWrite()
-		if hash := t.HashRequest; hash != nil || f != nil || t.EndsBatch || m.Writes.HasRanges() {
+		if hash := t.HashRequest; hash != nil || f != nil || len(incidents) > 0 || t.EndsBatch || m.Writes.HasRanges() {
 			m.commit()
 			if hash != nil {
 				m.hash(e.Index, hash)

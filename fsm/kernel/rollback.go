@@ -137,17 +137,3 @@ func (m *Machine) noteTransient(f *txn.Failure) {
 		Index: m.Tx.Index, AtMS: m.Tx.Wall, Action: txn.ActionRetried, Operation: "entry", Panic: fmt.Sprint(f.Value), Stack: f.Stack,
 	})
 }
-
-func (m *Machine) reportIncidents() {
-	for _, i := range m.Tx.Incidents {
-		m.Opts.Logger.Error("internal error in the state machine", "action", i.Action.String(), "subject", i.Subject,
-			"operation", i.Operation, "index", i.Index, "panic", i.Panic, "stack", i.Stack)
-		if m.passesPanicsOn() {
-			panic("fsm: unexpected internal error: " + i.String())
-		}
-		if m.Opts.OnIncident != nil {
-			m.Opts.OnIncident(i)
-		}
-	}
-	m.Tx.Incidents = nil
-}

@@ -222,6 +222,9 @@ func (d *Decoder) End() {
 // ErrFormat is returned for a log entry or record whose format this binary cannot read.
 var ErrFormat = errors.New("fsm: unknown format: run the version of fanfold that wrote this data, or a newer one")
 
+// ErrDamaged is returned if a record is missing that the state must contain.
+var ErrDamaged = errors.New("the state is damaged")
+
 // Fault is a failure of the local node rather than of a command, such as a disk error or a corrupt
 // record. It is raised with panic, as in encoding/json, so that the state machine's logic needs no
 // error returns. Apply recovers it and returns the error, and the node stops, because continuing

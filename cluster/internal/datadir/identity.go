@@ -30,7 +30,11 @@ type Identity struct {
 	// Diverged is the log index at which the state differed from the majority's. The checksum omits
 	// it, so that an older binary can still read the file.
 	Diverged uint64 `json:"diverged,omitempty"`
-	Sum      uint32 `json:"sum,omitempty"` // checksum; 0 in files written by older versions
+	// ListenedRaft and ListenedAPI are the addresses of its entry in the peer list on which the node
+	// has listened itself. The checksum omits them too.
+	ListenedRaft string `json:"listened_raft,omitempty"`
+	ListenedAPI  string `json:"listened_api,omitempty"`
+	Sum          uint32 `json:"sum,omitempty"` // checksum; 0 in files written by older versions
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -10,6 +10,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -223,6 +224,9 @@ func (r *Replica) write(what string, do func(*fsm.Machine) error) error {
 		r.mu.Lock()
 		r.broken = true
 		r.mu.Unlock()
+		if errors.Is(err, context.Canceled) { // the node is stopping, and has left an entry unapplied
+			return err
+		}
 		end := &exit.Error{Code: fsm.ExitCode(err), Reason: fmt.Sprintf("%s: %v", what, err)}
 		_ = errors.As(err, &end)
 		r.fail(end.Code, end.Reason)

@@ -54,7 +54,7 @@ func (d Committed) MustGet(key []byte) []byte { return MustExist(d.Get(key), key
 // MustExist returns v, the value read for key. It panics with a record.Fault if v is nil.
 func MustExist(v, key []byte) []byte {
 	if v == nil {
-		panic(record.Fault{Err: fmt.Errorf("fsm: key %x is missing: the state is damaged", key)})
+		panic(record.Fault{Err: fmt.Errorf("fsm: key %x is missing: %w", key, record.ErrDamaged)})
 	}
 	return v
 }

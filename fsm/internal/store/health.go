@@ -24,7 +24,7 @@ func ExitCode(err error) int {
 	switch {
 	case errors.Is(err, record.ErrFormat): // written by a newer binary, so a restart cannot help
 		return ExitVersion
-	case pebble.IsCorruptionError(err):
+	case pebble.IsCorruptionError(err), errors.Is(err, record.ErrDamaged):
 		return ExitCorruption
 	}
 	return ExitFailure

@@ -36,6 +36,10 @@ type Options struct {
 	// OnIncident is called by Apply for each internal error that it has isolated, after it has
 	// logged it. In a test binary Apply isolates errors only if this is set, and panics otherwise.
 	OnIncident func(Incident)
+	// ConfirmIncidents is called by Apply with the internal errors of one entry, before any reader
+	// can see the entry. It may block, and should then call alive, which counts as progress of
+	// Apply. If it returns an error, Apply undoes the entry and returns that error.
+	ConfirmIncidents func(incidents []Incident, alive func()) error
 	// OnHash receives the result of a HashState command, through Background.
 	OnHash func(HashResult)
 	// OnRangeHash is OnHash for a command that asks for one key range. next is the key at which the

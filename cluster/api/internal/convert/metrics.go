@@ -27,14 +27,20 @@ func Counters(c fsm.Counters) *apiv1.Counters {
 // AddIncidents adds the latest internal errors and repeatedly released tasks to a status.
 func AddIncidents(res *apiv1.ClusterStatusResponse, m *fsm.Machine, v *fsm.View) {
 	all, _ := v.Incidents() // a node that is closing its state still reports its status
-	for _, i := range all.Recent {
-		res.InternalErrors = append(res.InternalErrors, &apiv1.InternalError{
-			Index: i.Index, AtMs: i.AtMS, Action: i.Action.String(), Operation: i.Operation, Subject: i.Subject,
-		})
-	}
+	res.InternalErrors = InternalErrors(all.Recent)
 	for _, r := range m.ReleasedTasks() {
 		res.ReleasedTasks = append(res.ReleasedTasks, &apiv1.ReleasedTask{Job: r.Job.String(), Step: r.Step, AtMs: r.AtMS})
 	}
+}
+
+// InternalErrors converts incidents.
+func InternalErrors(incidents []fsm.Incident) (all []*apiv1.InternalError) {
+	for _, i := range incidents {
+		all = append(all, &apiv1.InternalError{
+			Index: i.Index, AtMs: i.AtMS, Action: i.Action.String(), Operation: i.Operation, Subject: i.Subject,
+		})
+	}
+	return all
 }
 
 // HistoryPoint converts one sample of the metrics history.

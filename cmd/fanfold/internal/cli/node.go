@@ -17,6 +17,8 @@ func NodeError(err error) error {
 		return nil
 	case errors.As(err, &stopped):
 		return exit.With(exit.Code(stopped.Code), "", err)
+	case errors.Is(err, cluster.ErrConfig):
+		return exit.With(exit.Usage, "", err)
 	case errors.Is(err, cluster.ErrInUse):
 		return exit.With(exit.Conflict, "stop the other process, or give this node its own --data directory", err)
 	case errors.Is(err, cluster.ErrMisfit):
