@@ -24,6 +24,7 @@ class Attempt:
         self.message = message  # the Assignment
         self.fence = fence_of(message["fence"])
         self.session = session
+        self.may_overlap: bool = message.get("mayOverlap", False)  # with a later attempt
         self.stop = StopSignal()
         self.received = now
         self.started: float | None = None  # None while it waits for a slot

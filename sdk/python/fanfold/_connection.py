@@ -10,13 +10,14 @@ from typing import Protocol
 
 from ._errors import Error
 from ._polling import Polling
-from ._session import Message, Session
+from ._session import RELEASES, Message, Session
 from ._stream import Stream
 from ._wire import Lost, Nodes, Refused
 
 _log = logging.getLogger("fanfold")
 _DIRECT_WAIT = 0.25  # for the test of the leader's own address, before a proxy or follower is used
 _RETEST_AFTER = 300.0  # whether a proxy passes streams
+_UNANSWERED_MAX = 3  # hellos that are kept open
 
 
 class Channel(Protocol):
@@ -34,24 +35,43 @@ class Channel(Protocol):
     def end(self) -> None:
         """Tells the node that no more messages follow."""
 
-    def hang_up(self) -> None:
-        """Makes a blocked send or receive fail. Any thread may call it."""
+    def interrupt(self) -> None:
+        """Makes send and receive fail soon, unnoticed by the node. Any thread may call it."""
 
     def close(self) -> None: ...
 
 
 class Connection(threading.Thread):
-    """Runs until the session is closed, or sets `error` if the cluster rejects the worker."""
+    """Runs until the session is closed, or sets `error` if the cluster rejects the worker.
+
+    The leader takes a closed connection for a dead process. So a channel that has failed stays
+    open, unused, until a later one is welcomed.
+    """
 
     def __init__(self, session: Session, nodes: Nodes, warn_after: float) -> None:
         super().__init__(name="fanfold-connection", daemon=True)
         self.error: Error | None = None
         self._session, self._nodes, self._warn_after = session, nodes, warn_after
         self._channel: Channel | None = None
+        self._welcomed: Channel | None = None  # the latest
+        self._unanswered: list[Channel] = []  # later ones, whose hello may have arrived
         self._tries = 0
         self._alone_since: float | None = None
 
     def run(self) -> None:
+        try:
+            self._reconnect()
+        finally:
+            self._replace(None)
+
+    def _replace(self, welcomed: Channel | None) -> None:
+        """Closes all other channels."""
+        for old in (self._welcomed, *self._unanswered):
+            if old is not None and old is not welcomed:
+                old.close()
+        self._welcomed, self._unanswered = welcomed, []
+
+    def _reconnect(self) -> None:
         while not self._session.closed:
             node, pause, leader = self._nodes.pick(), 0.0, ""
             try:
@@ -85,40 +105,48 @@ class Connection(threading.Thread):
             self._alone_since = float("inf")  # once per outage
 
     def _connect(self, node: str, proxied: bool) -> None:
+        for release in RELEASES:
+            try:
+                self._connect_as(release, node, proxied)
+                return
+            except Refused as e:
+                too_new = e.error.code == "INVALID" and "unknown field" in str(e)
+                if not too_new or release == RELEASES[-1]:
+                    raise
+
+    def _connect_as(self, release: tuple[int, int], node: str, proxied: bool) -> None:
         nodes, now = self._nodes, time.monotonic()
         if proxied and now - nodes.routes.buffered.get(node, -_RETEST_AFTER) < _RETEST_AFTER:
-            self._serve(Polling(nodes, node, self._session), basic=False)
+            self._serve(Polling(nodes, node, self._session), release)
             return
         stream = Stream(nodes, node, "Work", proxied)
         try:
-            self._serve(stream, basic=False)
+            self._serve(stream, release)
         except Lost:
             if proxied and not stream.answered:
                 nodes.routes.buffered[node] = now
             raise
         except Refused as e:
-            if proxied and e.error.code == "HTTP":  # such as 411, for a request without a length
-                nodes.routes.buffered[node] = now
-                return
-            # In JSON, an older node rejects the fields that it does not know.
-            if e.error.code != "INVALID" or "unknown field" not in str(e):
+            if not proxied or e.error.code != "HTTP":
                 raise
-            self._serve(Stream(nodes, node, "Work", proxied), basic=True)
+            nodes.routes.buffered[node] = now  # such as after 411, for a request without a length
 
-    def _serve(self, channel: Channel, basic: bool) -> None:
+    def _serve(self, channel: Channel, release: tuple[int, int]) -> None:
         session = self._session
         sender = threading.Thread(
             target=self._send, args=(channel,), name="fanfold-sender", daemon=True
         )
+        self._unanswered.append(channel)
         try:
             sent = time.monotonic()
             with session.lock:
-                hello = session.hello(basic)
+                hello = session.hello(release)
             channel.send(hello)
             message = channel.receive()
             with session.lock:
                 session.welcome(message.get("welcome", {}), sent)
                 self._channel = channel
+            self._replace(channel)
             channel.silence(session.heartbeat + 3.0)
             self._tries, self._alone_since = 0, None
             sender.start()
@@ -127,14 +155,22 @@ class Connection(threading.Thread):
                     if not session.receive(message):
                         return
                 message = channel.receive()
+        except Refused:
+            if (
+                channel in self._unanswered
+            ):  # it was never attached, and must not displace one that is
+                self._unanswered.remove(channel)
+                channel.close()
+            raise
         finally:
             with session.lock:
                 self._channel = None
                 session.lock.notify_all()
-            channel.hang_up()
+            channel.interrupt()
             if sender.ident is not None:
                 sender.join()
-            channel.close()
+            if len(self._unanswered) > _UNANSWERED_MAX:
+                self._unanswered.pop(0).close()
 
     def _send(self, channel: Channel) -> None:
         session = self._session
@@ -149,7 +185,7 @@ class Connection(threading.Thread):
             try:
                 channel.send(message)
             except (Lost, Refused, Error, ValueError):
-                channel.hang_up()  # the receiver reports why
+                channel.interrupt()  # the receiver reports why
                 return
             if message.get("goodbye"):
                 channel.end()

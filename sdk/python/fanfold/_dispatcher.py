@@ -41,6 +41,7 @@ class Dispatcher:
         self.outbox = Outbox()
         self.draining = False
         self.reports_stuck = False  # the cluster accepts failures of attempts that still run
+        self.marks_overlap = False  # the cluster says which attempts may outlast the lease
         self.lease_until = 0.0
         self.reports_due = 0.0
         self.updates_due: float | None = None
@@ -95,9 +96,10 @@ class Dispatcher:
                     self.stop(a, "lost")
                 lane.back_off(now)
         for a in list(self.attempts.values()):
-            if now > self.lease_until:
-                # If the session resumes, the leader still counts on a report.
-                self.stop(a, "lost", interrupt=False)
+            if now > self.lease_until and (a.started is None or not a.may_overlap):
+                # If the session resumes, the leader still counts on a report. An older cluster
+                # marks no task, so its tasks are only asked to stop.
+                self.stop(a, "lost", interrupt=self.marks_overlap)
             if a.deadline is not None and now > a.deadline and a.started is not None:
                 self.stop(a, "timeout")
             if a.overdue_at is not None and now > a.overdue_at and not a.overdue:
@@ -154,6 +156,8 @@ class Dispatcher:
         if a.reported or a.gone:
             return
         a.reported = True
+        if "release" in outcome and a.started is not None and a.stop.cause == "lost":
+            outcome = {"lease_lost": True} | outcome
         due = time.monotonic() + delay
         if not self.outbox.unsent or due < self.reports_due:
             self.reports_due = due

@@ -9,6 +9,7 @@ from typing import Any
 
 from ._client import Client
 from ._context import Context, StopSignal
+from ._errors import OverBudget, Unavailable
 from ._values import base
 
 # Passes ("progress", done, total, note) or ("log", level, text) to the worker's stream.
@@ -27,15 +28,18 @@ def context_of(
         int(m["task"].get("shard", 0)),
         int(m.get("attempt", 1)),
         m.get("headers", {}),
-        _ClusterHost(client, m, session, emit),
+        _ClusterHost(client, m, session, emit, stop),
         stop,
         int(m.get("undone", 0)),
     )
 
 
 class _ClusterHost:
-    def __init__(self, client: Client, message: dict[str, Any], session: str, emit: Emit) -> None:
+    def __init__(
+        self, client: Client, message: dict[str, Any], session: str, emit: Emit, stop: StopSignal
+    ) -> None:
         self._client, self._message, self._session, self._emit = client, message, session, emit
+        self._stop = stop
         self._saves = itertools.count(1)
         self._stored: bool = message.get("saved", False)  # the cluster may have a checkpoint
 
@@ -63,7 +67,7 @@ class _ClusterHost:
             return None
         m = self._message
         ask = {"id": m["job"], "step": m["step"], "shard": m["task"].get("shard", 0)}
-        saved = self._client._read("ListSaved", ask).get("saved", [])
+        saved = self._persist(lambda: self._client._read("ListSaved", ask)).get("saved", [])
         return next((base64.b64decode(s["data"]) for s in saved if not s.get("slot")), None)
 
     def _call(self, method: str, **fields: Any) -> None:
@@ -73,4 +77,16 @@ class _ClusterHost:
             "step": task.get("step", 0),
             "shard": task.get("shard", 0),
         }
-        self._client.call(method, {"session": self._session, **place, **fields})
+        request = {"session": self._session, **place, **fields}
+        self._persist(lambda: self._client.call(method, request))
+
+    def _persist(self, call: Callable[[], dict[str, Any]]) -> dict[str, Any]:
+        """Repeats a call for as long as an outage lasts, which would otherwise fail the task."""
+        while True:
+            try:
+                return call()
+            except OverBudget:
+                raise
+            except Unavailable as e:
+                if self._stop.cause:
+                    raise self._stop.error() from e

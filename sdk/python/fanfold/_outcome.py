@@ -12,6 +12,7 @@ from ._values import clip
 Outcome = dict[str, Any]
 
 RELEASE: Outcome = {"release": True}
+UNSTARTED: Outcome = {"release": True, "lease_lost": False}  # the function was not called
 DIRECTIVES = (Permanent, Discard, RetryAfter, Snooze)
 
 _STACK_MAX = 16 << 10

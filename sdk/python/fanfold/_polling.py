@@ -26,6 +26,8 @@ class Polling:
     def __init__(self, nodes: Nodes, node: str, session: Session) -> None:
         self._nodes, self._node, self._session = nodes, node, session
         self._connections: dict[str, http.client.HTTPConnection] = {}  # by method
+        # Polls that have timed out. The leader would take their closing for the worker's death.
+        self._stalled: list[http.client.HTTPConnection] = []
         self._hello: Message = {}
         self._opened = self._over = False
         self._revoked: list[Message] = []
@@ -56,6 +58,8 @@ class Polling:
         request = {"hello": hello, "resume_only": self._opened, "revoked": self._revoked}
         sent = time.monotonic()
         response = self._call("PollWork", request, waits=self._opened)
+        while self._stalled:
+            self._stalled.pop().close()
         lost = response.get("welcome", {}).get("drop", [])
         if self._opened:
             with session.lock:
@@ -86,21 +90,32 @@ class Polling:
         if self._over:
             raise Lost(EOFError("the channel is closed"), False)
         conn.sock.settimeout(timeout)
-        response: Message = json.loads(self._nodes.exchange(conn, self._node, method, body, "json"))
+        polls = method == "PollWork"
+        try:
+            answer = self._nodes.exchange(conn, self._node, method, body, "json", keep_open=polls)
+        except Lost:
+            if conn.sock is not None:
+                self._stalled.append(self._connections.pop(method))
+            raise
+        response: Message = json.loads(answer)
         return response
 
     def silence(self, seconds: float) -> None:
         """Each request has its own timeout."""
 
     def end(self) -> None:
-        self.hang_up()
+        self.interrupt()
+        self._hang_up("PollWork")
 
-    def hang_up(self) -> None:
+    def interrupt(self) -> None:
+        """A poll that is waiting runs to its end, which takes a few seconds at most."""
         self._over = True
-        for conn in list(self._connections.values()):
-            with contextlib.suppress(OSError, AttributeError):  # it is closed already
-                conn.sock.shutdown(socket.SHUT_RDWR)
+        self._hang_up("SendWork")
+
+    def _hang_up(self, method: str) -> None:
+        with contextlib.suppress(KeyError, OSError, AttributeError):  # it is not open
+            self._connections[method].sock.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
-        for conn in self._connections.values():
+        for conn in [*self._connections.values(), *self._stalled]:
             conn.close()

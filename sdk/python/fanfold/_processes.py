@@ -19,7 +19,7 @@ from ._attempt import Attempt
 from ._child import Child
 from ._errors import Error
 from ._forkserver import ForkServer, kill_group
-from ._outcome import RELEASE, Outcome, plain_failure
+from ._outcome import RELEASE, UNSTARTED, Outcome, plain_failure
 from ._pipe import CAUSES, STOP, Pipe
 from ._pool import Events
 from ._runner import Runner
@@ -81,7 +81,7 @@ class ProcessPool:
     def stop(self, attempt: Attempt, interrupt: bool) -> None:
         if attempt in self._waiting:
             self._waiting.remove(attempt)
-            self._events.finished(attempt, RELEASE)
+            self._events.finished(attempt, UNSTARTED)
         for p in self._processes:
             if p.attempt is attempt:
                 p.interrupted |= interrupt

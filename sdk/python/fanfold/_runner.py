@@ -16,7 +16,7 @@ from ._client import Client
 from ._context import Context, Discard, Permanent, StopSignal, running
 from ._errors import Error, Invalid, Unavailable
 from ._hooks import Hooks
-from ._outcome import DIRECTIVES, RELEASE, Outcome, failure
+from ._outcome import DIRECTIVES, RELEASE, UNSTARTED, Outcome, failure
 from ._retry import matches
 from ._task import Task
 from ._values import INLINE_MAX, document, value_of
@@ -104,7 +104,7 @@ class Runner:
     def _function(self, message: Message) -> Callable[[Any], Any]:
         task = self.tasks.get(message.get("kind", ""))
         if task is None or task.run is None:
-            raise _Ended(RELEASE)
+            raise _Ended(UNSTARTED)
         return task.run
 
     def _input(self, message: Message) -> Any:
@@ -120,7 +120,7 @@ class Runner:
                 doc = base64.b64decode(message.pop("input", ""))
         except Unavailable as e:  # it has taken the client's whole timeout, so this cannot spin
             _log.warning("releasing job %s, whose input is unavailable: %s", message["job"], e)
-            raise _Ended(RELEASE) from e
+            raise _Ended(UNSTARTED) from e
         except Error as e:
             raise _Ended(failure(e)) from e
         try:

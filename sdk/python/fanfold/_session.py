@@ -18,6 +18,10 @@ _CAUSES = {
     **dict.fromkeys(("JOB_CANCELED", "JOB_EXPIRED", "JOB_FAILED"), "canceled"),
 }
 
+# In JSON, a node rejects the fields that it does not know. These are the releases whose fields a
+# worker tries, newest first.
+RELEASES = ((0, 4), (0, 3), (0, 2))
+
 
 class Session:
     """Its methods are called with `lock` held."""
@@ -31,19 +35,25 @@ class Session:
         self._work, self._identity, self._ttl = dispatcher, identity, ttl
         self.id = "0"
         self._nonce = secrets.token_bytes(16)
+        self._hellos = 0
+        self._release = RELEASES[0]
         self._next_beat = 0.0
         self._beat_sent: float | None = None  # of the heartbeat that has no answer yet
         self._drain_sent = False
         self._prefetched = False
 
-    def hello(self, basic: bool) -> Message:
-        """With `basic`, it omits the fields that nodes before release 0.3 reject."""
+    def hello(self, release: tuple[int, int]) -> Message:
+        """It and the messages after it have only the fields that the given release knows."""
+        self._release = release
+        self._hellos += 1
         work = self._work
         work.outbox.resend_all()
         self._beat_sent, self._drain_sent = None, False
         resume = {"session": self.id, "nonce": base(self._nonce), "held": self.held()}
         hello = {**self._identity, **resume, "ttl_ms": str(int(self._ttl * 1000))}
-        if basic:
+        if release >= (0, 4):
+            hello |= {"sequence": str(self._hellos), "reports_lost_leases": True}
+        if release < (0, 3):
             del hello["isolate"]
             hello["kinds"] = [{"name": kind["name"]} for kind in hello["kinds"]]
         return {"hello": hello}
@@ -70,6 +80,7 @@ class Session:
         self._next_beat = time.monotonic() + self.heartbeat
         work.lease_until = hello_sent + self._ttl
         work.reports_stuck = w.get("stuckReports", False)
+        work.marks_overlap = w.get("marksOverlap", False)
         lost = w.get("drop", [])
         if not w.get("resumed"):
             lost = [a.message["fence"] for a in work.attempts.values()]  # of the previous session
@@ -79,10 +90,11 @@ class Session:
         for lane in work.lanes:  # the last change may have been lost with the previous stream
             lane.changed |= self._prefetched
         self.id = w.get("session", "0")
-        _log.info("worker %s is connected, session %s", self.name, self.id)
+        # Where the two differ, "session" is a secret.
+        _log.info("worker %s is connected, session %s", self.name, w.get("id", self.id))
 
     def receive(self, m: Message) -> bool:
-        """Applies a WorkResponse. It returns False if the connection must be dropped."""
+        """Applies a WorkResponse. It returns False if the worker must reconnect."""
         work, now = self._work, time.monotonic()
         unsent = len(work.outbox.unsent)
         for ack in m.get("acks", ()):
@@ -113,6 +125,10 @@ class Session:
             work.outbox.resend_deferred()
         if work.outbox.unsent and (m or now >= work.reports_due):
             m["reports"], logs = work.outbox.take()
+            if self._release < (0, 4):
+                m["reports"] = [
+                    {k: v for k, v in r.items() if k != "lease_lost"} for r in m["reports"]
+                ]
         if changed := [lane for lane in work.lanes if lane.changed and not work.draining]:
             m["prefetch"] = [{"queue": lane.queue, "slots": lane.prefetch} for lane in changed]
             self._prefetched = True

@@ -19,6 +19,7 @@ from ._wire import SERVICE, TRY_TIMEOUT, Lost, Nodes, envelope, refused, refused
 _MESSAGE_MAX = 64 << 20
 _FIRST_RESPONSE = 1.0  # a proxy that takes longer is assumed to buffer the request
 _KEEP_ALIVE_SILENCE = 3.5
+_INTERRUPT_CHECK = 0.1
 
 
 class _Both(io.RawIOBase):
@@ -29,6 +30,7 @@ class _Both(io.RawIOBase):
         self._sock = sock
         self._lock = threading.Lock()
         self.silent_for = TRY_TIMEOUT  # how long a read waits
+        self.interrupted = False
 
     def makefile(self, mode: str) -> io.BufferedReader:  # what http.client asks a socket for
         return io.BufferedReader(self, 64 << 10)
@@ -69,8 +71,13 @@ class _Both(io.RawIOBase):
     def _wait(self, event: int, end: float) -> None:
         with selectors.DefaultSelector() as selector:
             selector.register(self._sock, event)
-            if not selector.select(max(0.0, end - time.monotonic())):
-                raise TimeoutError("the node stopped responding")
+            while not self.interrupted:
+                left = max(0.0, end - time.monotonic())
+                if selector.select(min(left, _INTERRUPT_CHECK)):
+                    return
+                if left <= _INTERRUPT_CHECK:
+                    raise TimeoutError("the node stopped responding")
+            raise OSError("the stream is no longer used")
 
     def hang_up(self) -> None:
         """Ends both directions; a read that waits returns."""
@@ -156,8 +163,8 @@ class Stream:
         """How long the node may say nothing."""
         self._io.silent_for = min(seconds, _KEEP_ALIVE_SILENCE) if self._kept_alive else seconds
 
-    def hang_up(self) -> None:
-        self._io.hang_up()
+    def interrupt(self) -> None:
+        self._io.interrupted = True
 
     def close(self) -> None:
         self._io.hang_up()

@@ -240,16 +240,17 @@ class Nodes:
             self._keep(node, conn)
 
     def exchange(
-        self, conn: http.client.HTTPConnection, node: str, method: str, body: bytes, kind: str
+        self, conn: http.client.HTTPConnection, node: str, method: str, body: bytes, kind: str, keep_open: bool = False
     ) -> bytes:
-        """One request on a connection, which is closed if it cannot be used again."""
+        """One request on a connection, which is closed if it cannot be used again. With keep_open, a timeout leaves that to the caller."""
         headers = {"Content-Type": "application/" + kind, **self.headers(node)}
         try:
             conn.request("POST", urlsplit(node).path + SERVICE + method, body, headers)
             res = conn.getresponse()
             answer = res.read(_ANSWER_MAX + 1)
         except (OSError, http.client.HTTPException) as e:
-            conn.close()
+            if not (keep_open and isinstance(e, socket.timeout)):
+                conn.close()
             if isinstance(e, socket.timeout):
                 self.timed_out(node)
             raise Lost(e, True) from e
