@@ -1,51 +1,117 @@
 // A Fanfold worker for Node.js 18 or later, without dependencies: node worker.mjs
-const address = process.env.FANFOLD_ADDR ?? "http://127.0.0.1:7400";
+import { randomUUID } from "node:crypto";
+
 const handlers = {
   "node.shout": async (input, { signal }) => {
     signal.throwIfAborted(); // pass the signal to whatever takes long
     return { text: input.text.toUpperCase() };
   },
 };
+const ttlMs = 15_000; // it must exceed the longest time for which a handler blocks the event loop
 
-const running = new Map(); // AbortController by lease
-let session;
+const addresses = (process.env.FANFOLD_ADDR || "127.0.0.1:7400").split(",").map((a) => (a.includes("://") ? a : `http://${a}`));
+const headers = {
+  "Content-Type": "application/json",
+  Authorization: `Bearer ${process.env.FANFOLD_TOKEN ?? ""}`,
+  "Idempotency-Key": randomUUID(), // a repeated first poll finds its session by it
+};
+const timedOut = new Error("the task has exceeded its timeout");
+const leaseLost = new Error("the lease has run out");
+const running = new Map(); // task and AbortController by lease
+let node = 0; // the index of the address in use
+let session, leaseTimer, stopBy;
 
 // Every request is safe to repeat, and a proxy may send one to a frozen node.
-async function post(path, body) {
-  const headers = { "Content-Type": "application/json", Authorization: `Bearer ${process.env.FANFOLD_TOKEN ?? ""}` };
+async function post(path, body, waitMs = 0) {
   for (;;) {
+    const [tried, sent] = [node, performance.now()];
+    const controller = new AbortController();
+    const { signal } = controller;
+    // The second timer lets a response in that has arrived while the event loop was blocked.
+    const timer = setTimeout(() => setTimeout(() => controller.abort(), 500), waitMs + 2500 + body.length / 1000);
     try {
-      const signal = AbortSignal.timeout((body.waitMs ?? 0) + 3000);
-      const response = await fetch(`${address}/v1/worker/${path}`, { method: "POST", headers, body: JSON.stringify(body), signal });
-      if (response.status < 500 && response.status !== 429) return await response.json();
+      const response = await fetch(`${addresses[tried]}/v1/worker/${path}`, { method: "POST", headers, body, signal });
+      if (response.ok) return { ...(await response.json()), sent };
+      const message = `HTTP ${response.status}: ${await response.text()}`;
+      if (response.status < 500 && response.status !== 429) return { refused: response.status, message };
+      throw new Error(message);
     } catch (error) {
       console.warn(`${path}: ${error.message}`);
+    } finally {
+      clearTimeout(timer);
     }
+    node = (tried + 1) % addresses.length;
     await new Promise((resolve) => setTimeout(resolve, 200));
   }
 }
 
+// A handler can throw any value, and a report needs strings.
+function describe(error) {
+  const text = (value) => String(value).slice(0, 16_000);
+  try {
+    return { type: text(error?.name ?? "Error"), message: text(error?.message ?? error), stack: text(error?.stack ?? "") };
+  } catch {
+    return { message: "the handler threw a value that has no text" };
+  }
+}
+
+// Runs a handler, and returns the body of the request that reports its outcome.
+async function attempt(task, controller, encode) {
+  const { signal } = controller;
+  const began = performance.now();
+  const timer = task.timeoutMs && setTimeout(() => controller.abort(timedOut), Math.min(task.timeoutMs, 2 ** 31 - 1));
+  let body;
+  try {
+    body = encode({ result: await handlers[task.task](task.input, { ...task, signal }) });
+    if (Buffer.byteLength(body) > 64 << 20) throw new RangeError("the result exceeds 64 MiB");
+  } catch (error) {
+    body = encode(signal.aborted ? { release: true, leaseLost: signal.reason === leaseLost || undefined } : { error: describe(error) });
+  }
+  clearTimeout(timer);
+  const late = performance.now() - began >= task.timeoutMs || signal.reason === timedOut;
+  return late ? encode({ error: { type: "fanfold.Timeout", message: `the task exceeded its timeout of ${task.timeoutMs} ms` } }) : body;
+}
+
 async function run(task) {
   const controller = new AbortController();
-  running.set(task.lease, controller);
-  const report = { lease: task.lease };
-  try {
-    report.result = await handlers[task.task](task.input, { ...task, signal: controller.signal });
-  } catch (error) {
-    report.error = { type: error.name, message: error.message, stack: error.stack };
+  const encode = (outcome) => JSON.stringify({ session, reports: [{ lease: task.lease, ...outcome }] });
+  running.set(task.lease, { task, controller });
+  let response = await post("report", await attempt(task, controller, encode));
+  if (response.refused && response.refused !== 409) { // as by a proxy's size limit; 409 means that the session has ended
+    response = await post("report", encode({ error: { message: `the report was refused: ${response.message}` } }));
   }
-  const response = await post("report", { session, reports: [report] });
-  if (response.code || response.rejected.length) console.warn("report rejected:", response);
+  if (response.refused || response.rejected.length) console.warn("report rejected:", response);
   running.delete(task.lease); // only now, or the next poll would return the task again
 }
 
-for (;;) { // a poll is also a heartbeat
-  const response = await post("poll", {
-    session, worker: `node-${process.pid}`, tasks: Object.keys(handlers), queues: { default: 8 },
-    running: [...running.keys()], waitMs: 2000,
+// When the lease runs out, other workers may be given these tasks. Only exclusive ones must stop.
+function renewLease(sent) {
+  clearTimeout(leaseTimer);
+  const expire = () => running.forEach(({ task, controller }) => task.exclusive && controller.abort(leaseLost));
+  leaseTimer = setTimeout(expire, sent + ttlMs - performance.now());
+}
+
+// Tasks have 10 s to finish, and 10 s more to stop. Closing the session releases the others.
+for (const name of ["SIGTERM", "SIGINT"]) {
+  process.once(name, () => {
+    stopBy ??= performance.now() + 20_000;
+    setTimeout(() => running.forEach(({ controller }) => controller.abort()), 10_000);
+    setTimeout(() => process.exit(1), 25_000); // the cluster is unreachable
   });
-  if (response.code) throw new Error(response.message);
+}
+
+while (!stopBy || (running.size && performance.now() < stopBy)) { // a poll is also a heartbeat
+  if (stopBy) await post("heartbeat", JSON.stringify({ session, drain: true }));
+  const poll = {
+    session, worker: `node-${process.pid}`, tasks: Object.keys(handlers), queues: { default: 8 }, ttlMs,
+    running: [...running.keys()], waitMs: 2000,
+  };
+  const response = await post("poll", JSON.stringify(poll), poll.waitMs);
+  if (response.refused) throw new Error(response.message);
   session = response.session;
-  for (const lease of response.cancel) running.get(lease)?.abort();
+  renewLease(response.sent);
+  for (const lease of response.cancel) running.get(lease)?.controller.abort();
   response.tasks.forEach(run);
 }
+await post("heartbeat", JSON.stringify({ session, close: true }));
+process.exit(0);

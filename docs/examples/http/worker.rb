@@ -1,47 +1,107 @@
 # A Fanfold worker for Ruby 3, without gems: ruby worker.rb
 require "json"
 require "net/http"
+require "securerandom"
 
-ADDRESS = ENV.fetch("FANFOLD_ADDR", "http://127.0.0.1:7400")
-HEADERS = { "Content-Type" => "application/json", "Authorization" => "Bearer #{ENV["FANFOLD_TOKEN"]}" }.freeze
 HANDLERS = {
   # A long handler should return early once task["canceled"] is set.
   "ruby.shout" => ->(input, _task) { { text: input["text"].upcase } }
 }.freeze
+TTL = 15 # seconds
+
+ADDRESSES = ENV.fetch("FANFOLD_ADDR", "127.0.0.1:7400").split(",").map { |a| a.include?("://") ? a : "http://#{a}" }
+HEADERS = {
+  "Content-Type" => "application/json",
+  "Authorization" => "Bearer #{ENV["FANFOLD_TOKEN"]}",
+  "Idempotency-Key" => SecureRandom.uuid # a repeated first poll finds its session by it
+}.freeze
+
+def now = Process.clock_gettime(Process::CLOCK_MONOTONIC)
 
 # Every request is safe to repeat, and a proxy may send one to a frozen node.
-def post(path, body)
-  uri = URI("#{ADDRESS}/v1/worker/#{path}")
-  options = { use_ssl: uri.scheme == "https", open_timeout: 3, read_timeout: body.fetch(:waitMs, 0) / 1000 + 3 }
-  json = JSON.generate(body, max_nesting: false)
+def post(path, json, wait = 0)
+  address, sent = ADDRESSES.first, now
+  uri = URI("#{address}/v1/worker/#{path}")
+  options = { use_ssl: uri.scheme == "https", open_timeout: 3, read_timeout: wait + 3 + json.bytesize / 1e6 }
   response = Net::HTTP.start(uri.host, uri.port, options) { |http| http.post(uri.path, json, HEADERS) }
-  raise IOError, "HTTP #{response.code}" if response.code.to_i >= 500 || response.code == "429"
+  return JSON.parse(response.body, max_nesting: false).merge("sent" => sent) if response.code == "200"
 
-  JSON.parse(response.body, max_nesting: false)
-rescue IOError, SystemCallError, SocketError, Timeout::Error => e
+  message = "HTTP #{response.code}: #{text(response.body)}"
+  raise IOError, message if response.code.to_i >= 500 || response.code == "429"
+
+  { "refused" => response.code, "message" => message }
+rescue IOError, SystemCallError, SocketError, Timeout::Error, OpenSSL::SSL::SSLError, Net::HTTPBadResponse, JSON::ParserError => e
   warn "#{path}: #{e.message}"
+  ADDRESSES.rotate! if ADDRESSES.first == address
   sleep 0.2
   retry
 end
 
-def run(task, session)
-  report = begin
-    { result: HANDLERS.fetch(task["task"]).call(task["input"], task) }
-  rescue StandardError => e
-    { error: { type: e.class.name, message: e.message, stack: e.backtrace.join("\n") } }
+# JSON needs valid UTF-8, and an exception's message can hold any bytes.
+def text(value) = value.to_s.dup.force_encoding("UTF-8").scrub[0, 16_000]
+
+def encode(task, outcome)
+  JSON.generate({ session: task["session"], reports: [{ lease: task["lease"], **outcome }] }, max_nesting: false)
+end
+
+# Runs a handler, and returns the body of the request that reports its outcome.
+def attempt(task)
+  timeout = task["timeoutMs"]&.fdiv(1000)
+  deadline = now + (timeout || Float::INFINITY)
+  timer = timeout && Thread.new { task["canceled"] ||= :timeout if sleep(timeout) }
+  begin
+    json = encode(task, result: HANDLERS.fetch(task["task"]).call(task["input"], task))
+    raise RangeError, "the result exceeds 64 MiB" if json.bytesize > 64 << 20
+  rescue Exception => e # LoadError, NotImplementedError and SystemExit are no StandardError
+    json = encode(task, error: { type: text(e.class), message: text(e.message), stack: text(e.backtrace&.join("\n")) })
   end
-  response = post("report", { session: session, reports: [report.merge(lease: task["lease"])] })
-  warn "report rejected: #{response}" if response["code"] || response["rejected"].any?
+  timer&.kill
+  return encode(task, error: { type: "fanfold.Timeout", message: "the task exceeded its timeout of #{timeout} s" }) if now >= deadline
+  return encode(task, release: true, leaseLost: true) if task["canceled"] == :lease_lost
+
+  task["canceled"] ? encode(task, release: true) : json # the handler may have returned early
+end
+
+def run(task)
+  response = post("report", attempt(task))
+  if response["refused"] && response["refused"] != "409" # as by a proxy's size limit; 409 means that the session has ended
+    response = post("report", encode(task, error: { message: "the report was refused: #{response["message"]}" }))
+  end
+  warn "report rejected: #{response}" if response["refused"] || response["rejected"].any?
 end
 
 running = {} # task and thread by lease, until its report is answered
-session = nil
+session = lease_until = stopping_since = nil
+%w[TERM INT].each { |name| trap(name) { stopping_since ||= now } }
+
+# At shutdown, tasks have 10 s to finish, and 10 s more to stop. Closing the session releases the others.
+Thread.new do
+  loop do
+    sleep 0.1
+    stopping_for = stopping_since ? now - stopping_since : 0
+    exit!(1) if stopping_for > 25 # the cluster is unreachable
+    running.values.each do |task, _|
+      task["canceled"] ||= :shutdown if stopping_for > 10
+      # When the lease runs out, other workers may be given the tasks. Only exclusive ones must stop.
+      task["canceled"] ||= :lease_lost if task["exclusive"] && now > lease_until
+    end
+  end
+end
+
 loop do # a poll is also a heartbeat
   running.select! { |_, (_, thread)| thread.alive? }
-  response = post("poll", { session: session, worker: "ruby-#{Process.pid}", tasks: HANDLERS.keys,
-                            queues: { default: 8 }, running: running.keys, waitMs: 2000 })
-  abort response["message"] if response["code"]
-  session = response["session"]
-  response["cancel"].each { |lease| running[lease].first["canceled"] = true }
-  response["tasks"].each { |task| running[task["lease"]] = [task, Thread.new(session) { |s| run(task, s) }] }
+  break if stopping_since && (running.empty? || now - stopping_since > 20)
+
+  post("heartbeat", JSON.generate(session: session, drain: true)) if stopping_since
+  poll = { session: session, worker: "ruby-#{Process.pid}", tasks: HANDLERS.keys, queues: { default: 8 },
+           ttlMs: TTL * 1000, running: running.keys, waitMs: 2000 }
+  response = post("poll", JSON.generate(poll), 2)
+  abort response["message"] if response["refused"]
+  session, lease_until = response["session"], response["sent"] + TTL
+  response["cancel"].each { |lease| running[lease].first["canceled"] ||= :canceled }
+  response["tasks"].each do |task|
+    task["session"] = session
+    running[task["lease"]] = [task, Thread.new { run(task) }]
+  end
 end
+post("heartbeat", JSON.generate(session: session, close: true)) if session
