@@ -22,9 +22,27 @@ func NewSessionKey() uint64 {
 }
 
 // SessionOf returns the ID of the session with a key, or 0 if there is none. The key of a session
-// that was opened without one is its ID. It is safe for concurrent use.
+// that was opened without one is its ID. It is safe for concurrent use, and may wait for Run.
 func (e *Engine) SessionOf(key uint64) uint64 {
-	found, _ := e.sessions.ids.Load(key)
+	if id := e.sessions.idOf(key); id != 0 || key == 0 {
+		return id
+	}
+	// Calls arrive before the term has loaded its sessions, and a miss would cost a worker its tasks.
+	loaded := make(loopBarrier)
+	e.inbox.post(loaded)
+	<-loaded
+	return e.sessions.idOf(key)
+}
+
+// loopBarrier is closed when the loop receives it, or when the term has ended.
+type loopBarrier chan struct{}
+
+func (b loopBarrier) deliver(*Engine) { close(b) }
+
+func (b loopBarrier) refuse(error) { close(b) }
+
+func (s *sessions) idOf(key uint64) uint64 {
+	found, _ := s.ids.Load(key)
 	id, _ := found.(uint64)
 	return id
 }
