@@ -8,6 +8,8 @@ func (e *Engine) distribute(res *fsm.Result) {
 	for i := range res.Grants {
 		if s := e.streamOf(res.Grants[i].Session); s != nil {
 			s.grant(&res.Grants[i])
+		} else if sess := e.sessions.byID[res.Grants[i].Session]; sess != nil {
+			sess.unsent = append(sess.unsent, res.Grants[i])
 		}
 	}
 	for i := range res.Revokes {

@@ -26,6 +26,19 @@
 //     retry.
 //   - Every queue is limited. At the limit, a submission is rejected at once (ErrOverloaded, with a
 //     retry hint), and a worker's stream is read more slowly.
-//   - A lease never ends early. Silence is measured on the monotonic clock from the latest of the
-//     last message, the start of the term, and the end of a pause of this process.
+//   - A lease never ends early: only time in which a leader serves and hears nothing counts against
+//     it.
+//
+// # Sessions
+//
+// A session is attached, silent, disconnected or closed. Only an attached one gets tasks, and all but
+// a closed one keep their leases. Each transition needs evidence (liveness.go, and
+// docs/internals/sessions.md for the worker's side):
+//
+//	any -> attached                  this leader has read a request of the worker
+//	attached -> silent               a term begins, a heartbeat is missing, or this node ends the stream
+//	attached, silent -> disconnected the other end has closed the session's stream
+//	silent -> closed                 the silence, summed over all leaders, exceeds the TTL
+//	disconnected -> closed           the grace period or the TTL is over
+//	any -> closed                    the worker says goodbye
 package engine

@@ -133,7 +133,8 @@ type Engine struct {
 	ran         atomic.Bool
 	created     time.Time // origin of mono
 
-	webhooks chan struct{} // capacity 1: a delivery is due
+	webhooks   chan struct{} // capacity 1: a delivery is due
+	connecting chan struct{} // a semaphore; see Admit
 
 	// The fields below belong to Run's goroutine.
 	received  delivery
@@ -176,6 +177,7 @@ func New(cfg Config) (*Engine, error) {
 		doneC:       make(chan outcome, cfg.Depth+balancedDepth),
 		verifiedC:   make(chan error, 1),
 		webhooks:    make(chan struct{}, 1),
+		connecting:  make(chan struct{}, admittedPerRound),
 		watched:     newRegistry(cfg.Watched),
 	}, nil
 }
@@ -215,7 +217,7 @@ func (e *Engine) begin(ctx context.Context) error {
 	e.due.set(v.NextDueMS(), true) // timers that fell due between the terms fire at once
 	e.timer = time.NewTimer(0)
 	e.verifyCtx = ctx
-	return nil
+	return e.detachSessions(v.NowMS(), v.WallMS())
 }
 
 func (e *Engine) loop(ctx context.Context) error {
@@ -234,8 +236,8 @@ func (e *Engine) loop(ctx context.Context) error {
 		case err := <-e.verifiedC:
 			e.verified(err)
 		case <-e.timer.C:
-			e.checkLiveness()
 		}
+		e.checkLiveness() // before any entry, which would count a pause of this process as silence
 		e.proposeReady()
 		e.wakeStreams()
 		e.timer.Reset(e.untilNext())
@@ -278,7 +280,7 @@ func (e *Engine) checkLiveness() {
 	now := e.mono()
 	if len(e.sessions.byID) > 0 && e.sessions.untilCheck(now) == 0 {
 		gap := now - e.sessions.lastCheck
-		e.closeExpired(now)
+		e.checkSessions(now)
 		e.timeOutAttempts(now, gap)
 	}
 }

@@ -84,11 +84,14 @@ func (e *Engine) proposeReady() {
 // if not.
 func (e *Engine) propose(now stamp, full load, throttled bool) {
 	en := e.fill(now, full, throttled)
-	if en == nil {
-		return
+	if en != nil {
+		e.proposeEntry(en, now)
 	}
+}
+
+func (e *Engine) proposeEntry(en *entry, now stamp) {
 	en.proposedAt, en.alone = e.mono(), len(e.inFlight) == 0
-	if throttled {
+	if en.throttled {
 		e.throttle.inFlight++
 	}
 	e.inFlight = append(e.inFlight, en)

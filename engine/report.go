@@ -25,6 +25,14 @@ func (s *Stream) Report(ctx context.Context, cmds []*fsmpb.Command, fences []fsm
 	if err := s.reserveAcks(ctx, len(cmds)); err != nil {
 		return err
 	}
+	return s.pushWait(ctx, r)
+}
+
+// pushWait queues a request of the worker. Its heartbeats are not read while that blocks.
+func (s *Stream) pushWait(ctx context.Context, r *request) error {
+	sess := s.session.Load()
+	sess.waiting.Add(1)
+	defer sess.waiting.Add(-1)
 	return s.e.inbox.pushWait(ctx, r)
 }
 

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,34 +9,33 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// livenessEvery is how often the loop checks for expired sessions. A session is closed up to this
-// much late.
-const livenessEvery = 250 * time.Millisecond
-
 // sessions mirrors the state's sessions, and adds what only the leader knows: their streams and
 // last heartbeats. Heartbeats are not replicated, because a thousand workers would cost a thousand
-// entries every few seconds. In exchange, a new leader gives every session a full TTL, so leases
-// may end late but never early.
+// entries every few seconds. liveness.go stores only their absence.
 type sessions struct {
-	byID       map[uint64]*session
-	lastCheck  time.Duration
-	namespaces sync.Map // by session ID, for goroutines other than the loop
-	ids        sync.Map // session IDs by session.key, likewise
+	byID      map[uint64]*session
+	lastCheck time.Duration
+	shared    sync.Map // a copy of byID, for goroutines other than the loop
+	ids       sync.Map // session IDs by session.key, likewise
 }
 
 type session struct {
-	id          uint64
-	key         uint64 // see SessionOf
-	namespace   string
-	owner       owner
-	ttl         time.Duration
-	slots       int
-	lastHeard   atomic.Int64  // time of the last message, by mono; written by the stream's goroutine
-	stream      *Stream       // nil: not connected
-	closing     bool          // CloseSession is queued or in flight
-	away        bool          // marked as disconnected in the state, or about to be
-	reconnectBy time.Duration // the deadline for a new stream, by mono; 0 if only the TTL applies
+	id        uint64
+	key       uint64 // see SessionOf
+	namespace string
+	owner     owner
+	ttl       time.Duration
+	slots     int
+	stream    *Stream // nil: not connected
+	sequence  uint64  // the highest Hello.Sequence so far
+	closing   bool    // CloseSession is queued or in flight
+	// unsent holds the grants that no stream has taken since the last one was connected.
+	unsent []fsm.Grant
+	// resumedIndex is the log index at which a worker that does not report lost leases last
+	// reconnected.
+	resumedIndex atomic.Uint64
 
+	liveness
 	progress    progressBoard
 	supervision supervision
 }
@@ -55,6 +53,7 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 		sess := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
 		s.setKey(sess, v.Key)
 		sess.away = v.Away
+		sess.lastHeard.Store(int64(now - time.Duration(v.SilentMS)*time.Millisecond))
 		sess.owner = ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
 	}
 }
@@ -66,55 +65,24 @@ func (s *sessions) add(id uint64, namespace string, ttl time.Duration, slots int
 		s.lastCheck = now
 	}
 	s.byID[id] = sess
-	s.namespaces.Store(id, namespace)
+	s.shared.Store(id, sess)
+	return sess
+}
+
+// find returns a session, or nil. It is safe for concurrent use.
+func (s *sessions) find(id uint64) *session {
+	found, _ := s.shared.Load(id)
+	sess, _ := found.(*session)
 	return sess
 }
 
 // namespaceOf returns a session's namespace, or "" if it does not exist. It is safe for concurrent
 // use.
 func (s *sessions) namespaceOf(id uint64) string {
-	found, _ := s.namespaces.Load(id)
-	namespace, _ := found.(string)
-	return namespace
-}
-
-func (s *sessions) untilCheck(now time.Duration) time.Duration {
-	return max(0, s.lastCheck+livenessEvery-now)
-}
-
-// needsChecks reports whether a session is disconnected or has an attempt with a heartbeat timeout.
-func (s *sessions) needsChecks() bool {
-	for _, sess := range s.byID {
-		if sess.stream == nil || sess.progress.hasHeartbeats() {
-			return true
-		}
+	if sess := s.find(id); sess != nil {
+		return sess.namespace
 	}
-	return false
-}
-
-// expired records a liveness check, and returns the sessions that have exceeded their TTL or their
-// reconnect deadline.
-//
-// A long gap between two checks means that this process was stopped or starved. The heartbeats of
-// that time are unread in socket buffers, so a session whose TTL is under twice the gap gets a new
-// TTL. If reliable is set (see Config.Calm), so does every connected session.
-func (s *sessions) expired(now time.Duration, reliable bool) (lost []*session) {
-	gap := now - s.lastCheck
-	s.lastCheck = now
-	for _, sess := range s.byID {
-		if sess.reconnectBy > 0 && gap > reconnectGrace/2 {
-			sess.reconnectBy = max(sess.reconnectBy, now+reconnectGrace)
-		}
-		switch {
-		case gap > sess.ttl/2, reliable && sess.stream != nil:
-			sess.lastHeard.Store(int64(now))
-		case sess.closing:
-		case now-time.Duration(sess.lastHeard.Load()) > sess.ttl, sess.reconnectBy > 0 && now > sess.reconnectBy:
-			lost = append(lost, sess)
-		}
-	}
-	slices.SortFunc(lost, func(a, b *session) int { return int(min(max(int64(a.id)-int64(b.id), -1), 1)) })
-	return lost
+	return ""
 }
 
 func (s *sessions) end(err error) {
@@ -122,15 +90,6 @@ func (s *sessions) end(err error) {
 		if sess.stream != nil {
 			sess.stream.end(err)
 		}
-	}
-}
-
-// closeExpired proposes to close the expired sessions. Applying that command requeues their tasks
-// and grants them to other workers.
-func (e *Engine) closeExpired(now time.Duration) {
-	for _, sess := range e.sessions.expired(now, e.reliable != nil) {
-		e.cfg.Logger.Info("session lost", "session", sess.id, "silent_for", now-time.Duration(sess.lastHeard.Load()))
-		e.closeSession(sess, true)
 	}
 }
 
@@ -145,7 +104,11 @@ func closeCommand(id uint64, lost bool) *fsmpb.Command {
 
 // enqueue queues commands of the engine itself, whose answers are discarded.
 func (e *Engine) enqueue(namespace string, cmds ...*fsmpb.Command) {
-	r, err := newRequest(namespace, cmds, noReply{})
+	e.enqueueFor(noReply{}, namespace, cmds...)
+}
+
+func (e *Engine) enqueueFor(to reply, namespace string, cmds ...*fsmpb.Command) {
+	r, err := newRequest(namespace, cmds, to)
 	if err != nil {
 		e.cfg.Logger.Error("cannot marshal a command", "error", err)
 		return
@@ -165,7 +128,7 @@ func (e *Engine) opened(r *request) {
 		sess.owner, r.opens.created = r.opens.owner, true
 		e.sessions.setKey(sess, r.opens.key)
 	}
-	if sess.owner != r.opens.owner { // another worker has used the same nonce
+	if sess.owner != r.opens.owner || sess.outdates(r.opens) { // another worker has used the same nonce, or the hello is late
 		return
 	}
 	switch gone := r.abandoned.Load(); {
@@ -181,18 +144,21 @@ func (e *Engine) connect(sess *session, s *Stream) {
 	if old := sess.stream; old != nil && old != s {
 		old.end(ErrStreamReplaced)
 	}
-	sess.stream = s
-	e.markConnected(sess)
-	sess.lastHeard.Store(int64(e.mono()))
+	sess.stream, sess.sequence = s, max(sess.sequence, s.sequence)
+	sess.unsent = nil // catchUp sends them
+	e.markAttached(sess)
 	s.session.Store(sess)
 }
+
+// outdates reports whether the worker has sent a later hello than that of s.
+func (sess *session) outdates(s *Stream) bool { return s.sequence != 0 && s.sequence < sess.sequence }
 
 // closed removes the sessions that a result has closed.
 func (e *Engine) closed(ids []uint64) {
 	for _, id := range ids {
 		if sess := e.sessions.byID[id]; sess != nil {
 			delete(e.sessions.byID, id)
-			e.sessions.namespaces.Delete(id)
+			e.sessions.shared.Delete(id)
 			e.sessions.ids.Delete(sess.key)
 			if sess.stream != nil {
 				sess.stream.end(ErrSessionClosed)

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,14 +24,16 @@ type Stream struct {
 	session atomic.Pointer[session]
 	ttl     time.Duration // of the session to open
 	grace   time.Duration // see Hello.Grace
+	wait    time.Duration // see Hello.Wait
 	slots   int
 	owner   owner
 	key     uint64 // of the session to open
 
-	polls    bool // see Hello.Polls
-	sendOnly bool // see OpenSender
-	dirty    bool // owned by the loop: the outbox changed in this iteration
-	created  bool // owned by the loop: this stream's hello created the session
+	polls    bool   // see Hello.Polls
+	sequence uint64 // see Hello.Sequence
+	sendOnly bool   // see OpenSender
+	dirty    bool   // owned by the loop: the outbox changed in this iteration
+	created  bool   // owned by the loop: this stream's hello created the session
 
 	mu             sync.Mutex // guards the fields below
 	out            Outgoing
@@ -89,6 +92,15 @@ func (s *Stream) grant(g *fsm.Grant) {
 	s.out.Grants = append(s.out.Grants, *g)
 }
 
+// takeUnsent removes the grants from the outbox, and returns those that no other stream has had.
+func (s *Stream) takeUnsent() []fsm.Grant {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := s.out.Grants
+	s.out.Grants, s.input = nil, 0
+	return slices.DeleteFunc(all, func(g fsm.Grant) bool { return g.Fence.Index <= s.deliveredIndex })
+}
+
 // minUnacked is how many acknowledgments may be pending for any worker. One with many slots may
 // have more.
 const minUnacked = 1024
@@ -100,8 +112,10 @@ func (s *Stream) Session() uint64 { return s.session.Load().id }
 // order.
 func (s *Stream) namespace() string { return s.session.Load().namespace }
 
-// Heard records that the worker is alive. Any message of the worker counts.
-func (s *Stream) Heard() { s.session.Load().lastHeard.Store(int64(s.e.mono())) }
+// SpansReconnect returns the value of fsmpb.ReleaseTask.AfterReconnect for an attempt.
+func (s *Stream) SpansReconnect(f fsm.Fence) bool {
+	return f.Index <= s.session.Load().resumedIndex.Load()
+}
 
 // Ready is signaled when there may be something to take, and when the stream has ended.
 func (s *Stream) Ready() <-chan struct{} { return s.ready }
@@ -167,7 +181,7 @@ func (s *Stream) Prefetch(ctx context.Context, tasks []QueueTasks) error {
 	if err != nil {
 		return err
 	}
-	return s.e.inbox.pushWait(ctx, r)
+	return s.pushWait(ctx, r)
 }
 
 // QueueTasks is a number of tasks of a queue.
@@ -182,21 +196,6 @@ func (s *Stream) Goodbye(ctx context.Context) error {
 	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false))
 	return err
 }
-
-// Detach disconnects the stream. The session gets no more grants, and is closed unless another
-// stream resumes it in time.
-func (s *Stream) Detach() { s.e.inbox.post(&detach{s}) }
-
-type detach struct{ stream *Stream }
-
-func (m *detach) deliver(e *Engine) {
-	if sess := m.stream.session.Load(); sess != nil && sess.stream == m.stream {
-		sess.stream = nil
-		e.markDisconnected(sess, m.stream.grace)
-	}
-}
-
-func (m *detach) refuse(error) {}
 
 func (s *Stream) signal() {
 	select {

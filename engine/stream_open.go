@@ -20,7 +20,11 @@ type Hello struct {
 	Open    *fsmpb.OpenSession // nil: only resume, or fail with ErrSessionClosed
 	// Grace is how long the session survives the loss of this connection. Default: one second.
 	Grace time.Duration
-	Polls bool // the stream serves one poll, and the worker reports through OpenSender
+	Polls bool          // the stream serves one poll, and the worker reports through OpenSender
+	Wait  time.Duration // with Polls: how long the poll may wait, during which the worker may be silent
+	// Sequence numbers a worker's hellos. One that arrives after a later one fails. 0 is not compared.
+	Sequence          uint64
+	ReportsLostLeases bool // the worker tells a lost lease from a release
 }
 
 // Welcome is the answer to a Hello.
@@ -35,11 +39,11 @@ type Welcome struct {
 // OpenStream resumes the session of a Hello, or opens one, and connects to it. An older stream of
 // the same session ends with ErrStreamReplaced. A session is not resumed if Hello.Open names
 // another namespace, worker, queues or tasks. The caller reads the stream by Ready and Take, and
-// must Detach it at the end.
+// must Detach or Abandon it at the end.
 func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, error) {
 	s := &Stream{
 		e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond,
-		grace: cmp.Or(h.Grace, reconnectGrace), key: h.Open.GetKey(), polls: h.Polls,
+		grace: cmp.Or(h.Grace, reconnectGrace), key: h.Open.GetKey(), polls: h.Polls, wait: h.Wait, sequence: h.Sequence,
 	}
 	var queues []string
 	for _, q := range h.Open.GetQueues() {
@@ -68,12 +72,19 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 			return nil, Welcome{}, err
 		}
 	}
-	drop, err := s.catchUp(h.Held)
+	if err := s.Renew(ctx); err != nil {
+		s.Abandon()
+		return nil, Welcome{}, err
+	}
+	drop, index, err := s.catchUp(h.Held)
 	if err != nil {
-		s.Detach()
+		s.Abandon()
 		return nil, Welcome{}, err
 	}
 	sess := s.session.Load()
+	if resumed && h.Open != nil && !h.ReportsLostLeases {
+		sess.resumedIndex.Store(index)
+	}
 	return s, Welcome{Session: sess.id, Key: sess.key, TTL: sess.ttl, Resumed: resumed, Drop: drop}, nil
 }
 
@@ -82,10 +93,13 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 func (e *Engine) OpenSender(ctx context.Context, session uint64) (*Stream, error) {
 	s := &Stream{e: e, ready: make(chan struct{}, 1), sendOnly: true}
 	err := e.resume(ctx, session, s)
-	if errors.Is(err, ErrSessionUnknown) {
-		err = ErrSessionClosed
+	switch {
+	case errors.Is(err, ErrSessionUnknown):
+		return s, ErrSessionClosed
+	case err != nil:
+		return s, err
 	}
-	return s, err
+	return s, s.Renew(ctx)
 }
 
 // open connects a stream to a new session. A worker that changes its route abandons one hello and
@@ -124,7 +138,7 @@ func (e *Engine) resume(ctx context.Context, id uint64, s *Stream) error {
 	case err := <-m.reply:
 		return err
 	case <-ctx.Done():
-		s.Detach()
+		s.Abandon()
 		return context.Cause(ctx)
 	}
 }
@@ -142,9 +156,12 @@ func (m *attach) deliver(e *Engine) {
 		m.reply <- ErrSessionUnknown
 		return
 	}
+	if sess.outdates(m.stream) {
+		m.reply <- ErrStreamReplaced
+		return
+	}
 	if m.stream.sendOnly {
-		sess.reconnectBy = 0 // the worker is alive, whatever happened to its poll
-		sess.lastHeard.Store(int64(e.mono()))
+		e.markAttached(sess) // the worker is alive, whatever happened to its poll
 		m.stream.session.Store(sess)
 	} else {
 		e.connect(sess, m.stream)
@@ -160,7 +177,7 @@ type abandon struct{ stream *Stream }
 
 func (m *abandon) deliver(e *Engine) {
 	if !m.stream.created {
-		(&detach{m.stream}).deliver(e)
+		(&detach{stream: m.stream}).deliver(e)
 	} else if sess := m.stream.session.Load(); sess != nil && sess.stream == m.stream && !sess.closing {
 		e.closeSession(sess, false)
 	}
@@ -170,13 +187,13 @@ func (m *abandon) refuse(error) {}
 
 // catchUp reconciles the attempts that the worker holds with the session's leases in the state. It
 // runs after the stream was connected, so every grant is in the view or arrives through the outbox.
-// A grant that is in both is dropped from the outbox, whenever it arrives.
-func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, err error) {
+// A grant that is in both is dropped from the outbox, whenever it arrives. index is that of the view.
+func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, index uint64, err error) {
 	v := s.e.cfg.Machine.View()
 	defer v.Close()
 	leases, revokes, err := v.Leases(s.session.Load().id)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	runs := make(map[fsm.Fence]bool, len(held)) // true if the state has the lease too
 	for _, f := range held {
@@ -209,7 +226,7 @@ func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, err error) {
 	if len(release) > 0 {
 		s.e.enqueue(s.namespace(), release...)
 	}
-	return drop, nil
+	return drop, v.Index(), nil
 }
 
 // prime puts the grants and revocations from the view at index ahead of those that arrived since.

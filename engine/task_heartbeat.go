@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -71,7 +72,11 @@ func (e *Engine) loadTaskHeartbeats(v *fsm.View) error {
 // timeOutAttempts proposes a timeout for each attempt that has missed its heartbeat.
 func (e *Engine) timeOutAttempts(now, gap time.Duration) {
 	for _, sess := range e.sessions.byID {
-		for _, cmd := range sess.progress.expired(sess.id, now, gap) {
+		unheard := gap
+		if sess.waiting.Load() > 0 {
+			unheard = math.MaxInt64
+		}
+		for _, cmd := range sess.progress.expired(sess.id, now, unheard) {
 			e.cfg.Logger.Info("attempt missed its heartbeat timeout", "session", sess.id, "task", cmd.GetTimeOutTask().GetTask())
 			e.enqueue(sess.namespace, cmd)
 		}

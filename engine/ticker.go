@@ -48,6 +48,7 @@ func (s stamp) ahead() int64 {
 type dueTimes struct {
 	nextMS int64 // when the next timer is due, in elapsed time; 0 if there is none
 	more   bool  // the newest result left work over
+	owed   bool  // the state must learn the time, to count the silence of a session
 	last   stamp // of the newest entry proposed
 }
 
@@ -65,7 +66,7 @@ func (d *dueTimes) set(nextMS int64, more bool) { d.nextMS, d.more = nextMS, mor
 func (d *dueTimes) stamped(now stamp) {
 	now.nowMS = max(now.nowMS, d.last.nowMS)
 	d.last = now
-	d.more = false
+	d.more, d.owed = false, false
 }
 
 // wantsTick reports whether an entry is needed now even if it is empty.
@@ -76,7 +77,7 @@ func (d *dueTimes) wantsTick(now stamp, inFlight int) bool {
 	if inFlight > 0 {
 		return d.nextMS != 0 && now.pastMS >= d.nextMS && d.last.nowMS < d.nextMS
 	}
-	return d.more || d.nextMS != 0 && now.pastMS >= d.nextMS && now.nowMS > d.last.nowMS
+	return d.more || d.owed || d.nextMS != 0 && now.pastMS >= d.nextMS && now.nowMS > d.last.nowMS
 }
 
 // wait returns the time until the next timer. If that is already due and an entry is in flight, the

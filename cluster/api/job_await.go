@@ -31,6 +31,9 @@ func (s *server) AwaitJobs(ctx context.Context, stream *awaitStream) error {
 	if err != nil {
 		return s.fail(err)
 	}
+	if err := eng.Admit(ctx, 0); err != nil {
+		return s.fail(err)
+	}
 	if err := stream.Send(nil); err != nil { // send the header, so that the client detects a broken connection at once
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime/debug"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/cockroachdb/pebble/v2"
@@ -19,6 +20,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // heartbeatsPerTTL is how many heartbeats a worker sends per TTL, so that two may be lost.
@@ -53,24 +55,53 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	if err != nil {
 		return err
 	}
-	defer w.out.Detach()
-	if err := stream.Send(&apiv1.WorkResponse{Welcome: welcome}); err != nil {
+	defer w.detach()
+	send := w.watchSends(stream.Send)
+	if err := send(&apiv1.WorkResponse{Welcome: welcome}); err != nil {
 		return err
 	}
-	return duplex(ctx,
+	err = duplex(ctx,
 		func(ctx context.Context) error { return w.receive(ctx, stream, first) },
-		func(ctx context.Context) error { return w.send(ctx, stream) })
+		func(ctx context.Context) error { return w.send(ctx, send) })
+	if errors.Is(err, errDisconnected) {
+		return nil
+	}
+	return err
+}
+
+// watchSends wraps send, and notes when it has run into the write timeout. net/http reports that
+// like a closed connection.
+func (w *workerConn) watchSends(send func(*apiv1.WorkResponse) error) func(*apiv1.WorkResponse) error {
+	return func(m *apiv1.WorkResponse) error {
+		began := time.Now()
+		err := send(m)
+		w.stalled = w.stalled || time.Since(began) >= wire.WriteTimeout
+		return err
+	}
+}
+
+// detach ends a Work stream. A worker that has stopped reading may only be busy.
+func (w *workerConn) detach() {
+	if w.stalled {
+		w.out.Abandon()
+	} else {
+		w.out.Detach()
+	}
 }
 
 // workerRoute says how a hello has arrived.
 type workerRoute struct {
 	proxied    bool
 	polls      bool
-	resumeOnly bool // the hello must not open a session
+	wait       time.Duration // of a poll
+	resumeOnly bool          // the hello must not open a session
 }
 
 // connectWorker resumes the session of a hello, or opens one.
 func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *apiv1.Hello, via workerRoute) (*workerConn, *apiv1.Welcome, error) {
+	if err := eng.Admit(ctx, eng.SessionOf(hello.GetSession())); err != nil {
+		return nil, nil, err
+	}
 	open, err := convert.ParseHello(hello)
 	if err != nil {
 		return nil, nil, err
@@ -89,7 +120,10 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	if announces {
 		open.Announce = announcement
 	}
-	h := engine.Hello{Session: s.resumableSession(ctx, eng, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld()), Polls: via.polls}
+	h := engine.Hello{
+		Session: s.resumableSession(ctx, eng, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld()),
+		Polls: via.polls, Wait: via.wait, Sequence: hello.GetSequence(), ReportsLostLeases: hello.GetReportsLostLeases(),
+	}
 	if !via.resumeOnly {
 		h.Open = open
 	}
@@ -141,6 +175,7 @@ type workerConn struct {
 	items   bool          // the worker accepts several map items in one assignment
 	beat    chan struct{} // capacity 1: a heartbeat needs a response
 	goodbye atomic.Bool   // the worker closed its session, so the end of the stream is no error
+	stalled bool          // a send has timed out; owned by the sending goroutine
 
 	unannounced *fsmpb.Announce // held until the cluster's upgrade; usually nil
 }
@@ -149,7 +184,9 @@ var errDisconnected = errors.New("cluster: the worker closed the stream")
 
 func (w *workerConn) receive(ctx context.Context, stream *workStream, msg *apiv1.WorkRequest) error {
 	for {
-		w.out.Heard()
+		if err := w.out.Renew(ctx); err != nil {
+			return err
+		}
 		if err := w.handle(ctx, msg); err != nil {
 			return err
 		}
@@ -180,7 +217,7 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	if err := w.out.Prefetch(ctx, prefetch); err != nil { // before the reports that free its slots
 		return err
 	}
-	if err := w.report(ctx, msg.GetReports()); err != nil {
+	if err := w.report(ctx, msg.GetReports(), msg.GetDrain() || msg.GetGoodbye()); err != nil {
 		return err
 	}
 	for _, p := range msg.GetProgress() {
@@ -207,15 +244,21 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	return nil
 }
 
-// report passes reports to the engine. Malformed ones are rejected here.
-func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report) error {
+// report passes reports to the engine. Malformed ones are rejected here. leaving says that their
+// message also drains or closes the session.
+func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leaving bool) error {
 	if len(reports) == 0 {
 		return nil
 	}
 	cmds, fences, wrong := convert.ParseReports(w.out.Session(), reports)
-	for _, c := range cmds {
+	for i, c := range cmds {
 		if f := c.GetFailTask(); f.GetStuck() && !w.s.supportsAnnounce() {
 			f.Stuck = false
+		}
+		if r := c.GetReleaseTask(); r != nil {
+			supported := w.s.host.Machine().Version() >= fsm.VersionSilence
+			r.LeaseLost = r.LeaseLost && supported
+			r.AfterReconnect = supported && !leaving && w.out.SpansReconnect(fences[i])
 		}
 	}
 	if eng, leading := w.s.host.Leading(); leading {
@@ -225,7 +268,7 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report) error 
 	return w.out.Report(ctx, cmds, fences)
 }
 
-func (w *workerConn) send(ctx context.Context, stream *workStream) error {
+func (w *workerConn) send(ctx context.Context, send func(*apiv1.WorkResponse) error) error {
 	var o engine.Outgoing
 	keepAlive, stop := keepAlives(ctx)
 	defer stop()
@@ -233,7 +276,7 @@ func (w *workerConn) send(ctx context.Context, stream *workStream) error {
 		beat := false
 		select {
 		case <-keepAlive:
-			if err := stream.Send(new(apiv1.WorkResponse)); err != nil {
+			if err := send(new(apiv1.WorkResponse)); err != nil {
 				return err
 			}
 			continue
@@ -253,7 +296,7 @@ func (w *workerConn) send(ctx context.Context, stream *workStream) error {
 		if err != nil {
 			return err
 		}
-		if err := w.sendAll(stream.Send, &o, beat); err != nil {
+		if err := w.sendAll(send, &o, beat); err != nil {
 			return err
 		}
 	}

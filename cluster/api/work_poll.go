@@ -39,7 +39,8 @@ func (s *server) PollWork(
 }
 
 func (s *server) pollWork(ctx context.Context, eng *engine.Engine, q *apiv1.PollWorkRequest) (*apiv1.WorkResponse, error) {
-	w, welcome, err := s.connectWorker(ctx, eng, q.GetHello(), workerRoute{proxied: true, polls: true, resumeOnly: q.GetResumeOnly()})
+	via := workerRoute{proxied: true, polls: true, wait: pollWait(q.GetWaitMs()), resumeOnly: q.GetResumeOnly()}
+	w, welcome, err := s.connectWorker(ctx, eng, q.GetHello(), via)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (s *server) pollWork(ctx context.Context, eng *engine.Engine, q *apiv1.Poll
 	for _, f := range q.GetRevoked() {
 		known[convert.ParseFence(f)] = true
 	}
-	wait := min(pollWait(q.GetWaitMs()), time.Duration(welcome.TtlMs)*time.Millisecond*2/3)
+	wait := engine.PollWait(via.wait, time.Duration(welcome.TtlMs)*time.Millisecond)
 	if !welcome.Resumed || slices.ContainsFunc(welcome.Drop, func(f *apiv1.Fence) bool { return !known[convert.ParseFence(f)] }) {
 		wait = 0
 	}

@@ -73,7 +73,9 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),
 		}}
 	case *apiv1.Report_Release:
-		o.cmd.Kind = &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{Session: session, Fence: &o.fence, Task: &o.task}}
+		o.cmd.Kind = &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
+			Session: session, Fence: &o.fence, Task: &o.task, LeaseLost: r.GetLeaseLost(),
+		}}
 	default:
 		return Refuse(fsm.CodeInvalid, "a report needs a result, a failure or a release")
 	}
