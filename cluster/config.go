@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/people"
@@ -90,8 +91,11 @@ type Config struct {
 	// IgnoreTokens accepts every API caller. It is for recovering a cluster whose admin tokens are
 	// lost.
 	IgnoreTokens bool
-	// OpenFiles is the process's limit of open files; 0 means no limit. Idle connections may use
-	// half of it, and at most 16,384.
+	// Ballast keeps a file of up to 256 MiB in DataDir, which the node deletes when the disk is full,
+	// so that it can still start and delete jobs. It requires the operating system's file system.
+	Ballast bool
+	// OpenFiles is the process's limit of open files; 0 means no limit. The node keeps back what
+	// its stores and Raft need, and limits connections and streams to the rest.
 	OpenFiles uint64
 
 	// HeartbeatTimeout is how long a follower waits for the leader before it starts an election;
@@ -112,10 +116,11 @@ type Config struct {
 	// can catch up without a snapshot; 20480, at least 1.
 	TrailingLogs uint64
 	// LogBytes limits the size of the log. When that many bytes have been appended, the state is
-	// flushed and half of them are retained; 128 MiB, or a sixteenth of a smaller disk; at least 1
-	// MiB. It has no effect when TrailingLogs is 1<<30 or more.
+	// flushed and half of them are retained; 128 MiB, or a sixteenth of a smaller disk, or an eighth
+	// of MemoryBytes; at least 1 MiB. It has no effect when TrailingLogs is 1<<30 or more.
 	LogBytes uint64
-	// LogCacheEntries limits the entries cached in memory for followers; 64 (at most 300 KB each).
+	// LogCacheEntries limits the entries cached in memory for followers; 64 (at most 300 KB each), or
+	// fewer below 2 GiB of MemoryBytes.
 	LogCacheEntries int
 	// StallTimeout stops the process when a single disk write takes that long; 10 s.
 	StallTimeout time.Duration
@@ -191,7 +196,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 8192)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, time.Minute)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 20480)
-	c.LogCacheEntries = cmp.Or(c.LogCacheEntries, 64)
+	c.LogCacheEntries = cmp.Or(c.LogCacheEntries, c.plan().Entries)
 	c.LogBytes = cmp.Or(c.LogBytes, logstore.DefaultSizeLimit)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 10*time.Second)
 	c.stateCheckBytes = cmp.Or(c.stateCheckBytes, stateCheckBytes)
@@ -308,6 +313,9 @@ func checkAddress(address string) error {
 	}
 	return nil
 }
+
+// plan divides the node's file descriptors and memory.
+func (c *Config) plan() capacity.Plan { return capacity.NewPlan(c.OpenFiles, c.MemoryBytes) }
 
 // peer returns this node's own entry in Peers.
 func (c *Config) peer() (Peer, bool) {

@@ -18,16 +18,36 @@ import (
 )
 
 // A node that cannot write its log stops. If the disks of a majority filled up, the cluster could
-// neither record results nor purge jobs to free space. So it rejects new jobs while there is still
-// room for both. The rejection is retryable rather than final, because a repeated submission may
-// already be in the log.
+// neither record results nor purge jobs to free space. So it stops writing in stages while there is
+// still room for both. Every rejection is retryable rather than final, because a repeated
+// submission may already be in the log.
+
+// diskLevel is an amount of free space, in quarters of a disk's reserve.
+type diskLevel uint64
+
+// What happens when a majority of the voters do not have that much free.
+const (
+	// Submissions and signals are rejected. Dispatch goes on, because a backlog of inputs is freed
+	// only by running its jobs.
+	intakeLevel diskLevel = 4
+	// The disk pause goes on, once it has started.
+	resumeLevel diskLevel = 3
+	// The disk pause starts (disk_pause.go), and uploads of results wait.
+	pauseLevel diskLevel = 2
+	// Only small results are accepted, because workers may hold thousands of prefetched tasks. The
+	// rest is for flushes and for deleting jobs.
+	lastLevel diskLevel = 1
+)
+
+// intakeLimits holds an intakeLimit for each diskLevel, or nil if no disk is known.
+type intakeLimits [intakeLevel + 1]*intakeLimit
 
 // intakeRetryMS is the retry delay suggested to clients. It is long because freeing space takes an
 // operator.
 const intakeRetryMS = 2000
 
-// checkIntake measures this node's disk, and decides whether a majority has room for new jobs. It
-// runs once a second.
+// checkIntake measures this node's disk, and decides how much room a majority has. It runs once a
+// second.
 func (n *Node) checkIntake() {
 	if n.watch.Stalled() != "" {
 		return // querying a stalled disk would hang too
@@ -37,7 +57,12 @@ func (n *Node) checkIntake() {
 	if i := n.instance.Load(); i != nil {
 		servers, _ := i.members()
 		refusal = n.intakeRefusal(servers)
-		n.intakeLimit.Store(n.intakeLimitOf(servers))
+		var limits intakeLimits
+		for level := lastLevel; level <= intakeLevel; level++ {
+			limits[level] = n.intakeLimitOf(servers, level)
+		}
+		n.intakeLimits.Store(&limits)
+		n.noteDiskChanged()
 	}
 	if before := n.intake.Swap(refusal); (before == nil) != (refusal == nil) {
 		if refusal != nil {
@@ -50,9 +75,9 @@ func (n *Node) checkIntake() {
 
 func (n *Node) measureDisk() {
 	var sample *diskSample
-	logged := n.logged()
+	written := n.written()
 	if disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir); err == nil {
-		sample = &diskSample{free: disk.AvailBytes, reserve: reserveOf(disk), logged: logged}
+		sample = &diskSample{free: disk.AvailBytes, reserve: reserveOf(disk), written: written}
 	}
 	n.disk.Store(sample)
 	n.diskLow.Store(sample != nil && sample.free < sample.reserve)
@@ -84,21 +109,23 @@ func (n *Node) intakeRefusal(servers []raft.Server) *fsm.Refusal {
 	if len(full) == 0 || withRoom > voters/2 {
 		return nil
 	}
-	return lowOnSpace(full)
+	return lowOnSpace(intakeLevel, full)
 }
 
-func lowOnSpace(full []string) *fsm.Refusal {
-	r := fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: intakeRetryMS}
-	r.Message = "new jobs are rejected because too many nodes are low on disk space (" + strings.Join(full, ", ") +
-		"): make room on their disks; existing jobs keep running"
-	return &r
+func lowOnSpace(level diskLevel, full []string) *fsm.Refusal {
+	what := "large results must wait"
+	if level == intakeLevel {
+		what = "new jobs are rejected"
+	}
+	return &fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: intakeRetryMS, Message: what +
+		" because too many nodes are low on disk space (" + strings.Join(full, ", ") + "): make room on their disks, or delete finished jobs"}
 }
 
 // rejectNewJobs returns the reason to reject a submission and counts it, or returns nil.
 func (n *Node) rejectNewJobs() *fsm.Refusal {
 	r := n.intake.Load()
-	if l := n.intakeLimit.Load(); r == nil && l != nil && n.logged() > l.logged {
-		r = l.refusal
+	if r == nil {
+		r = n.refusalAt(intakeLevel)
 	}
 	if r != nil {
 		n.rejected.Add(1)
@@ -107,11 +134,25 @@ func (n *Node) rejectNewJobs() *fsm.Refusal {
 }
 
 // Nodes measure their disks and poll each other once a second, but a small disk can fill faster. So
-// the leader also counts the bytes that it appends, and rejects new jobs as soon as they could have
-// used up the headroom that was last reported.
+// the leader also counts the bytes that it writes, and acts as soon as they could have used up the
+// headroom that was last reported.
 
-// diskBytesPerLogByte is what an entry can take on disk: once in the log and once in the state.
-const diskBytesPerLogByte = 2
+// refusalAt returns a rejection if a majority may have less free space than level once the queued
+// commands are written, or nil.
+func (n *Node) refusalAt(level diskLevel) *fsm.Refusal {
+	limits := n.intakeLimits.Load()
+	if limits == nil || limits[level] == nil {
+		return nil
+	}
+	written := n.written()
+	if e, leads := n.Leading(); leads {
+		written += 2 * uint64(e.QueuedBytes()) // once in the log and once in the state
+	}
+	if written < limits[level].written {
+		return nil
+	}
+	return limits[level].refusal
+}
 
 // reserveOf is the free space below which a node has no room for new jobs. It is for the log, the
 // memtables, compactions and the results of running jobs, so a small disk needs a larger share.
@@ -122,33 +163,38 @@ func reserveOf(disk vfs.DiskUsage) uint64 {
 // diskSample is one measurement of a node's disk.
 type diskSample struct {
 	free, reserve uint64
-	logged        uint64 // bytes that this node had appended to its log at that time
+	written       uint64 // Node.written at that time
 }
 
-// fullAt is the count of appended bytes at which the disk may have reached its reserve.
-func (d *diskSample) fullAt() uint64 {
+// fullAt is the count of written bytes from which the disk may have less free space than level.
+func (d *diskSample) fullAt(level diskLevel) uint64 {
 	if d == nil {
 		return math.MaxUint64
 	}
-	return d.logged + (d.free-min(d.reserve, d.free))/diskBytesPerLogByte
+	needed := d.reserve * uint64(level) / uint64(intakeLevel)
+	if d.free <= needed {
+		return 0
+	}
+	return d.written + d.free - needed
 }
 
-// logged counts the bytes appended since this process started.
-func (n *Node) logged() uint64 {
+// written counts the bytes that this node has added to its log and to its state. The log alone
+// would not do: it is compressed, and a small entry may create many jobs.
+func (n *Node) written() uint64 {
 	if n.instance.Load() == nil { // the counter is created with the first instance
 		return 0
 	}
-	return n.logs.Size.Appended()
+	return n.logs.Size.Appended() + n.replica.Machine().CommittedBytes()
 }
 
-// intakeLimit rejects new jobs once the count of appended bytes is past logged.
+// intakeLimit is the count of written bytes from which a diskLevel counts as reached.
 type intakeLimit struct {
-	logged  uint64
+	written uint64
 	refusal *fsm.Refusal
 }
 
 // intakeLimitOf finds the point at which fewer than a majority of the voters are sure to have room.
-func (n *Node) intakeLimitOf(servers []raft.Server) *intakeLimit {
+func (n *Node) intakeLimitOf(servers []raft.Server, level diskLevel) *intakeLimit {
 	type voter struct {
 		id     string
 		fullAt uint64
@@ -161,9 +207,9 @@ func (n *Node) intakeLimitOf(servers []raft.Server) *intakeLimit {
 		}
 		voters++
 		if id := string(s.ID); id == n.cfg.NodeID {
-			responding = append(responding, voter{id, n.disk.Load().fullAt()})
+			responding = append(responding, voter{id, n.disk.Load().fullAt(level)})
 		} else if peer, fresh := n.peers.get(id); fresh {
-			responding = append(responding, voter{id, peer.disk.fullAt()})
+			responding = append(responding, voter{id, peer.disk.fullAt(level)})
 		}
 	}
 	if len(responding) == 0 {
@@ -176,18 +222,18 @@ func (n *Node) intakeLimitOf(servers []raft.Server) *intakeLimit {
 		ids = append(ids, v.id)
 	}
 	slices.Sort(ids)
-	return &intakeLimit{logged: losing[0].fullAt, refusal: lowOnSpace(ids)}
+	return &intakeLimit{written: losing[0].fullAt, refusal: lowOnSpace(level, ids)}
 }
 
 // diskStatus reports the last measurement, less what may have been written since.
 func (n *Node) diskStatus() api.DiskStatus {
-	s := api.DiskStatus{Rejected: n.rejected.Load()}
+	s := api.DiskStatus{Rejected: n.rejected.Load(), PausedMS: n.replica.Machine().DiskPausedMS()}
 	s.StateBytes, s.KeptBytes = n.replica.Machine().Usage()
 	if r := n.intake.Load(); r != nil {
 		s.Rejecting = r.Message
 	}
 	if d := n.disk.Load(); d != nil {
-		since := diskBytesPerLogByte * (max(n.logged(), d.logged) - d.logged)
+		since := max(n.written(), d.written) - d.written
 		s.FreeBytes, s.ReservedBytes = d.free-min(since, d.free), d.reserve
 	}
 	return s

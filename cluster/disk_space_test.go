@@ -188,14 +188,14 @@ func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
 
 func TestIntake_TheLimitIsWhereAMajorityLosesItsRoom(t *testing.T) {
 	servers := []raft.Server{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4", Suffrage: raft.Nonvoter}}
-	headroom := func(bytes uint64) *diskSample { return &diskSample{free: 100 + bytes, reserve: 100, logged: 1000} }
+	headroom := func(bytes uint64) *diskSample { return &diskSample{free: 100 + bytes, reserve: 100, written: 1000} }
 	for _, c := range []struct {
 		name string
 		said []peerStatus
 		want uint64
 	}{
-		{"the middle of three", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n3", disk: headroom(60)}}, 1030},
-		{"a voter is silent", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n4", disk: headroom(60)}}, 1010},
+		{"the middle of three", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n3", disk: headroom(60)}}, 1060},
+		{"a voter is silent", []peerStatus{{id: "n2", disk: headroom(20)}, {id: "n4", disk: headroom(60)}}, 1020},
 		{"older binaries", []peerStatus{{id: "n2"}, {id: "n3"}}, math.MaxUint64},
 	} {
 		n := &Node{cfg: Config{NodeID: "n1"}}
@@ -204,7 +204,7 @@ func TestIntake_TheLimitIsWhereAMajorityLosesItsRoom(t *testing.T) {
 			one.at = time.Now()
 			n.peers.put(one)
 		}
-		if got := n.intakeLimitOf(servers).logged; got != c.want {
+		if got := n.intakeLimitOf(servers, intakeLevel).written; got != c.want {
 			t.Errorf("%s: limit at %d, want %d", c.name, got, c.want)
 		}
 	}

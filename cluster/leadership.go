@@ -85,15 +85,17 @@ func (i *instance) runEngine(ctx context.Context) error {
 	if err := i.initClusterID(ctx); err != nil {
 		return err
 	}
+	pauser := diskPauser{termLog{i.log, term}, n}
 	e, err := engine.New(engine.Config{
-		Log: termLog{i.log, term}, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
-		Intake: n.rejectNewJobs, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling,
+		Log: pauser, Machine: n.replica.Machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm,
+		Intake: n.rejectNewJobs, ResultIntake: n.rejectResult, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling,
 	})
 	if err != nil {
 		return err
 	}
 	defer i.startDeliveries(ctx, e)()
 	defer i.startZoneUpdater(ctx, e)()
+	defer pauser.start(ctx, e)()
 	n.leading.Store(e)
 	defer n.leading.Store(nil)
 	n.logger.Info("became leader", "term", term)
@@ -176,5 +178,7 @@ func (i *instance) startDeliveries(ctx context.Context, e *engine.Engine) (stop 
 	n := i.node
 	guard := &webhook.Guard{Allow: n.cfg.WebhookAllow, Resolve: n.cfg.WebhookResolve, Dial: n.cfg.WebhookDial}
 	machine, sender := n.replica.Machine(), webhook.NewSender(guard, n.now)
-	return spawn(ctx, func(ctx context.Context) { delivery.Run(ctx, e, machine, sender, n.clock, n.logger) })
+	return spawn(ctx, func(ctx context.Context) {
+		delivery.Run(ctx, e, machine, sender, n.cfg.plan().Deliveries, n.clock, n.logger)
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
@@ -126,6 +127,7 @@ func (n *Node) openTransport() (raft.Transport, error) {
 	}
 	layer := transport.NewStreamLayer(listener, n.cfg.DialRaft, n.self, n.ClusterID)
 	layer.OnPeerClosed = n.notePeerClosed
+	layer.LimitHandshakes(n.cfg.plan().Handshakes)
 	if n.secure != nil {
 		layer.TLS, layer.IDAt, layer.IsMember = n.secure, n.idAt, n.isMember
 	}
@@ -138,7 +140,8 @@ func (n *Node) newServer(handler http.Handler) *http.Server {
 		handler = api.Guard(handler)
 	}
 	server := newHTTPServer(handler)
-	server.ConnState = transport.NewIdleLimiter(n.cfg.OpenFiles).ConnState
+	n.connections = capacity.NewConnections(n.cfg.plan())
+	server.ConnState = n.connections.ConnState
 	if n.secure == nil {
 		return server
 	}
@@ -200,7 +203,11 @@ func newHTTPClient(cfg Config, secure *transport.TLS) *http.Client {
 			return secure.DialNode(ctx, conn, "", certs.HTTP2)
 		},
 		IdleConnTimeout: time.Minute,
-		HTTP2:           &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
+		HTTP2: &http.HTTP2Config{
+			SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second,
+			// A follower holds this much for each relayed client that does not read.
+			MaxReceiveBufferPerStream: cfg.plan().RelayBytes,
+		},
 	}}
 }
 
@@ -210,7 +217,7 @@ func (n *Node) serveAPI(ctx context.Context) error {
 	n.server.BaseContext = func(net.Listener) context.Context { return api.WhileServing(ctx) }
 	failed := make(chan error, 1)
 	if n.secure == nil {
-		go func() { failed <- n.server.Serve(n.api) }()
+		go func() { failed <- n.server.Serve(n.connections.Listen(n.api)) }()
 	} else {
 		go func() { failed <- n.serveSecure() }()
 	}
@@ -232,7 +239,7 @@ func (n *Node) serveAPI(ctx context.Context) error {
 
 // serveSecure serves TLS clients, and answers plaintext clients with an error message.
 func (n *Node) serveSecure() error {
-	mux := transport.NewMux(n.api, n.secure)
+	mux := transport.NewMux(n.connections.Listen(n.api), n.secure)
 	plain := newPlainServer()
 	plain.ConnState = n.server.ConnState
 	var served errgroup.Group

@@ -17,6 +17,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/history"
@@ -45,6 +46,9 @@ type Node struct {
 	watch         *diskguard.Watchdog
 	api           net.Listener
 	server        *http.Server
+	connections   *capacity.Connections // of the API port
+	streams       *capacity.Streams
+	memory        *capacity.Memory
 	http          *http.Client
 	secure        *transport.TLS // nil: without TLS
 	dialed        transport.Dialed
@@ -52,15 +56,16 @@ type Node struct {
 	checks        *stateChecks
 	peers         peerStatuses
 	progress      applyProgress
-	diskLow       atomic.Bool                 // this node's disk has no room for new jobs
-	intake        atomic.Pointer[fsm.Refusal] // why new jobs are rejected; nil if they are accepted
-	intakeLimit   atomic.Pointer[intakeLimit] // when new jobs start to be rejected for lack of disk space
-	disk          atomic.Pointer[diskSample]  // nil if the disk's size is unknown
-	rejected      atomic.Uint64               // requests rejected for lack of disk space
-	caughtUp      atomic.Bool                 // this node has caught up with the leader since it started
-	backupActive  atomic.Bool                 // a continuous backup has read from this node
-	backedUp      atomic.Uint64               // last index that a continuous backup confirmed
-	drainAPI      func()                      // stops the API, so that clients move to other nodes
+	diskLow       atomic.Bool                  // this node's disk has no room for new jobs
+	intake        atomic.Pointer[fsm.Refusal]  // why new jobs are rejected; nil if they are accepted
+	intakeLimits  atomic.Pointer[intakeLimits] // when the disks reach each level
+	diskChanged   chan struct{}                // capacity 1: the disk pause may have to start or end
+	disk          atomic.Pointer[diskSample]   // nil if the disk's size is unknown
+	rejected      atomic.Uint64                // requests rejected for lack of disk space
+	caughtUp      atomic.Bool                  // this node has caught up with the leader since it started
+	backupActive  atomic.Bool                  // a continuous backup has read from this node
+	backedUp      atomic.Uint64                // last index that a continuous backup confirmed
+	drainAPI      func()                       // stops the API, so that clients move to other nodes
 	clock         *engine.Clock
 	writesPending chan struct{}  // capacity 1: the state's write buffer is full
 	closers       []func() error // in the order of opening
@@ -122,6 +127,9 @@ func Open(cfg Config) (*Node, error) {
 		membershipLock: make(chan struct{}, 1),
 		bootstrapDone:  make(chan struct{}),
 		writesPending:  make(chan struct{}, 1),
+		streams:        capacity.NewStreams(cfg.plan()),
+		memory:         capacity.NewMemory(cfg.plan()),
+		diskChanged:    make(chan struct{}, 1),
 		peerClosed:     make(chan struct{}, 1),
 		ended:          make(chan struct{}),
 	}
@@ -142,9 +150,10 @@ func (n *Node) open() error {
 	}
 	n.closers = append(n.closers, lock.Close)
 	if n.cfg.LogBytes == logstore.DefaultSizeLimit {
-		n.cfg.LogBytes = logstore.SizeLimit(n.cfg.FS, n.cfg.DataDir)
+		n.cfg.LogBytes = min(logstore.SizeLimit(n.cfg.FS, n.cfg.DataDir), uint64(n.cfg.plan().LogBytes))
 	}
 	n.measureDisk()
+	n.releaseBallast()
 	known, err := n.openIdentity()
 	if err != nil {
 		return err
@@ -203,6 +212,8 @@ func (n *Node) apiConfig() api.Config {
 		IgnoreTokens: n.cfg.IgnoreTokens,
 		NoAudit:      n.cfg.NoAudit,
 		People:       n.cfg.People,
+		Streams:      n.streams,
+		Memory:       n.memory,
 	}
 }
 
@@ -238,7 +249,7 @@ func (n *Node) openState() error {
 	}
 	started := time.Now()
 	options := fsm.Options{
-		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes,
+		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes, OpenTables: n.cfg.plan().Tables,
 		CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
 		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident, ConfirmIncidents: n.confirmIncidents,
 		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.noteWritesPending,
@@ -284,6 +295,7 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.secure.Watch(background, n.isListed, n.isRevoked) })
 	back.Go(func() error { return n.pollPeerStatuses(background) })
 	back.Go(func() error { return n.reclaimSpace(background) })
+	back.Go(func() error { return n.keepBallast(background) })
 	back.Go(func() error { return n.recordHistory(background) })
 	back.Go(func() error { return n.catchUpAfterStart(background) })
 	back.Go(func() error { return n.warnOfSchedules(background) })

@@ -28,7 +28,7 @@ type peerStatus struct {
 	applied    uint64
 	lead       int64       // its applied index minus this node's
 	diskLow    bool        // its disk has no room for new jobs
-	disk       *diskSample // nil if unknown; its field logged is this node's own count at the time of the request
+	disk       *diskSample // nil if unknown; its field written is this node's own count at the time of the request
 	maxVersion uint32      // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool
@@ -146,7 +146,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	ctx, cancel := context.WithTimeout(ctx, peerStatusTTL)
 	defer cancel()
 	asked, wall := time.Now(), n.cfg.Now()
-	logged := n.logged()
+	written := n.written()
 	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
 	if connect.CodeOf(err) == connect.CodeUnauthenticated { // possibly a node of another cluster
 		n.http.CloseIdleConnections()
@@ -168,7 +168,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	applied, _ := n.replica.Machine().Applied()
 	peer.lead = int64(peer.applied) - int64(applied)
 	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
-		peer.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), logged: logged}
+		peer.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), written: written}
 	}
 	peer.diverged = s.GetDivergedIndex() != 0
 	peer.roundTrip = peer.at.Sub(asked)

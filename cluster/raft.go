@@ -56,6 +56,7 @@ func (n *Node) startInstance() (*instance, error) {
 		rounds: raftadapter.NewRounds(), conflict: make(chan struct{}, 1), down: down,
 	}
 	n.logs.Floor = i.logFloor
+	n.logs.BeforeAppend = i.awaitApply
 	i.addresses.Redial = n.redialRaft
 	i.followers = raftadapter.NewReachability(i.gate.Term)
 	i.store = logstore.NewLeaderLog(n.logs, i.leadsOthers, i.down)
@@ -113,7 +114,7 @@ func (n *Node) raftConfig() *raft.Config {
 	conf.HeartbeatTimeout = c.HeartbeatTimeout * scale
 	conf.ElectionTimeout = c.ElectionTimeout * scale
 	conf.LeaderLeaseTimeout = c.LeaseTimeout * scale
-	conf.MaxAppendEntries = 64
+	conf.MaxAppendEntries = c.plan().Entries
 	conf.BatchApplyCh = true
 	conf.SnapshotThreshold = c.SnapshotThreshold
 	conf.SnapshotInterval = c.SnapshotInterval

@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 )
 
 // stuckTicks is for how many checks, one a second, the applied index may stand still while there
@@ -47,7 +45,7 @@ func (n *Node) checkApplyProgress() {
 }
 
 // Unready returns why this node should not get requests even if it knows a leader, or "" if it is
-// ready.
+// ready. A full disk is no reason: the commands that free space must reach the node.
 func (n *Node) Unready() string {
 	if why := n.divergence(); why != "" {
 		return why
@@ -55,11 +53,8 @@ func (n *Node) Unready() string {
 	if n.progress.stalled() {
 		return "the node has stopped applying log entries"
 	}
-	if what := n.watch.Stalled(); what != "" { // first, because the space check would hang
+	if what := n.watch.Stalled(); what != "" {
 		return "the disk is stalled: " + what + " has not returned"
-	}
-	if err := diskguard.CheckSpace(n.cfg.FS, n.cfg.DataDir); err != nil {
-		return err.Error()
 	}
 	if _, leads := n.Leading(); !leads && !n.caughtUp.Load() {
 		return "the node has not caught up with the leader since it started"

@@ -29,6 +29,8 @@ func (n *Node) Status() Status {
 		s.AbsentFounders = *absent
 	}
 	s.Disk = n.diskStatus()
+	s.Load.Streams, s.Load.MaxStreams, s.Load.RejectedStreams = n.streams.Usage()
+	s.Load.ShedRequests = n.memory.Shed()
 	s.Disk.SyncTime = n.timedLog.Median()
 	s.Disk.Slow = s.Disk.SyncTime >= logstore.SlowSync
 	if incidents := n.applyingIncidents.Load(); incidents != nil {

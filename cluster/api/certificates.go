@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
+	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -73,6 +74,11 @@ func PlainRefused() http.Handler {
 // rejectRequest writes an error in the protocol of the request, before the request reaches a
 // handler.
 func rejectRequest(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Request, code, why string) {
+	rejectWith(errors, w, r, &apiv1.ErrorInfo{Code: code, Message: why})
+}
+
+// rejectWith is rejectRequest for an error that may have a retry delay.
+func rejectWith(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Request, info *apiv1.ErrorInfo) {
 	// The request body of a stream stays open until it gets a response, and net/http would wait for
 	// its end.
 	control := http.NewResponseController(w)
@@ -80,19 +86,24 @@ func rejectRequest(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.R
 	if r.ProtoMajor == 1 { // closing an HTTP/2 connection would fail its other calls
 		w.Header().Set("Connection", "close")
 	}
-	if strings.HasPrefix(r.URL.Path, "/"+apiv1connect.FanfoldName+"/") && errors.IsSupported(r) {
-		_ = errors.Write(w, r, wireError(&apiv1.ErrorInfo{Code: code, Message: why}))
+	if isCall(r.URL.Path) && errors.IsSupported(r) {
+		_ = errors.Write(w, r, wireError(info))
 		return
 	}
 	status := http.StatusUnauthorized
-	if code == authz.CodeForbidden {
+	switch info.Code {
+	case authz.CodeForbidden:
 		status = http.StatusForbidden
+	case string(fsm.CodeOverloaded):
+		status = http.StatusTooManyRequests
+	case string(fsm.CodeTooLarge):
+		status = http.StatusRequestEntityTooLarge
 	}
 	if strings.HasPrefix(r.URL.Path, httpapi.Path) {
-		httpapi.WriteError(w, &apiv1.ErrorInfo{Code: code, Message: why})
+		httpapi.WriteError(w, info)
 		return
 	}
-	http.Error(w, why, status)
+	http.Error(w, info.Message, status)
 }
 
 // rejectRemovedNodes rejects the certificate of a node that was removed from the cluster. Such a

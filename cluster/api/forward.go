@@ -34,6 +34,11 @@ func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q],
 	if err := s.authorize(ctx, any(req.Msg).(proto.Message)); err != nil {
 		return nil, s.fail(err)
 	}
+	end, err := s.beginPoll(ctx, req.Msg)
+	if err != nil {
+		return nil, s.fail(err)
+	}
+	defer end()
 	if !leading {
 		return forward(ctx, s, req, there)
 	}

@@ -77,6 +77,7 @@ type Status struct {
 	BackedUpIndex  uint64   // the index that a continuous backup has confirmed to this node; 0 if none
 
 	Disk DiskStatus
+	Load LoadStatus
 
 	// Results of comparing state hashes with the voters, as log indexes; 0 = none.
 	VerifiedIndex uint64 // the latest at which this node agreed with a majority
@@ -113,6 +114,13 @@ func (s *Status) Quorum() (reached, voters int) {
 	return reached, voters
 }
 
+// LoadStatus is the use that callers make of a node's file descriptors and memory.
+type LoadStatus struct {
+	Streams, MaxStreams uint64 // streams and long polls
+	RejectedStreams     uint64 // since the node started
+	ShedRequests        uint64 // rejected or aborted for lack of memory since the node started
+}
+
 // DiskStatus is a node's use of its disk.
 type DiskStatus struct {
 	FreeBytes     uint64
@@ -121,6 +129,7 @@ type DiskStatus struct {
 	KeptBytes     uint64 // of the stored jobs
 	Rejecting     string // why the cluster rejects new jobs, as this node sees it; "": it accepts them
 	Rejected      uint64 // requests that this node has rejected for that reason since it started
+	PausedMS      int64  // since when the disk pause is in effect, unix milliseconds; 0: it is not
 
 	SyncTime time.Duration // the median of recent appends to the log; 0: there were too few
 	Slow     bool          // SyncTime is too long

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/inbound"
 	"github.com/fanfold/fanfold/cluster/find"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
@@ -65,6 +66,10 @@ type Config struct {
 	People *people.People
 	// Acknowledged receives the IDs of accepted submissions before the response is sent; may be nil.
 	Acknowledged func(ids []string)
+	// Streams and Memory limit all requests together. Default: the limits of a node with ample
+	// resources.
+	Streams *capacity.Streams
+	Memory  *capacity.Memory
 	// NoAudit disables the audit log.
 	NoAudit bool
 	// IgnoreTokens accepts calls without a token even if the cluster has tokens.
@@ -100,6 +105,12 @@ func New(h Host, cfg Config) http.Handler {
 	}
 	if cfg.History == nil {
 		cfg.History = history.New()
+	}
+	if cfg.Streams == nil {
+		cfg.Streams = capacity.NewStreams(capacity.NewPlan(0, 0))
+	}
+	if cfg.Memory == nil {
+		cfg.Memory = capacity.NewMemory(capacity.NewPlan(0, 0))
 	}
 	if cfg.Zones == nil {
 		cfg.Zones = zones.Newest
@@ -158,7 +169,7 @@ func New(h Host, cfg Config) http.Handler {
 			w.WriteHeader(http.StatusFound)
 		})
 	}
-	return reqlimit.WithDeadline(s.ownClusterOnly(s.rejectRemovedNodes(s.authenticator().Wrap(mux))), isStream)
+	return reqlimit.WithDeadline(s.ownClusterOnly(s.rejectRemovedNodes(s.authenticator().Wrap(s.withCapacity(mux)))), isStream)
 }
 
 func (s *server) authenticator() *authz.Authenticator {

@@ -105,6 +105,11 @@ func (s *server) readValueAtLeader(ctx context.Context, q *apiv1.ReadValueReques
 }
 
 func (s *server) readValue(ctx context.Context, q *apiv1.ReadValueRequest, forwarded bool, out io.Writer) error {
+	end, err := beginDownload(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
 	if !isStale(q.GetConsistency()) {
 		eng, err := s.leaderEngine()
 		if err != nil && !forwarded {

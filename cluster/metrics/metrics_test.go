@@ -28,7 +28,7 @@ func (n node) Machine() *fsm.Machine { return n.m }
 func (n node) Status() api.Status {
 	return api.Status{
 		GivingWay: []string{"loud"},
-		Disk:      api.DiskStatus{StateBytes: 900, KeptBytes: 300, Rejecting: "low on disk space", Rejected: 4},
+		Disk:      api.DiskStatus{StateBytes: 900, KeptBytes: 300, Rejecting: "low on disk space", Rejected: 4, PausedMS: 5},
 		NodeID:    "n1", LeaderID: "n1", ClusterID: "c", Version: "v1", AppliedIndex: 2, CommitIndex: 2, LastLogIndex: 2, ElapsedMS: 13_000,
 		Nodes: []api.NodeStatus{{ID: "n1", Reachable: true, Behind: 7}, {ID: "n2"}},
 	}
@@ -88,6 +88,7 @@ func TestMetrics_SayWhatTheNodeAndItsQueuesAre(t *testing.T) {
 		`fanfold_node_ready 0`,
 		`fanfold_node_disk_free_bytes 5`,
 		`fanfold_node_disk_rejecting 1`,
+		`fanfold_node_disk_paused 1`,
 		`fanfold_node_disk_rejected_requests_total 4`,
 		`fanfold_node_state_bytes 900`,
 		`fanfold_node_kept_bytes 300`,

@@ -11,7 +11,12 @@ var (
 	nodeStateBytes = describe("node_state_bytes", "Size of this node's state on disk.")
 	nodeKeptBytes  = describe("node_kept_bytes", "Size of the stored jobs: their inputs and results, plus 256 bytes each.")
 	nodeRejecting  = describe("node_disk_rejecting", "Whether the cluster rejects new jobs for lack of disk space, as this node sees it.")
+	nodePaused     = describe("node_disk_paused", "Whether dispatch, child jobs and scheduled runs are paused for lack of disk space.")
 	nodeRejected   = describe("node_disk_rejected_requests_total", "Submission requests that this node rejected for lack of disk space.")
+	nodeStreams    = describe("node_streams", "Open streams and long polls of workers and waiting clients.")
+	nodeMaxStreams = describe("node_streams_limit", "Limit on streams and long polls, which follows from the node's open files and memory.")
+	nodeNoStream   = describe("node_streams_rejected_total", "Streams and long polls that this node rejected at its limit.")
+	nodeShed       = describe("node_memory_shed_requests_total", "Large requests and responses that this node rejected or aborted for lack of memory.")
 	nodeApplied    = describe("node_applied_index", "Index of the last log entry that this node applied.")
 	nodeCommitted  = describe("node_committed_index", "Highest log index that this node knows is committed.")
 	nodeFollowed   = describe("node_backup_following", "1 if a continuous backup has contacted this node since it started.")
@@ -33,7 +38,8 @@ func (node) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeStateBytes, nodeKeptBytes, nodeRejecting,
 		nodeRejected, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead,
-		nodeDiverged, nodeDisputed, nodeVerified, throttled, members,
+		nodePaused, nodeDiverged, nodeDisputed, nodeVerified, throttled, members,
+		nodeStreams, nodeMaxStreams, nodeNoStream, nodeShed,
 	} {
 		to <- d
 	}
@@ -51,7 +57,12 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	gauge(to, nodeStateBytes, float64(s.Disk.StateBytes))
 	gauge(to, nodeKeptBytes, float64(s.Disk.KeptBytes))
 	gauge(to, nodeRejecting, boolValue(s.Disk.Rejecting != ""))
+	gauge(to, nodePaused, boolValue(s.Disk.PausedMS != 0))
 	counter(to, nodeRejected, s.Disk.Rejected)
+	gauge(to, nodeStreams, float64(s.Load.Streams))
+	gauge(to, nodeMaxStreams, float64(s.Load.MaxStreams))
+	counter(to, nodeNoStream, s.Load.RejectedStreams)
+	counter(to, nodeShed, s.Load.ShedRequests)
 	gauge(to, nodeApplied, float64(s.AppliedIndex))
 	gauge(to, nodeCommitted, float64(s.CommitIndex))
 	gauge(to, nodeFollowed, boolValue(s.BackupFollows))

@@ -29,10 +29,10 @@ const (
 )
 
 // Run sends the deliveries that are due in machine, until ctx is done. It then waits for the
-// attempts in flight, and closes sender.
-func Run(ctx context.Context, e *engine.Engine, machine *fsm.Machine, sender *webhook.Sender, clock *engine.Clock, logger *slog.Logger) {
+// attempts in flight, and closes sender. limit lowers maxInFlight.
+func Run(ctx context.Context, e *engine.Engine, machine *fsm.Machine, sender *webhook.Sender, limit int, clock *engine.Clock, logger *slog.Logger) {
 	d := &dispatcher{
-		engine: e, machine: machine, sender: sender, clock: clock, logger: logger,
+		engine: e, machine: machine, sender: sender, limit: min(limit, maxInFlight), clock: clock, logger: logger,
 		done: make(chan fsm.DeliveryRef, maxInFlight), busy: map[uint64]map[uint64]bool{}, from: map[uint64]int64{},
 	}
 	d.run(ctx)
@@ -44,6 +44,7 @@ type dispatcher struct {
 	engine  *engine.Engine
 	machine *fsm.Machine
 	sender  *webhook.Sender
+	limit   int // of the deliveries in flight
 	clock   *engine.Clock
 	logger  *slog.Logger
 
@@ -133,7 +134,7 @@ func (e *dispatcher) launchEndpoint(ctx context.Context, v *fsm.View, p *fsm.End
 		case d.DueMS > now:
 			due = d.DueMS
 			return false
-		case len(busy) >= int(p.Parallel) || e.count >= maxInFlight:
+		case len(busy) >= int(p.Parallel) || e.count >= e.limit:
 			return false // run scans again when an attempt finishes
 		case !busy[d.Ref.Seq]:
 			busy[d.Ref.Seq] = true

@@ -35,11 +35,16 @@ type GuardedLog struct {
 	Applied func() uint64
 	// Size counts the appended bytes. It may be nil.
 	Size *SizeTracker
+	// BeforeAppend may delay an append. It may be nil.
+	BeforeAppend func()
 }
 
 func (g *GuardedLog) StoreLog(log *raft.Log) error { return g.StoreLogs([]*raft.Log{log}) }
 
 func (g *GuardedLog) StoreLogs(logs []*raft.Log) error {
+	if g.BeforeAppend != nil {
+		g.BeforeAppend()
+	}
 	defer g.Begin("append to the log")()
 	if err := g.check("append to the log", g.LogStore.StoreLogs(logs)); err != nil {
 		return err

@@ -72,6 +72,21 @@ func (b *SizeTracker) Appended() uint64 {
 	return b.appended.Load()
 }
 
+// Exceeds reports whether the entries after one index and up to another have more than the given
+// size. It is false for a nil tracker.
+func (b *SizeTracker) Exceeds(after, upTo, bytes uint64) bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var sum uint64
+	for i := max(after+1, b.first); i <= upTo && i-b.first < uint64(len(b.sizes)) && sum <= bytes; i++ {
+		sum += uint64(b.sizes[i-b.first])
+	}
+	return sum > bytes
+}
+
 // Trailing returns how many of the newest entries fit into half of the limit, at least 1, and from
 // then on counts only those.
 func (b *SizeTracker) Trailing() uint64 {

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"net"
 	"sync"
 	"time"
@@ -16,11 +17,16 @@ const (
 
 // handshakes limits pending handshakes. The zero value is ready.
 type handshakes struct {
+	limit int // 0: maxHandshakes
+
 	mu     sync.Mutex // guards what follows
 	last   uint64
 	oldest uint64 // no connection has a lower number
 	conns  map[uint64]net.Conn
 }
+
+// LimitHandshakes lowers the number of unfinished handshakes, for a node with few file descriptors.
+func (l *StreamLayer) LimitHandshakes(n int) { l.handshakes.limit = min(n, maxHandshakes) }
 
 // add counts a connection until release is called.
 func (s *handshakes) add(conn net.Conn) (release func()) {
@@ -29,7 +35,7 @@ func (s *handshakes) add(conn net.Conn) (release func()) {
 	if s.conns == nil {
 		s.conns = map[uint64]net.Conn{}
 	}
-	for len(s.conns) >= maxHandshakes {
+	for len(s.conns) >= cmp.Or(s.limit, maxHandshakes) {
 		if old, found := s.conns[s.oldest]; found {
 			delete(s.conns, s.oldest)
 			_ = old.Close()

@@ -1,5 +1,5 @@
 // Package transport handles a node's connections: Raft over TCP (StreamLayer, HeartbeatGate),
-// mutual TLS on both ports (TLS, Mux), and limits on connections that do nothing (IdleLimiter).
+// mutual TLS on both ports (TLS, Mux), and a limit on unfinished handshakes.
 package transport
 
 import (

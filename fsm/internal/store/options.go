@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"runtime"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -18,6 +19,8 @@ const (
 	DefaultMemtableBytes = 64 << 20
 )
 
+const defaultOpenTables = 1000
+
 // Options configure a Store. Every field may be zero.
 type Options struct {
 	Logger *slog.Logger
@@ -25,6 +28,8 @@ type Options struct {
 	CacheBytes int64
 	// MemtableBytes is the size of one memtable. A small disk lowers it.
 	MemtableBytes int64
+	// OpenTables limits the tables that stay open while nothing reads them.
+	OpenTables int
 	// NoPeriodicWork starts compactions only after writes, for tests under virtual time.
 	NoPeriodicWork bool
 	// OnFatal ends the process when the store cannot continue. The default panics.
@@ -53,12 +58,13 @@ func PanicOnFatal(exitCode int, reason string) {
 	panic(fmt.Sprintf("fsm: exit %d: %s", exitCode, reason))
 }
 
-// pebbleOptions returns options with a new cache, which the caller must release.
+// pebbleOptions returns options with new caches, which the caller must release with releaseCaches.
 func pebbleOptions(p *pacer, o *Options, h *health, b *backpressure) *pebble.Options {
 	log := eventLog{o, h}
 	po := &pebble.Options{
 		FS:                 markerLast{p},
 		Cache:              pebble.NewCache(o.CacheBytes),
+		FileCache:          newFileCache(cmp.Or(o.OpenTables, defaultOpenTables)),
 		DisableWAL:         true,
 		FormatMajorVersion: pebble.FormatTableFormatV6,
 		// Most tasks are submitted and finished within one memtable, and so reach the disk once.
@@ -68,7 +74,6 @@ func pebbleOptions(p *pacer, o *Options, h *health, b *backpressure) *pebble.Opt
 		// sublevels lets a compaction drop more of the short-lived keys.
 		L0CompactionThreshold: 8,
 		L0StopWritesThreshold: math.MaxInt32, // see backpressure
-		MaxOpenFiles:          1000,
 		Logger:                log,
 		EventListener:         eventListener(p, b, log),
 	}
@@ -85,4 +90,15 @@ func pebbleOptions(p *pacer, o *Options, h *health, b *backpressure) *pebble.Opt
 	}
 	po.EnsureDefaults()
 	return po
+}
+
+// newFileCache replaces Pebble's own, which keeps at least 64 tables open.
+func newFileCache(tables int) *pebble.FileCache {
+	const tablesPerShard = 64
+	return pebble.NewFileCache(min(runtime.GOMAXPROCS(0), 1+tables/tablesPerShard), tables)
+}
+
+func releaseCaches(po *pebble.Options) {
+	po.Cache.Unref()
+	po.FileCache.Unref()
 }

@@ -58,7 +58,7 @@ func open(fs vfs.FS, dir string, o Options, live bool) (*Store, *pebble.Options,
 	s.health.live.Store(live)
 	s.pacer = &pacer{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: min(memtableSize(fs, dir), o.MemtableBytes)}
 	po := pebbleOptions(s.pacer, &s.opts, s.health, s.backpressure)
-	defer po.Cache.Unref()
+	defer releaseCaches(po)
 	db, err := pebble.Open(dir, po)
 	if err != nil {
 		return nil, nil, fmt.Errorf("fsm: open the state in %s: %w", dir, err)
@@ -74,7 +74,7 @@ func ReadClosed(fs vfs.FS, dir string, key []byte) (value []byte, err error) {
 	o := Options{Logger: slog.New(slog.DiscardHandler)}
 	o.setDefaults()
 	po := pebbleOptions(&pacer{FS: fs, memtable: o.MemtableBytes}, &o, newHealth(), newBackpressure())
-	defer po.Cache.Unref()
+	defer releaseCaches(po)
 	po.ReadOnly = true
 	db, err := pebble.Open(dir, po)
 	if err != nil {

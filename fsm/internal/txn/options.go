@@ -20,6 +20,8 @@ type Options struct {
 	// MemoryBytes is the memory limit of the process; 0 means none. Below 2 GiB, the memtables and
 	// the default sizes of all caches shrink in proportion.
 	MemoryBytes int64
+	// OpenTables limits the files that the store keeps open. The default is 1,000.
+	OpenTables int
 	// Still disables the store's periodic work, so that compactions start only after writes. It is
 	// for tests under virtual time.
 	Still bool
@@ -78,6 +80,7 @@ func (o *Options) SetDefaults() store.Options {
 	}
 	return store.Options{
 		Logger: o.Logger, CacheBytes: o.CacheBytes, MemtableBytes: int64(o.Scaled(store.DefaultMemtableBytes)),
+		OpenTables:     o.OpenTables,
 		NoPeriodicWork: o.Still, OnFatal: o.OnFatal, Sleep: o.Sleep, Uptime: o.Uptime, Background: o.Background,
 	}
 }

@@ -37,7 +37,7 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 			found.Result = Warn
 		}
 		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status), checkStateHashes(p.Status),
-			CheckNodeDisk(p.Status))
+			CheckNodeDisk(p.Status), CheckStreams(p.Status))
 		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
 		}

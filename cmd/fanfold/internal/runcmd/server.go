@@ -83,6 +83,7 @@ func serverCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			nodeproc.TuneMemory(config.MemoryBytes, logger)
+			config.Ballast = !withParent // the clusters of dev, the demo and benchmarks are temporary
 			ctx := cmd.Context()
 			if withParent {
 				var cancel context.CancelFunc
