@@ -81,7 +81,7 @@ func TestCapacity_WaitingClientsLockOutNeitherWorkersNorOperators(t *testing.T) 
 		if _, err := idle[0].Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 			t.Errorf("the oldest idle connection: %v", err)
 		}
-		poll := w.request("POST /v1/worker/poll", `{"worker":"w","tasks":["other"],"waitMs":1}`, 0)
+		poll := w.request("POST /v1/worker/poll", `{"worker":"w","tasks":["other"],"queues":{"default":1},"waitMs":1}`, 0)
 		if got := response(poll); !strings.HasPrefix(got, "200") {
 			t.Errorf("a worker gets %s", got)
 		}
