@@ -81,7 +81,7 @@ func (s *Stream) grant(g *fsm.Grant) {
 	for _, in := range g.Items {
 		size += len(in)
 	}
-	if s.input+size > inputMax {
+	if s.input+size > s.e.cfg.Machine.CacheSize(inputMax) {
 		for _, item := range fsm.EachGrant([]fsm.Grant{*g}) {
 			item.Input = nil
 			s.out.Grants = append(s.out.Grants, item)

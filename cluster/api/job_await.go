@@ -20,6 +20,10 @@ import (
 // messageTarget is the size at which a message of results or assignments is sent.
 const messageTarget = 1 << 20
 
+// messageBytes is messageTarget under the memory limit. Each client that stops reading leaves one
+// such message in memory.
+func (s *server) messageBytes() int { return s.host.Machine().CacheSize(messageTarget) }
+
 type awaitStream = connect.BidiStream[apiv1.AwaitJobsRequest, apiv1.AwaitJobsResponse]
 
 var _ = declare("AwaitJobs", policy{roles: authz.Read, scope: authz.Namespace})
@@ -241,7 +245,7 @@ func (a *awaitCall) notRunning(ids []fsm.JobID) (rest []fsm.JobID, err error) {
 // sendFinished answers the jobs that the waiter has reported. Most notifications include the
 // result. A failed job may have been retried since; then the call waits for it to finish again.
 func (a *awaitCall) sendFinished(ctx context.Context, stream resultSender, finished []fsm.Finished) error {
-	out := resultBatcher{stream: stream}
+	out := resultBatcher{stream: stream, target: a.s.messageBytes()}
 	var rest []fsm.JobID
 	var heard map[fsm.JobID]fsm.Finished
 	for _, f := range finished {
@@ -278,7 +282,7 @@ func (a *awaitCall) sendFinished(ctx context.Context, stream resultSender, finis
 func (a *awaitCall) sendResults(stream resultSender, ids []fsm.JobID, heard map[fsm.JobID]fsm.Finished) error {
 	v := a.s.host.Machine().View()
 	defer v.Close()
-	out := resultBatcher{stream: stream}
+	out := resultBatcher{stream: stream, target: a.s.messageBytes()}
 	for _, id := range ids {
 		r, err := a.resultOf(v, id, heard[id])
 		if err != nil {
@@ -294,9 +298,10 @@ func (a *awaitCall) sendResults(stream resultSender, ids []fsm.JobID, heard map[
 	return out.flush()
 }
 
-// resultBatcher groups results into messages of about messageTarget bytes.
+// resultBatcher groups results into messages of about target bytes.
 type resultBatcher struct {
 	stream  resultSender
+	target  int
 	results []*apiv1.JobResult
 	size    int
 }
@@ -304,7 +309,7 @@ type resultBatcher struct {
 func (o *resultBatcher) add(r *apiv1.JobResult) error {
 	o.results = append(o.results, r)
 	o.size += len(r.GetResult())
-	if o.size <= messageTarget {
+	if o.size <= o.target {
 		return nil
 	}
 	return o.flush()
