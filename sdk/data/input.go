@@ -23,7 +23,7 @@ type stamp struct {
 	Changed int64  `json:"changed,omitempty"` // Unix nanoseconds
 	ETag    string `json:"etag,omitempty"`
 	// Sample is a hash of both ends of a local text file. It distinguishes an append from a
-	// rewrite.
+	// rewrite, and detects most rewrites that keep the size and time.
 	Sample uint32 `json:"sample,omitempty"`
 }
 
@@ -131,13 +131,18 @@ func (in *input) verify() error {
 		return nil
 	}
 	now, err := in.stat()
-	if err != nil || in.stamp.same(now.Size, now.Changed) && in.stamp.ETag == now.ETag {
+	if err != nil {
 		return err
 	}
-	if s := in.stamp; now.Size > s.Size && s.Sample != 0 && s.Sample == sampleOf(in.local, s.Size) {
-		return nil
+	s := in.stamp
+	same := s.same(now.Size, now.Changed) && s.ETag == now.ETag
+	if s.Sample != 0 && (same || now.Size > s.Size) {
+		same = s.Sample == sampleOf(in.local, s.Size)
 	}
-	return in.changed()
+	if !same {
+		return in.changed()
+	}
+	return nil
 }
 
 func (in *input) changed() error {

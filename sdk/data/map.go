@@ -71,7 +71,7 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
 		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {
-			r.Lines, err = pipeline.mapPieces(ctx, pieces, w, &counters)
+			r.Lines, err = pipeline.mapPieces(ctx, s, pieces, w, &counters)
 			return err
 		})
 	}

@@ -3,10 +3,12 @@ package data
 import (
 	"bufio"
 	"cmp"
+	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -16,6 +18,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -131,7 +134,10 @@ func (o *output) begin(ctx context.Context, t Stored, folder string) ([]partitio
 		return nil, sdk.Permanent(errors.New("no folder is named for the files"))
 	}
 	store, err := openStore(folder)
-	if err = cmp.Or(o.layout.check(), err); err != nil {
+	if err == nil && (t.ValueType != lineType || compressors[o.layout] == nil) {
+		err = o.layout.check()
+	}
+	if err != nil {
 		return nil, sdk.Permanent(err)
 	}
 	if err := t.checkOutput(ctx, folder, o.layout); err != nil {
@@ -170,9 +176,8 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 		return copySkipped(ctx, p, file)
 	}
 	counted := &countedWriter{ctx: ctx, to: file}
-	if p.Lines && o.layout == AsLines { // nothing needs decoding
-		lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.typeName(), ValueType: lineType}
-		if err = lines.Print(ctx, counted, AsLines, -1); err == nil {
+	if p.Lines && (o.layout == AsLines || compressors[o.layout] != nil) { // nothing needs decoding
+		if err = o.writeLines(ctx, p, counted); err == nil {
 			err = file.Commit(true)
 		}
 		if err != nil {
@@ -208,6 +213,27 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 		return File{}, fmt.Errorf("write %s: %w", path, err)
 	}
 	return newFile(path, counted.size), nil
+}
+
+// compressors has the compressed layouts of a streaming job's table.
+var compressors = map[Layout]func(io.Writer) (io.WriteCloser, error){
+	AsLines + ".gz": func(to io.Writer) (io.WriteCloser, error) { return gzip.NewWriter(to), nil },
+	AsLines + ".zst": func(to io.Writer) (io.WriteCloser, error) {
+		return zstd.NewWriter(to, zstd.WithEncoderConcurrency(1), zstd.WithZeroFrames(true))
+	},
+}
+
+// writeLines writes a partition of a streaming job.
+func (o *output) writeLines(ctx context.Context, p partition, to io.Writer) error {
+	lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: o.keys.typeName(), ValueType: lineType}
+	if o.layout == AsLines {
+		return lines.Print(ctx, to, AsLines, -1)
+	}
+	compressed, err := compressors[o.layout](to)
+	if err != nil {
+		return err
+	}
+	return errors.Join(lines.Print(ctx, compressed, AsLines, -1), compressed.Close())
 }
 
 func copySkipped(ctx context.Context, p partition, to Writer) (File, error) {
@@ -252,7 +278,10 @@ func (o *output) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, 
 	for _, f := range files {
 		missing[f.Path] = f.Size
 	}
-	part := `part-\d{5}\.` + string(o.layout)
+	part := `part-\d{5}\.` + regexp.QuoteMeta(string(o.layout))
+	if compressors[o.layout] != nil {
+		part = `part-\d{5}\.txt(\.gz|\.zst)?`
+	}
 	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(tempPrefix) + part + `-\d+)$`)
 	for _, prefix := range []string{"part-", tempPrefix, skippedName} {
 		for e, err := range store.List(ctx, prefix) {

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,8 @@ type Filter func(ctx context.Context, in io.Reader, out io.Writer) error
 // Stage is a combiner or reducer: a Filter, or else a built-in one. The zero Stage changes nothing.
 type Stage struct {
 	Filter Filter
-	// Builtin is "count" or "sum". Both write each key, a tab and a number. count counts the key's
-	// lines, and sum adds the decimal numbers that follow the key, exactly.
+	// Builtin is "count" or "sum". Both write each key, the separator and a number. count counts the
+	// key's lines, and sum adds the decimal numbers that follow the key, exactly.
 	Builtin string
 }
 
@@ -36,13 +37,36 @@ type Pipeline struct {
 	Reducer Stage
 	// Partitions is from 1, the default, to 256. Lines with equal keys are in the same partition.
 	Partitions int
-	// KeyFields is how many of a line's tab-separated fields are its key. The default is 1.
+	// KeyFields is how many of a line's fields are its key. The default is 1.
 	KeyFields int
 	// Numeric lists the fields, from 1, that are ordered as by `sort -n`. The fields before them
 	// are ordered as text, and lines that are then equal by their bytes.
 	Numeric []int
 	// Close, if set, is called when the task is done with the pipeline.
 	Close func()
+	// Descending lists the fields, from 1, that are ordered as by `sort -r`.
+	Descending []int
+	// Separator is the byte between fields. The default is a tab.
+	Separator byte
+}
+
+// Process describes one run of a mapper, combiner or reducer.
+type Process struct {
+	// Number counts the job's mappers from 0, in the order of the input. For a combiner it is the
+	// split's number, and for a reducer the partition's.
+	Number int
+	// Start and Length are the range of [InputFile] in which a mapper's lines start.
+	Start, Length int64
+}
+
+type processKey struct{}
+
+// ProcessOf describes the run of the [Filter] that received ctx.
+func ProcessOf(ctx context.Context) Process {
+	if p, ok := ctx.Value(processKey{}).(Process); ok {
+		return p
+	}
+	return Process{Number: int(sdk.Info(ctx).Shard)}
 }
 
 // maxFields is the highest field number in a Pipeline.
@@ -60,8 +84,10 @@ func (p Pipeline) Check() error {
 		return fmt.Errorf("the number of partitions must be between 1 and %d", maxPartitions)
 	case p.KeyFields < 0 || p.KeyFields > maxFields:
 		return fmt.Errorf("the number of key fields must be between 1 and %d", maxFields)
-	case slices.ContainsFunc(p.Numeric, func(n int) bool { return n < 1 || n > maxFields }):
-		return fmt.Errorf("numeric fields must be between 1 and %d", maxFields)
+	case slices.ContainsFunc(slices.Concat(p.Numeric, p.Descending), func(n int) bool { return n < 1 || n > maxFields }):
+		return fmt.Errorf("numeric and descending fields must be between 1 and %d", maxFields)
+	case p.Separator == '\n':
+		return errors.New("a line feed cannot separate fields")
 	case p.Reducer.Builtin == builtinCount && (p.Combiner.Filter != nil || p.Combiner.Builtin != ""):
 		return errors.New("the reducer count would count the combiner's lines: omit the combiner, or use the reducer sum")
 	}
@@ -70,7 +96,8 @@ func (p Pipeline) Check() error {
 
 // Streaming declares a map-reduce over lines whose mapper and reducer are streams, as in Hadoop
 // Streaming. It is the workflow behind `fanfold mapreduce`. The input must consist of [Lines]. The
-// table's values are the reducer's lines, partition by partition.
+// table's values are the reducer's lines, partition by partition. [Table.Write] writes a file for
+// every partition, and accepts the compressed layouts "txt.gz" and "txt.zst" for such a table.
 //
 // Each task calls pipeline, so that the job's headers can choose it. It must return the same for
 // all tasks of a job. Retries and panics are as for [MapReduce].
@@ -103,19 +130,20 @@ func (s streamer) with(ctx context.Context, use func(*Pipeline) error) error {
 		return sdk.Permanent(err)
 	}
 	p.Partitions, p.KeyFields = max(p.Partitions, 1), max(p.KeyFields, 1)
+	p.Separator = cmp.Or(p.Separator, '\t')
 	return use(&p)
 }
 
-// partitions validates a streaming job's inputs and pipeline, and returns its number of partitions.
-func (s streamer) partitions(ctx context.Context, inputs []Input) (n int, _ error) {
+// settings validates a streaming job's inputs and pipeline, and returns what the plan needs.
+func (s streamer) settings(ctx context.Context, inputs []Input) (partitions int, processPerFile bool, _ error) {
 	for _, input := range inputs {
 		if baseFormat(input.Format) != "lines" {
-			return 0, sdk.Permanent(fmt.Errorf("a streaming map-reduce reads data.Lines, not %s", baseFormat(input.Format)))
+			return 0, false, sdk.Permanent(fmt.Errorf("a streaming map-reduce reads data.Lines, not %s", baseFormat(input.Format)))
 		}
 	}
 	err := s.with(ctx, func(p *Pipeline) error {
-		n = p.Partitions
+		partitions, processPerFile = p.Partitions, p.Mapper != nil && !p.CombineFiles
 		return nil
 	})
-	return n, err
+	return partitions, processPerFile, err
 }

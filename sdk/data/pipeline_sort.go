@@ -1,6 +1,7 @@
 package data
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -13,10 +14,10 @@ import (
 )
 
 // A streaming map-reduce stores lines as records, so that it can use the same sort and file format
-// as other jobs. A record's key is a prefix that orders the numeric fields, followed by the line,
-// or by only the line's key for a built-in stage. Its value is the length of that prefix, if there
-// are numeric fields, followed by either the sum as text or the number of equal lines. A count of 1
-// is omitted.
+// as other jobs. A record's key is a prefix that orders the numeric and descending fields, followed
+// by the line, or by only the line's key for a built-in stage. Its value is the length of that
+// prefix, if there is one, followed by either the sum as text or the number of equal lines. A count
+// of 1 is omitted.
 
 const (
 	builtinCount = "count"
@@ -37,6 +38,7 @@ type lineSorter struct {
 	counts    *combineTable[int64]
 	sums      *combineTable[partialSum]
 	counted   int64 // lines in counts
+	blank     int64 // lines that sum has skipped
 	perBucket []int64
 	value     []byte
 }
@@ -47,7 +49,7 @@ type partialSum struct {
 }
 
 func newLineSorter(p *Pipeline, builtin string, buckets int) *lineSorter {
-	s := &lineSorter{order: lines.NewOrder(p.KeyFields, p.Numeric), builtin: builtin,
+	s := &lineSorter{order: lines.NewOrder(p.Separator, p.KeyFields, p.Numeric, p.Descending), builtin: builtin,
 		buffer: spill.NewBuffer(spill.Partitioner{Buckets: buckets}), perBucket: make([]int64, buckets)}
 	if builtin == builtinSum {
 		s.sums = newCombineTable(func(a, b partialSum) partialSum { return partialSum{a.sum.Add(b.sum), a.lines + b.lines} })
@@ -66,11 +68,13 @@ func (s *lineSorter) free() {
 func (s *lineSorter) add(line []byte) error {
 	var size int64
 	switch {
+	case s.sums != nil && len(bytes.TrimSpace(line)) == 0:
+		s.blank++
 	case s.sums != nil:
 		key := s.order.Key(line)
 		n, ok := lines.ParseDecimal(line[min(len(key)+1, len(line)):])
 		if !ok {
-			return sdk.Permanent(fmt.Errorf("sum needs a key, a tab and one number on each line, but got %.200q", line))
+			return sdk.Permanent(fmt.Errorf("sum needs a key, a separator and one number on each line, but got %.200q", line))
 		}
 		s.sums.add(key, partialSum{n, 1})
 		// A table counts twice, because it is copied into the buffer for sorting.
@@ -149,6 +153,7 @@ type sortedLines struct {
 	ctx         context.Context
 	from        *spill.Merger
 	builtin     string
+	separator   byte
 	prefixed    bool
 	opened      bool
 	done, total int64 // records; progress is reported if total is set
@@ -162,7 +167,7 @@ type sortedLines struct {
 const linesBlock = 256 << 10
 
 func newSortedLines(ctx context.Context, p *Pipeline, builtin string, from *spill.Merger) *sortedLines {
-	return &sortedLines{ctx: ctx, from: from, builtin: builtin, prefixed: len(p.Numeric) > 0}
+	return &sortedLines{ctx: ctx, from: from, builtin: builtin, separator: p.Separator, prefixed: len(p.Numeric)+len(p.Descending) > 0}
 }
 
 func (s *sortedLines) next() (_ []byte, err error) {
@@ -226,7 +231,7 @@ func countOf(value []byte) int64 {
 // fold consumes all records with the key of c, and appends one line with their count or sum.
 func (s *sortedLines) fold(c *spill.Cursor) (err error) {
 	key, _ := s.parse(c)
-	s.block = append(append(s.block, key...), '\t')
+	s.block = append(append(s.block, key...), s.separator)
 	s.line = append(s.line[:0], c.Key...)
 	var count int64
 	var sum lines.Decimal

@@ -31,7 +31,7 @@ func (f Filter) run(ctx context.Context, in *lines.Reader, out *lines.Writer) (e
 
 // mapPieces runs the mapper and the combiner, and writes the result sorted. It returns the number
 // of lines in each partition.
-func (p *Pipeline) mapPieces(ctx context.Context, pieces []piece, to *spill.Writer, c *Counters) ([]int64, error) {
+func (p *Pipeline) mapPieces(ctx context.Context, s split, pieces []piece, to *spill.Writer, c *Counters) ([]int64, error) {
 	result := newLineSorter(p, p.Reducer.Builtin, p.Partitions)
 	defer result.free()
 	mapped := result
@@ -41,10 +41,13 @@ func (p *Pipeline) mapPieces(ctx context.Context, pieces []piece, to *spill.Writ
 	}
 	out := lines.NewWriter(mapped.add)
 	from := pieceBlocks{ctx: ctx, total: sizeOf(pieces)}
-	for len(pieces) > 0 {
+	// The task's own number would be wrong when a reduce task maps a lost split again.
+	ctx = context.WithValue(ctx, processKey{}, Process{Number: s.N})
+	for number := max(s.FirstPiece, s.N); len(pieces) > 0; number++ {
 		n, own := len(pieces), ctx
 		if !p.CombineFiles {
 			n, own = 1, context.WithValue(ctx, pieceKey{}, &pieces[0])
+			own = context.WithValue(own, processKey{}, Process{Number: number, Start: pieces[0].From, Length: pieces[0].Size})
 		}
 		from.pieces = pieces[:n]
 		if err := from.close(p.Mapper.run(own, lines.NewReader(from.next), out)); err != nil {
@@ -57,6 +60,10 @@ func (p *Pipeline) mapPieces(ctx context.Context, pieces []piece, to *spill.Writ
 		if err := p.combine(ctx, mapped, result); err != nil {
 			return nil, err
 		}
+	}
+	c.RecordsSkipped = result.blank
+	if mapped != result {
+		c.RecordsSkipped += mapped.blank
 	}
 	err := result.finish(to)
 	return result.perBucket, err

@@ -32,6 +32,8 @@ type split struct {
 	Work   workspace   `json:"work"`
 	N      int         `json:"n"`
 	Pieces storedValue `json:"pieces"`
+	// FirstPiece is the number of pieces in earlier splits. Plans of release 0.3 leave it at 0.
+	FirstPiece int `json:"first_piece,omitempty"`
 	// Bytes is the size of the pieces, for progress bars.
 	Bytes int64 `json:"bytes,omitempty"`
 	// EmptyFiles is the number of empty input files in the whole job. Only the first split has it,
@@ -57,22 +59,22 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 		return nil, sdk.Permanent(fmt.Errorf("invalid BadRecords %+v: Max must not be negative, and Share must be between 0 and 1", in.Bad))
 	}
 	c := splitter{stable: p.reuse != nil, combined: p.combines(), numbered: in.Bad != BadRecords{}}
-	pieces, err := c.cut(ctx, in.Inputs, in.SplitBytes)
-	if err != nil {
-		return nil, err
-	}
 	w := workspace{Store: address, Dir: dirOf(ctx), Buckets: minBuckets, Bad: in.Bad}
 	// Give every partition the same number of buckets.
 	if n := p.partitions; n > 0 {
 		w.Buckets = (minBuckets + n - 1) / n * n
 	}
 	if p.stream != nil {
-		if w.Buckets, err = p.stream.partitions(ctx, in.Inputs); err != nil {
+		if w.Buckets, c.processPerFile, err = p.stream.settings(ctx, in.Inputs); err != nil {
 			return nil, err
 		}
-		if len(pieces) == 0 { // reducers run for empty input too, as in a pipeline
-			pieces = [][]piece{nil}
-		}
+	}
+	pieces, err := c.cut(ctx, in.Inputs, in.SplitBytes)
+	if err != nil {
+		return nil, err
+	}
+	if p.stream != nil && len(pieces) == 0 { // reducers run for empty input too, as in a pipeline
+		pieces = [][]piece{nil}
 	}
 	plan := valueWriter{name: w.temporary("plan-%x", sdk.Fence(ctx))}
 	if p.reuse != nil {
@@ -91,12 +93,14 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 		}
 	}
 	splits := make([]split, len(pieces))
+	first := 0
 	for n := range pieces {
 		doc, err := plan.add(pieces[n])
 		if err != nil {
 			return nil, err
 		}
-		splits[n] = split{Work: w, N: n, Pieces: doc, Bytes: sizeOf(pieces[n])}
+		splits[n] = split{Work: w, N: n, Pieces: doc, FirstPiece: first, Bytes: sizeOf(pieces[n])}
+		first += len(pieces[n])
 	}
 	if len(splits) > 0 {
 		splits[0].EmptyFiles = c.empty

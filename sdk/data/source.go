@@ -40,6 +40,7 @@ type Input struct {
 	Items   Items        `json:"items,omitzero"`    // of a list
 	Table   *Stored      `json:"table,omitempty"`
 	Options *ReadOptions `json:"options,omitempty"` // set by Source.With
+	Listing string       `json:"listing,omitempty"` // set by Source.Listed
 }
 
 // Lines returns a source of the lines of text files, without line endings.

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/bits"
-	"os"
-	"slices"
-	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
@@ -22,34 +19,12 @@ const (
 	maxSplits = 256
 	// maxPartitions is the number of buckets that fit in the first byte of a sortEntry's prefix.
 	maxPartitions = 256
+	// smallInputSplits is how many splits a small input gets if each file costs a process.
+	smallInputSplits = 64
 	// pieceWeight is the overhead of opening a file, expressed in bytes, so that a million small
 	// files do not form a single split.
 	pieceWeight = 4 << 10
 )
-
-// maxSampledFiles is how many files of an input, the most recently modified ones, may grow during a
-// job. It is limited because the plan task reads a sample of each while all workers wait.
-const maxSampledFiles = 4096
-
-// stampsOf records the versions of an input's files.
-func stampsOf(in Input, files []Entry) []*stamp {
-	stamps, order := make([]*stamp, len(files)), make([]int, len(files))
-	for i, f := range files {
-		stamps[i], order[i] = stampOf(f), i
-	}
-	if !isText(in.Format) && in.Format != "files" || strings.Contains(in.Pattern, "://") {
-		return stamps
-	}
-	slices.SortStableFunc(order, func(a, b int) int { return files[b].Changed.Compare(files[a].Changed) })
-	for _, i := range order[:min(len(order), maxSampledFiles)] {
-		// If the file cannot be opened, the map task reports the error.
-		if file, err := os.Open(files[i].Name); err == nil {
-			stamps[i].Sample = sampleOf(file, files[i].Size)
-			_ = file.Close()
-		}
-	}
-	return stamps
-}
 
 // cutFile divides a file into ranges of about size bytes. It reads a CSV file to find the row
 // boundaries. If numbered is set, it reads any text file and records line numbers, so that no task
@@ -114,15 +89,18 @@ type splitter struct {
 	stable   bool
 	combined bool // the job has a combiner
 	numbered bool // the job skips bad records, so many tasks may need line numbers
-	splits   [][]piece
-	room     int64
-	empty    int64 // files that are in no split
+	// processPerFile means that a file costs a process, so that even small ones are worth a task.
+	processPerFile bool
+	group          int64 // how many bytes of whole files fill a split
+	splits         [][]piece
+	room           int64
+	empty          int64 // files that are in no split
 }
 
 func (c *splitter) add(p piece, weight int64) {
 	if c.room <= 0 {
 		c.splits = append(c.splits, nil)
-		c.room = c.size
+		c.room = c.group
 		if c.stable {
 			c.room *= 2
 		}
@@ -146,7 +124,7 @@ func (c *splitter) end() { c.room = 0 }
 
 // cut lists the inputs and cuts them into splits.
 func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piece, error) {
-	found := make([][]Entry, len(inputs))
+	found := make([][]listedFile, len(inputs))
 	var total int64
 	for i, in := range inputs {
 		if err := text.Check(in.Options.internal()); err != nil {
@@ -154,12 +132,12 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 		}
 		if in.Pattern != "" {
 			var err error
-			if found[i], err = Find(ctx, in.Pattern); err != nil {
+			if found[i], err = in.files(ctx); err != nil {
 				return nil, err
 			}
 		}
 		for _, f := range found[i] {
-			total += f.Size + pieceWeight
+			total += f.Stamp.Size + pieceWeight
 		}
 		if in.Table != nil {
 			total += in.Table.Bytes
@@ -170,16 +148,19 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 		// Round down to a power of two, so that the size changes only when the input doubles.
 		c.size = 1 << (bits.Len64(uint64(c.size)) - 1)
 	}
+	c.group = c.size
+	if c.processPerFile && asked == 0 && c.size == minSplitBytes {
+		c.group = max(1, total/smallInputSplits)
+	}
 	for i, in := range inputs {
-		var err error
 		switch {
 		case in.Format == "list":
 			c.addItems(in, maxSplits)
 		case in.Table != nil:
 			c.addTable(in)
 		default:
-			for n, stamp := range stampsOf(in, found[i]) {
-				if err = c.addFile(ctx, in, found[i][n], stamp); err != nil {
+			for _, f := range found[i] {
+				if err := c.addFile(ctx, in, Entry{Name: string(f.Name), Size: f.Stamp.Size}, f.Stamp); err != nil {
 					return nil, err
 				}
 			}

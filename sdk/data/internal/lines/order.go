@@ -6,20 +6,26 @@ import (
 	"slices"
 )
 
-// Order finds the key of a line, and orders lines by numeric fields.
+// Order finds the key of a line, and orders lines by their fields.
 type Order struct {
 	keyFields int
-	numeric   []bool // for each field up to the last numeric one
+	separator byte
+	fields    []fieldOrder // up to the last one that is numeric or descending
 }
 
-// NewOrder returns the order for keys of at least one field. Numeric fields are numbered from 1.
-func NewOrder(keyFields int, numeric []int) Order {
-	o := Order{keyFields: keyFields}
-	if len(numeric) > 0 {
-		o.numeric = make([]bool, slices.Max(numeric))
+type fieldOrder struct{ numeric, descending bool }
+
+// NewOrder returns the order for keys of at least one field. Fields are numbered from 1.
+func NewOrder(separator byte, keyFields int, numeric, descending []int) Order {
+	o := Order{keyFields: keyFields, separator: separator}
+	if special := slices.Concat(numeric, descending); len(special) > 0 {
+		o.fields = make([]fieldOrder, slices.Max(special))
 	}
 	for _, field := range numeric {
-		o.numeric[field-1] = true
+		o.fields[field-1].numeric = true
+	}
+	for _, field := range descending {
+		o.fields[field-1].descending = true
 	}
 	return o
 }
@@ -28,37 +34,46 @@ func NewOrder(keyFields int, numeric []int) Order {
 func (o *Order) Key(line []byte) []byte {
 	end := -1
 	for range o.keyFields {
-		tab := bytes.IndexByte(line[end+1:], '\t')
-		if tab < 0 {
+		next := bytes.IndexByte(line[end+1:], o.separator)
+		if next < 0 {
 			return line
 		}
-		end += tab + 1
+		end += next + 1
 	}
 	return line[:end]
 }
 
 // HasPrefix reports whether AppendPrefix appends anything.
-func (o *Order) HasPrefix() bool { return o.numeric != nil }
+func (o *Order) HasPrefix() bool { return o.fields != nil }
 
-// AppendPrefix appends bytes that compare as the line's fields do under `LC_ALL=C sort -t TAB`,
-// with -kN,N for a text field and -kN,Nn for a numeric one. The encoding is prefix-free.
+// AppendPrefix appends bytes that compare as the line's fields do under `LC_ALL=C sort -t SEP`,
+// with -kN,N for each field, and n and r as it is numeric and descending. The encoding is
+// prefix-free, so inverting its bytes reverses the order.
 func (o *Order) AppendPrefix(to, line []byte) []byte {
-	for _, numeric := range o.numeric {
+	for _, order := range o.fields {
 		var field []byte
-		field, line, _ = bytes.Cut(line, []byte{'\t'})
-		if numeric {
+		field, line, _ = bytes.Cut(line, []byte{o.separator})
+		start := len(to)
+		if order.numeric {
 			to = appendNumber(to, field)
-			continue
+		} else {
+			to = appendText(to, field)
 		}
-		for _, c := range field {
-			to = append(to, c)
-			if c == 0 {
-				to = append(to, 0xff)
-			}
+		for i := start; order.descending && i < len(to); i++ {
+			to[i] = ^to[i]
 		}
-		to = append(to, 0, 1)
 	}
 	return to
+}
+
+func appendText(to, field []byte) []byte {
+	for _, c := range field {
+		to = append(to, c)
+		if c == 0 {
+			to = append(to, 0xff)
+		}
+	}
+	return append(to, 0, 1)
 }
 
 // appendNumber encodes the number at the start of a field, or zero if there is none, as its sign,

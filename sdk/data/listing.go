@@ -1,0 +1,101 @@
+package data
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// Listed returns a copy of the source that stands for the files that match its patterns now, on
+// this machine. Otherwise a worker expands the patterns. A job fails if a worker lacks one of these
+// files, or has another version of it.
+func (s Source[In]) Listed(ctx context.Context) (_ Source[In], err error) {
+	s.Inputs, err = withListings(ctx, s.Inputs)
+	return s, err
+}
+
+// listedFile is one version of an input file.
+type listedFile struct {
+	Name  []byte `json:"name"` // bytes, because JSON alters strings that are not valid UTF-8
+	Stamp *stamp `json:"stamp"`
+}
+
+// maxListingBytes limits a decompressed listing, which is enough for millions of files.
+const maxListingBytes = 1 << 30
+
+//go:noinline
+func withListings(ctx context.Context, inputs []Input) ([]Input, error) {
+	inputs = slices.Clone(inputs)
+	for i := range inputs {
+		if inputs[i].Pattern == "" {
+			continue
+		}
+		files, err := inputs[i].files(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var listing bytes.Buffer
+		compressed := gzip.NewWriter(&listing)
+		if err := errors.Join(json.NewEncoder(compressed).Encode(files), compressed.Close()); err != nil {
+			return nil, err
+		}
+		inputs[i].Listing = base64.StdEncoding.EncodeToString(listing.Bytes())
+	}
+	return inputs, nil
+}
+
+// files returns the files of an input that has a pattern.
+func (in *Input) files(ctx context.Context) (files []listedFile, err error) {
+	if in.Listing != "" {
+		doc, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(in.Listing)))
+		if err == nil {
+			err = json.NewDecoder(io.LimitReader(doc, maxListingBytes)).Decode(&files)
+		}
+		if err == nil && slices.ContainsFunc(files, func(f listedFile) bool { return f.Stamp == nil }) {
+			err = errors.New("a file has no stamp")
+		}
+		if err != nil {
+			return nil, sdk.Permanent(fmt.Errorf("the listing of %s is damaged: %w", in.Pattern, err))
+		}
+		return files, nil
+	}
+	found, err := Find(ctx, in.Pattern)
+	for i, stamp := range stampsOf(*in, found) {
+		files = append(files, listedFile{[]byte(found[i].Name), stamp})
+	}
+	return files, err
+}
+
+// maxSampledFiles is how many files of an input, the most recently modified ones, may grow during a
+// job. It is limited because the plan task reads a sample of each while all workers wait.
+const maxSampledFiles = 4096
+
+// stampsOf records the versions of an input's files.
+func stampsOf(in Input, files []Entry) []*stamp {
+	stamps, order := make([]*stamp, len(files)), make([]int, len(files))
+	for i, f := range files {
+		stamps[i], order[i] = stampOf(f), i
+	}
+	if !isText(in.Format) && in.Format != "files" || strings.Contains(in.Pattern, "://") {
+		return stamps
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return files[b].Changed.Compare(files[a].Changed) })
+	for _, i := range order[:min(len(order), maxSampledFiles)] {
+		// If the file cannot be opened, the map task reports the error.
+		if file, err := os.Open(files[i].Name); err == nil {
+			stamps[i].Sample = sampleOf(file, files[i].Size)
+			_ = file.Close()
+		}
+	}
+	return stamps
+}
