@@ -187,4 +187,5 @@ var Table = []Row{
 	{NotModeled: dispatchOnly, Golden: &fsmpb.DetachSessions{ServingMs: 1}},
 	{NotModeled: dispatchOnly, Golden: &fsmpb.SetConnected{Session: 9, SilentMs: 1}},
 	{Golden: &fsmpb.ReleaseTask{Session: 9, LeaseLost: true, AfterReconnect: true}},
+	{Golden: &fsmpb.OpenSession{Namespace: "ns", Worker: "w", Key: 1 << 52}},
 }
