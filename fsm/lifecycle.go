@@ -25,7 +25,7 @@ import (
 // features implements the kernel's hooks by calling the features: unique keys, batches, schedules,
 // webhooks and so on. Features learn about a job's life cycle only here. The order of the calls is
 // part of a log entry's effect, so it must not change. Commands are in commands.go, and timers in
-// timers.go.
+// timers.go. The hooks that admit a retry are in retry.go.
 type features struct{}
 
 // Admit decides whether a well-formed submission creates a job, before anything is stored. If done
@@ -86,6 +86,9 @@ func (features) JobCreated(t *kernel.Tx, j *kernel.Job) {
 // JobEnded is called when a job has reached a terminal state. Each call is guarded by Notifies, so
 // that a quarantine can skip the one that panics.
 func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
+	if j.State == record.JobSuccess {
+		memberSettled(t, j) // First, because the top-level job may succeed below, and must free its key at once.
+	}
 	if t.Notifies(j, "idempotency key") {
 		t.UserKeyEnded(j)
 	}
@@ -123,12 +126,10 @@ func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
 
 // JobSettled is called when a job has ended and its compensation has finished or is stuck.
 func (features) JobSettled(t *kernel.Tx, j *kernel.Job) {
-	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
-		unique.In(t).JobSettled(j)
+	if !j.HasRetriedMembers(t) {
+		familyIdle(t, j)
 	}
-	if t.Notifies(j, "schedule") {
-		schedules.In(t).JobSettled(j)
-	}
+	memberSettled(t, j)
 	if t.Notifies(j, "parent job") {
 		children.In(t).JobSettled(j)
 	}
@@ -191,24 +192,6 @@ func (features) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
 	return signals.In(t).RunEnded(j)
 }
 
-// MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
-func (features) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
-	if r := kernel.RefuseDamaged(j); r != nil {
-		return r
-	}
-	if j.Opts.Unique != nil {
-		if r := unique.MayReopen(t, j, j.Plan.Graph.Name); r != nil {
-			return r
-		}
-	}
-	if batches.Member(j) {
-		if r := batches.MayReopen(t, j); r != nil {
-			return r
-		}
-	}
-	return undo.In(t).MayReopen(j)
-}
-
 // JobGranted is called when a task of a job is leased.
 func (features) JobGranted(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
@@ -245,6 +228,9 @@ func (features) EndUndone(t *kernel.Tx, j *kernel.Job) {
 // JobPurged is called before a finished job and all of its data are removed.
 func (features) JobPurged(t *kernel.Tx, j *kernel.Job) {
 	undo.In(t).JobPurged(j)
+	if j.HasRetriedMembers(t) {
+		familyIdle(t, j) // Nothing is left that could hold the key for them.
+	}
 	signals.In(t).JobPurged(j)
 	if j.Plan.Graph.Parental() {
 		children.In(t).JobPurged(j)
@@ -265,17 +251,6 @@ func (features) JobHeld(t *kernel.Tx, j *kernel.Job) bool {
 // AtQuota reports whether the cluster or a namespace has reached its quota of unfinished jobs.
 func (features) AtQuota(t *kernel.Tx, namespace string) bool {
 	return queues.In(t).ClusterAtQuota() || namespaces.In(t).AtQuota(namespace)
-}
-
-// redriveWaits returns what a redrive has to wait for before it retries a job, or "".
-func redriveWaits(t *kernel.Tx, j *kernel.Job) string {
-	switch {
-	case t.AtQuota(j.Namespace) || queues.In(t).Closed(j):
-		return "a quota is reached, or its queue is drained"
-	case unique.In(t).HeldByOlder(j):
-		return "an older job holds its keep-latest key"
-	}
-	return ""
 }
 
 // WallSetBack is called when an entry's wall time is earlier than that of the previous entry.

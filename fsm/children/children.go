@@ -9,6 +9,7 @@
 package children
 
 import (
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -25,8 +26,34 @@ type Checker struct{ *kernel.Checker }
 // For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }
 
-// CheckJob verifies Many.Live for each step of a job that waits for child jobs.
+// checkRetried compares a job's count of retried members with its index of them, and with the
+// members.
+func (c Checker) checkRetried(j *kernel.Job) {
+	disk, prefix := c.M.Stored(), job.KeyFamily(j.ID)
+	f := job.ReadFamily(disk, j.ID)
+	if !f.Top.IsZero() && j.State.Ended() && !job.Unsettled(disk, j.ID) {
+		c.Bad("job %s has settled, and still counts as retried under job %s", j.ID, f.Top)
+	}
+	if !j.HoldsClaims() {
+		return
+	}
+	listed := uint64(0)
+	disk.Scan(job.KeyRetried(j.ID, record.JobID{}), record.PrefixEnd(prefix), func(k, _ []byte) bool {
+		listed++
+		if member := record.JobID(k[len(prefix):]); job.ReadFamily(disk, member).Top != j.ID {
+			c.Bad("job %s lists job %s as retried, which does not refer to it", j.ID, member)
+		}
+		return true
+	})
+	if listed != f.Retried {
+		c.Bad("job %s has %d retried members and says %d", j.ID, listed, f.Retried)
+	}
+}
+
+// CheckJob verifies Many.Live for each step of a job that waits for child jobs, and the job's record
+// of retried members.
 func (c Checker) CheckJob(j *kernel.Job) {
+	c.checkRetried(j)
 	if !j.Plan.Graph.Parental() || c.M.Version() < kernel.VersionFamily {
 		return
 	}

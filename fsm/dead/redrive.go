@@ -8,6 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -50,7 +52,22 @@ type redrive struct {
 	done      uint64 // jobs that were retried or discarded
 	refused   uint64
 	refusal   string // the latest rejection, or the reason for waiting
+
+	// The jobs of a schedule run one at a time, which can take days. Once one of them has to wait,
+	// it and all later jobs of schedules are left to a second pass, so that they delay no others.
+	pass      pass
+	secondMS  int64 // the cursor at which the second pass starts
+	secondJob record.JobID
 }
+
+// pass says which jobs a redrive processes. The numbers are stored: never change or reuse one.
+type pass uint8
+
+const (
+	passAll         pass = 0
+	passUnscheduled pass = 1
+	passScheduled   pass = 2
+)
 
 const (
 	// redrivesRunning limits how many redrives run at a time in the cluster.
@@ -84,6 +101,11 @@ func (r *redrive) encode() []byte {
 	e.Uint(r.done)
 	e.Uint(r.refused)
 	e.Str(r.refusal)
+	if r.pass != passAll {
+		e.Byte(byte(r.pass))
+		e.Int(r.secondMS)
+		e.Raw(r.secondJob[:])
+	}
 	return e
 }
 
@@ -100,6 +122,10 @@ func decodeRedrive(id RedriveID, b []byte) *redrive {
 	r.done = d.Uint()
 	r.refused = d.Uint()
 	r.refusal = d.Str()
+	if len(d.B) > 0 {
+		r.pass, r.secondMS = pass(d.Byte()), d.Int()
+		copy(r.secondJob[:], d.Raw(16))
+	}
 	d.End()
 	return r
 }
@@ -137,7 +163,11 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) kernel.Answer {
 		return kernel.Answer{Refusal: r}
 	}
 	d := &redrive{id: id, raw: raw, start: c, state: RedriveRunning, startedMS: t.Now}
-	t.scheduleRedrive(d, t.Now)
+	due := t.Now
+	if c.TopLevel {
+		due++ // so that a job which it has retried cannot have ended at startedMS; see topLevel
+	}
+	t.scheduleRedrive(d, due)
 	return kernel.Answer{Job: record.JobID(id)}
 }
 
@@ -155,6 +185,8 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *kernel.Refusal) {
 			redriveJobsMax, redriveIntervalMS)
 	case c.Discard && c.Reason == "" || len(c.Reason) > reasonMax:
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
+	case c.Discard && c.TopLevel:
+		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a redrive can retry top-level jobs, but cannot discard them: leave out one of the two options")
 	}
 	for _, s := range []string{c.GetFilter().GetWorkflow(), c.GetFilter().GetQueue(), c.GetFilter().GetErrorType()} {
 		if len(s) > 255 {
@@ -249,11 +281,22 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 			if !j.State.Ended() {
 				continue // retried by its parent during this firing
 			}
+			scheduled := len(j.FamilySchedule()) > 0 && t.Since(meta.VersionFamilyRetry)
+			if d.start.TopLevel {
+				j = t.topLevel(d, j)
+			}
+			if j == nil || d.pass == passUnscheduled && scheduled || d.pass == passScheduled && !scheduled {
+				continue
+			}
 			if why := waits(t.Tx, j); why != "" {
-				d.cursorMS, d.cursorJob = fromMS, fromJob
 				if n > 0 {
-					d.cursorMS, d.cursorJob = dead[n-1].finishedMS, dead[n-1].id
+					fromMS, fromJob = dead[n-1].finishedMS, dead[n-1].id
 				}
+				if scheduled && d.pass == passAll {
+					d.pass, d.secondMS, d.secondJob = passUnscheduled, fromMS, fromJob
+					continue
+				}
+				d.cursorMS, d.cursorJob = fromMS, fromJob
 				d.refusal = "waiting to retry job " + j.ID.String() + ": " + why
 				t.scheduleRedrive(d, t.Now+max(wait, redriveRecheckMS))
 				return
@@ -267,7 +310,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 		if d.start.Discard {
 			t.discard(j)
 		} else {
-			a = kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: e.id[:]})
+			a = kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: j.ID[:]})
 		}
 		if a.Refusal != nil {
 			d.refused++
@@ -281,9 +324,24 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 		t.scheduleRedrive(d, t.Now+wait)
 	case scanned == redriveScan:
 		t.scheduleRedrive(d, t.Now+1)
+	case d.pass == passUnscheduled:
+		d.pass, d.cursorMS, d.cursorJob = passScheduled, d.secondMS, d.secondJob
+		t.scheduleRedrive(d, t.Now+wait)
 	default:
 		t.endRedrive(d, RedriveDone)
 	}
+}
+
+// topLevel returns the job that a redrive with the option top_level retries in place of j. It
+// returns nil if that job is running, or has run since the redrive started. So the job is retried
+// once, however many of its descendants are dead.
+func (t Tx) topLevel(d *redrive, j *kernel.Job) *kernel.Job {
+	t.SpendJob(j)
+	root, running := manage.RetryRoot(t, j)
+	if running || root.FinishedMS > d.startedMS {
+		return nil
+	}
+	return root
 }
 
 // nextDead advances the cursor and returns up to n matching jobs, and the number of entries that it

@@ -56,7 +56,12 @@ func TestAgain_IsTheSameJob(t *testing.T) {
 				was := keys
 				keys = 0
 				h.M.Disk.Scan(record.KeyData(id, 0)[:17], record.PrefixEnd(record.KeyData(id, 0)[:17]),
-					func(_, _ []byte) bool { keys++; return true })
+					func(k, _ []byte) bool {
+						if k[17] != record.PartPastRun { // these have a limit of their own
+							keys++
+						}
+						return true
+					})
 				h.M.Disk.Scan([]byte{record.TagBuffered}, []byte{record.TagBuffered + 1},
 					func(_, _ []byte) bool { keys++; return true })
 				if n > 2 && keys >= was {

@@ -4,6 +4,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/invariant"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -24,7 +25,8 @@ type Checker struct {
 
 // features is what package fsm implements to connect the feature packages. It has the methods of
 // txn.Env.Hooks, which are documented in txn/hooks.go, with this package's Tx. It adds Deferrable,
-// Load to read the features' memory from the store, and CheckJob and Check for their invariants.
+// Load to read the features' memory from the store, WouldReopen for the dry run of a retry, and
+// CheckJob and Check for their invariants.
 type features interface {
 	Run(t *Tx, c *fsmpb.Command) (a txn.Answer, known bool)
 	// Deferrable reports whether a command may be left to a later entry when the budget is spent.
@@ -55,6 +57,8 @@ type features interface {
 	LosersPending(t *Tx, j *job.Job) bool
 	StepCleared(t *Tx, j *job.Job, i uint32)
 	MayReopen(t *Tx, j *job.Job) *refusal.Refusal
+	WouldReopen(v *View, a manage.Ancestry, j *job.Job) *refusal.Refusal
+	FamilyResumed(t *Tx, top *job.Job)
 	EndUndone(t *Tx, j *job.Job)
 	JobPurged(t *Tx, j *job.Job)
 	JobReopened(t *Tx, j *job.Job)
@@ -147,6 +151,10 @@ func (h featureHooks) StepCleared(_ *txn.Tx, j *job.Job, i uint32) {
 
 func (h featureHooks) MayReopen(_ *txn.Tx, j *job.Job) *refusal.Refusal {
 	return h.m.features.MayReopen(h.m.featureTx, j)
+}
+
+func (h featureHooks) FamilyResumed(_ *txn.Tx, top *job.Job) {
+	h.m.features.FamilyResumed(h.m.featureTx, top)
 }
 
 func (h featureHooks) EndUndone(_ *txn.Tx, j *job.Job) { h.m.features.EndUndone(h.m.featureTx, j) }

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -68,8 +69,35 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 
 // MayRetryAlone returns the refusal that RetryJob would give for a child job that only its parent
 // may retry, or nil. It reads only from d.
+//
+// Deprecated: Use View.MayRetry.
 func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
-	return manage.MayRetryChild(manage.StoredAncestry{Reader: d, Graphs: &m.Graphs}, j)
+	a := manage.StoredAncestry{Reader: d, Graphs: &m.Graphs, Version: m.Version()}
+	return manage.MayRetryChild(a, a.Job(j.ID))
+}
+
+func (v *View) ancestry() manage.StoredAncestry {
+	return manage.StoredAncestry{Reader: v.Disk, Graphs: &v.M.Graphs, Version: v.State.Version}
+}
+
+// MayRetry returns the refusal that RetryJob would give for an existing job, or nil. It leaves out
+// those that depend on the task types and worker versions in use, which only Apply knows.
+func (v *View) MayRetry(id record.JobID) *refusal.Refusal {
+	a := v.ancestry()
+	j := a.Job(id)
+	r := j.MayRetry()
+	if r == nil && a.Since(meta.VersionRerun) {
+		r = manage.MayRetryChild(a, j)
+	}
+	if r == nil {
+		r = v.M.features.WouldReopen(v, a, j)
+	}
+	return r
+}
+
+// Descends reports whether a job is ancestor itself or one of its attached descendants.
+func (v *View) Descends(id, ancestor record.JobID) bool {
+	return manage.Descends(v.ancestry(), id, ancestor)
 }
 
 // Render writes the value of an expression over a job's input and results to w. expr selects the

@@ -169,7 +169,7 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 			return r
 		}
 	}
-	if n.Rate == 0 || from != kernel.OfCaller || o.GetSchedule() != "" {
+	if n.Rate == 0 || from != kernel.OfCaller || len(o.GetScheduleId()) > 0 {
 		return nil
 	}
 	return t.checkRate(n)

@@ -11,7 +11,7 @@ import (
 // CheckJob records a job that its schedule must count as running.
 func (c Checker) CheckJob(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
-	if len(id) != 16 || j.State.Ended() && !kernel.Unsettled(c.M.Stored(), j.ID) {
+	if len(id) != 16 || !j.Active(c.M.Stored()) {
 		return
 	}
 	if c.Memory[kernel.MemorySchedules] == nil {

@@ -5,6 +5,9 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
@@ -18,7 +21,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 }
 
-// JobSettled stops counting an ended job as running once its compensation, if any, is over.
+// JobSettled stops counting an ended job as running once its family is idle.
 func (t Tx) JobSettled(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) == 16 && t.Since(kernel.VersionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
@@ -61,14 +64,17 @@ func (t Tx) cancelRunning(s *schedule, a *progress) bool {
 				continue
 			}
 			j := t.Job(id)
-			if j == nil || j.State.Ended() {
+			// A compensation job belongs to a schedule only if it was retried after its saga was purged.
+			if j == nil || j.State.Ended() && !j.HasRetriedMembers(t) || len(j.Opts.UndoOf) > 0 {
 				continue
 			}
 			if canceled == cancelMax || canceled > 0 && t.Spent() {
 				return false
 			}
+			if !j.State.Ended() { // an ended job stays in the index, so counting it could prevent progress
+				canceled++
+			}
 			t.cancelForNext(s, j)
-			canceled++
 		}
 		if len(page) < cancelMax {
 			return true
@@ -88,9 +94,13 @@ func (t Tx) markBackfill(a *progress, id record.JobID) {
 }
 
 func (t Tx) cancelForNext(s *schedule, j *kernel.Job) {
-	j.Reason = fmt.Sprintf("the next tick of schedule %s is due", s.name)
-	t.CancelLive(j, "JOB_CANCELED")
-	t.End(j, record.JobCanceled)
+	reason := fmt.Sprintf("the next tick of schedule %s is due", s.name)
+	if !j.State.Ended() || !t.Since(meta.VersionFamilyRetry) {
+		j.Reason = reason
+		t.CancelLive(j, "JOB_CANCELED")
+		t.End(j, record.JobCanceled)
+	}
+	manage.CancelRetriedChildren(&t.Tx.Tx, j, reason)
 }
 
 func (t Tx) overlaps(a *progress) bool { return t.busy(a) || a.waiting != 0 }
@@ -138,10 +148,11 @@ func (t Tx) FireRelease(id ScheduleID) {
 	t.continueCatchUp(s, a, at)
 }
 
-// JobRuns counts a job of a schedule as running, when it is created or retried.
+// JobRuns counts a job of a schedule as running, when it is created, or when it or a member of its
+// family is retried.
 func (t Tx) JobRuns(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
-	if len(id) != 16 {
+	if len(id) != 16 || j.HasRetriedMembers(t) { // in the second case it is counted already
 		return
 	}
 	t.Set(keyRunning(ScheduleID(id), j.ID), nil)
@@ -210,7 +221,7 @@ func (t Tx) noteStopping(a *progress, j *kernel.Job) {
 	if j.State == record.JobSuccess || !t.Since(kernel.VersionQueueRules) {
 		return
 	}
-	a.stopping = append(a.stopping, t.DrainingJobs(j.ID)...)
+	a.stopping = append(a.stopping, manage.StoppingJobs(&t.Tx.Tx, j.ID)...)
 	a.stopping = a.stopping[max(0, len(a.stopping)-cancelMax):]
 }
 
@@ -241,10 +252,10 @@ type HoldingJob struct {
 }
 
 // runningJob returns the oldest job that a schedule counts as running, or the zero ID.
-func (t Tx) runningJob(id ScheduleID) (job record.JobID) {
+func (t Tx) runningJob(id ScheduleID) (oldest record.JobID) {
 	prefix := keyRunning(id, record.JobID{})[:17]
-	t.Head(prefix, 1, func(k, _ []byte) { _, job = parseRunning(k) })
-	return job
+	t.Head(prefix, 1, func(k, _ []byte) { _, oldest = parseRunning(k) })
+	return oldest
 }
 
 // skipReason describes the job that caused a run to be skipped.
@@ -257,6 +268,9 @@ func (t Tx) skipReason(a *progress) string {
 	}
 	id := t.runningJob(a.id)
 	if t.Since(kernel.VersionSettled) && t.Job(id).State.Ended() {
+		if t.Job(id).HasRetriedMembers(t) {
+			return "a retried child or compensation of job " + id.String() + " was unfinished"
+		}
 		return "job " + id.String() + " was being compensated"
 	}
 	return "job " + id.String() + " had not ended"
@@ -278,7 +292,9 @@ func (v View) blockingJob(s *schedule, a *progress) *HoldingJob {
 		return nil
 	}
 	h.SinceMS = v.State.Shown(j.CreatedMS)
-	if j.State.Ended() {
+	if j.State.Ended() && job.ReadFamily(v.Disk, j.ID).Retried > 0 {
+		h.State, h.Text = record.TaskWaiting, "it has ended, and a child job or compensation job that was retried is unfinished"
+	} else if j.State.Ended() {
 		h.State, h.Text = record.TaskWaiting, "it has ended and is being compensated"
 	} else if e, err := view.Of(v.View).Explain(h.Job, "", nil); err == nil {
 		h.State = e.State

@@ -2,6 +2,8 @@ package tasklog
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -47,6 +49,9 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 	log := t.jobLog(j)
 	log.Dropped += uint64(l.Dropped)
 	c := logChunk{ref: ref, fence: fence, attempt: tk.Attempts + 1, lines: l.Lines}
+	if j.Plan.Graph.Again != nil && t.Since(meta.VersionPastRuns) {
+		c.run = job.ReadRunInfo(t, j.ID).Number
+	}
 	for _, line := range c.lines {
 		line.Text = kernel.Truncate(line.Text, LogTextMax)
 	}
@@ -177,6 +182,7 @@ type logChunk struct {
 	fence   record.Fence
 	attempt uint32
 	lines   []*fsmpb.LogLine
+	run     uint64 // how often the job had continued as new; stored from VersionPastRuns on
 }
 
 func (c *logChunk) encode() []byte {
@@ -195,6 +201,9 @@ func (c *logChunk) encode() []byte {
 		e.Int(int64(l.Level))
 		e.Str(l.Text)
 	}
+	if c.run > 0 {
+		e.Uint(c.run)
+	}
 	return e
 }
 
@@ -204,15 +213,18 @@ func decodeLogChunk(b []byte) *logChunk {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		c.lines = append(c.lines, &fsmpb.LogLine{TimeMs: d.Int(), Level: int32(d.Int()), Text: d.Str()})
 	}
+	if len(d.B) > 0 {
+		c.run = d.Uint()
+	}
 	d.End()
 	return c
 }
 
-// RunEnded deletes the log of a run before its job continues as new. Every run reuses the same
+// RunEnded deletes the log of a run before its job continues as new, before VersionPastRuns. Every run reuses the same
 // keys, so a scan would step over the tombstones of all earlier runs. A short log is therefore read
 // key by key.
 func (t Tx) RunEnded(j *kernel.Job) {
-	if !j.Logged {
+	if !j.Logged || t.Since(meta.VersionPastRuns) {
 		return
 	}
 	log := t.jobLog(j)

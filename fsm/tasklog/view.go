@@ -14,6 +14,7 @@ type LogView struct {
 	Step    string
 	Shard   uint64
 	Attempt uint32 // from 1
+	Run     uint64 // how often the job had continued as new
 	TimeMS  int64  // by the worker's clock
 	Level   int32  // a log/slog level
 	Text    string
@@ -80,5 +81,5 @@ func (f LogFilter) lines(step string, c *logChunk) (lines []LogView) {
 }
 
 func lineView(step string, c *logChunk, l *fsmpb.LogLine) LogView {
-	return LogView{Step: step, Shard: c.ref.Shard, Attempt: c.attempt, TimeMS: l.GetTimeMs(), Level: l.GetLevel(), Text: l.GetText()}
+	return LogView{Step: step, Shard: c.ref.Shard, Attempt: c.attempt, Run: c.run, TimeMS: l.GetTimeMs(), Level: l.GetLevel(), Text: l.GetText()}
 }

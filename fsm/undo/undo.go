@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -272,13 +273,18 @@ func (t Tx) JobPurged(j *kernel.Job) {
 	t.rememberPurgedChild(j, u)
 }
 
-// MayReopen rejects the retry of a job whose compensation has not finished.
-func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal {
+// MayRunAgain rejects the retry of a job whose compensation has not finished.
+func MayRunAgain(r job.Reader, j *kernel.Job) *kernel.Refusal {
 	if !j.Plan.Graph.Compensable() {
 		return nil
 	}
-	return kernel.UndoingOf(t, j.ID).MayRetry(j.ID)
+	return job.ReadCompensation(r, j.ID).MayRetry(j.ID)
 }
+
+// MayReopen is MayRunAgain within the transaction.
+//
+// Deprecated: Use the function MayRunAgain.
+func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal { return MayRunAgain(t, j) }
 
 // JobReopened updates the compensation record when a job or its compensation job is retried.
 func (t Tx) JobReopened(j *kernel.Job) {

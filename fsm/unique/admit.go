@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -96,15 +97,15 @@ func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.J
 
 // replace cancels a job in favor of a later one.
 func (t Tx) replace(old, by record.JobID) {
-	j := t.Job(old)
-	if j.State.Ended() && t.Since(kernel.VersionSettled) { // it is being compensated
-		return
+	j, reason := t.Job(old), "replaced by job "+by.String()
+	if !j.State.Ended() || !t.Since(kernel.VersionSettled) { // an ended holder's family is still at work
+		t.Superseding(j, by)
+		t.Counters().Replaced++
+		j.Reason = reason
+		t.CancelLive(j, "JOB_CANCELED")
+		t.End(j, record.JobCanceled)
 	}
-	t.Superseding(j, by)
-	t.Counters().Replaced++
-	j.Reason = "replaced by job " + by.String()
-	t.CancelLive(j, "JOB_CANCELED")
-	t.End(j, record.JobCanceled)
+	manage.CancelRetriedChildren(&t.Tx.Tx, j, reason)
 }
 
 // Fields of JobOptions that are ignored when submissions are compared.

@@ -15,7 +15,7 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	}
 	h := UniqueHash(j.Namespace, j.Plan.Graph.Name, u)
 	k := c.key(h)
-	if j.State.Ended() && !(k.Holder == j.ID && kernel.Unsettled(c.M.Stored(), j.ID)) {
+	if j.State.Ended() && !(k.Holder == j.ID && j.Active(c.M.Stored())) {
 		return false
 	}
 	if c.Memory[kernel.MemoryUnique] == nil {

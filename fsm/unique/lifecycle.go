@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -112,19 +114,53 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	return nil
 }
 
+// MayRunAgain rejects running the family of top again while another job holds its key or is next in
+// line for it.
+func MayRunAgain(r job.Reader, top *kernel.Job) *kernel.Refusal {
+	if top.Opts.Unique == nil {
+		if len(top.Opts.TopKey) == len(record.KeyHash{}) {
+			if k := readKey(r, record.KeyHash(top.Opts.TopKey)); k != nil {
+				return kernel.Refuse(kernel.CodeExists,
+					"job %s holds the unique key of the purged job that job %s was part of: wait for it or cancel it, then retry", k.claimant(), top.ID)
+			}
+		}
+		return nil
+	}
+	if no := MayReopen(r, top, top.Plan.Graph.Name); no != nil || !top.HasRetriedMembers(r) {
+		return no
+	}
+	if _, k := findKeyIn(r, top.Namespace, top.Plan.Graph.Name, top.Opts.Unique); k != nil && !k.Next.IsZero() {
+		return kernel.Refuse(kernel.CodeExists,
+			"job %s is next in line for the unique key %q: wait for it or cancel it, then retry", k.Next, top.Opts.Unique.Key)
+	}
+	return nil
+}
+
 // JobReopened reacquires the key for a job that is retried. Precondition: MayReopen has allowed the
 // retry.
 func (t Tx) JobReopened(j *kernel.Job) {
 	j.Begun = false
+	t.reacquire(j, false)
+}
+
+// FamilyResumed reacquires the key of an ended job for a member of its family that is retried
+// alone. The job has started by then, so a key with the scope UNTIL_START stays free.
+func (t Tx) FamilyResumed(top *kernel.Job) {
+	if u := top.Opts.Unique; u.Mode != fsmpb.Unique_UNIQUE || u.Scope != fsmpb.Unique_UNTIL_START {
+		t.reacquire(top, u.Mode == fsmpb.Unique_KEEP_LATEST)
+	}
+}
+
+func (t Tx) reacquire(j *kernel.Job, started bool) {
 	u := j.Opts.Unique
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return
 	}
 	h := t.hashOf(j)
-	if old := t.key(h); old != nil && old.draining {
+	if old := t.key(h); old != nil && (old.draining || j.HasRetriedMembers(t)) {
 		t.dropKey(h, old)
 	}
-	k := &uniqueKey{Holder: j.ID}
+	k := &uniqueKey{Holder: j.ID, started: started}
 	t.startPeriod(h, k, u)
 	t.setKey(h, k)
 }
@@ -135,8 +171,8 @@ func (t Tx) mayWait(u *fsmpb.Unique) bool {
 		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(kernel.VersionSettled)
 }
 
-// JobEnded releases the key of a job that has ended. If the job may need compensation, it leaves
-// that to JobSettled.
+// JobEnded releases the key of a job that has ended. If the job may need compensation or has
+// retried members, it leaves that to JobSettled.
 func (t Tx) JobEnded(j *kernel.Job) {
 	u := j.Opts.Unique
 	h := t.hashOf(j)
@@ -145,13 +181,13 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	case k.Next == j.ID:
 		k.Next = record.JobID{}
 		t.setKey(h, k)
-	case k.Holder != j.ID || k.draining:
+	case k.Holder != j.ID || k.draining || j.HasRetriedMembers(t):
 	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(kernel.VersionSettled):
 		t.release(h, k)
 	}
 }
 
-// JobSettled releases the key of an ended job once its compensation is over, if the job still holds
+// JobSettled releases the key of an ended job once its family is idle, if the job still holds
 // it.
 func (t Tx) JobSettled(j *kernel.Job) {
 	if !t.Since(kernel.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
@@ -209,7 +245,7 @@ func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 	if !t.Since(kernel.VersionQueueRules) || !t.mayWait(u) || u.Mode == fsmpb.Unique_KEEP_LATEST && !k.started {
 		return false
 	}
-	stopping := t.DrainingJobs(j.ID)
+	stopping := manage.StoppingJobs(&t.Tx.Tx, j.ID)
 	if len(stopping) == 0 {
 		return false
 	}

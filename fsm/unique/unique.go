@@ -14,6 +14,7 @@ package unique
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -41,7 +42,7 @@ const mergedMax = 32
 
 // uniqueKey is the record of a key in use.
 //
-// Invariant: Holder is unfinished or being compensated, unless the key is draining or is a throttle
+// Invariant: Holder is active (job.Job.Active), unless the key is draining or is a throttle
 // window, which may outlive its job. The field until is nonzero exactly while the key has a timer.
 type uniqueKey struct {
 	Holder  record.JobID
@@ -103,14 +104,7 @@ func DecodeUniqueKey(b []byte) *uniqueKey {
 // UniqueHash returns the hash that identifies a key. It includes the namespace, the workflow and
 // the mode, so equal keys of different workflows never conflict.
 func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
-	kind, key := string([]byte{byte(u.Mode), 0}), u.Key
-	if u.Derived {
-		kind = string([]byte{byte(u.Mode), 1})
-		if u.ByValue != "" {
-			key = u.ByValue
-		}
-	}
-	return record.KeyHashOf(namespace, workflow, kind, key)
+	return job.UniqueHash(namespace, workflow, u)
 }
 
 // findKey returns the hash and the record of a submission's key. The record is nil if the key is

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -17,6 +18,7 @@ type AttemptView struct {
 	Ref     record.TaskRef
 	Number  uint32 // from 1 in each round; reused after an attempt was released or lost its worker
 	Round   uint32 // from 1; each RetryJob starts a new round
+	Run     uint64 // how often the job had continued as new
 	Fence   record.Fence
 	Session uint64
 	Worker  string
@@ -39,22 +41,25 @@ const (
 type AttemptToken struct {
 	Ref   record.TaskRef
 	Order uint32
+	Run   uint64 // ignored without AttemptFilter.EarlierRuns
 }
 
 // Token returns the page token that continues after a.
-func (a *AttemptView) Token() AttemptToken { return AttemptToken{a.Ref, a.order} }
+func (a *AttemptView) Token() AttemptToken { return AttemptToken{a.Ref, a.order, a.Run} }
 
 func (x AttemptToken) compare(y AttemptToken) int {
-	return cmp.Or(x.Ref.Compare(y.Ref), cmp.Compare(x.Order, y.Order))
+	return cmp.Or(cmp.Compare(x.Run, y.Run), x.Ref.Compare(y.Ref), cmp.Compare(x.Order, y.Order))
 }
 
 // AttemptFilter selects attempts of one job. An empty field matches all.
 type AttemptFilter struct {
 	Step  string
 	Shard *uint64 // only together with Step
+	// EarlierRuns adds the attempts that are kept of runs that have continued as new.
+	EarlierRuns bool
 }
 
-// Attempts returns up to limit attempts of a job's tasks, ordered by step, shard and time. For each
+// Attempts returns up to limit attempts of a job's tasks, ordered by run, step, shard and time. For each
 // task these are the unsuccessful attempts that are kept (the first one and the latest 31), the
 // successful one, and the running one. The page starts after the given token, and next is zero on
 // the last page.
@@ -72,7 +77,13 @@ func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, lim
 			return nil, next, kernel.ErrNotFound
 		}
 	}
-	l := attemptList{v: v, j: j, g: g, after: after, limit: limit + 1}
+	l := attemptList{v: v, j: j, g: g, run: job.ReadRunInfo(v.Disk, id).Number, after: after, limit: limit + 1}
+	if !f.EarlierRuns || after.Run > l.run {
+		l.after.Run = l.run
+	}
+	if f.EarlierRuns {
+		l.addPastRuns(f, uint32(step))
+	}
 	// results first: in a large map they fill the page and narrow the other scans
 	for _, part := range []byte{record.PartResult, record.PartAttempt, record.PartTask} {
 		l.scan(part, f, uint32(step))
@@ -92,10 +103,32 @@ type attemptList struct {
 	v     View
 	j     *kernel.Job
 	g     *dag.Graph
+	run   uint64 // the number of the current run
 	after AttemptToken
 	limit int
 	until record.TaskRef // if nonzero, the page is full by this task, so later tasks are skipped
 	all   []AttemptView
+}
+
+// addPastRuns collects the attempts of earlier runs, until the page is full.
+func (l *attemptList) addPastRuns(f AttemptFilter, step uint32) {
+	for run := max(l.after.Run, job.OldestPastRun(l.run)); run < l.run && len(l.all) < l.limit; run++ {
+		b := l.v.Disk.Get(job.KeyPastRun(l.j.ID, run))
+		if b == nil {
+			continue
+		}
+		for _, p := range job.DecodePastRun(b) {
+			if f.Step != "" && p.Step != step || f.Shard != nil && *f.Shard != p.Shard {
+				continue
+			}
+			a := AttemptView{
+				Ref: record.TaskRef{Job: l.j.ID, Step: p.Step, Shard: p.Shard}, Run: run,
+				Fence: p.Fence, Why: p.Why, Error: p.Err, order: cmp.Or(p.Try, orderSuccess),
+			}
+			a.fill(p.Run)
+			l.take(a)
+		}
+	}
 }
 
 // scan collects attempts from one part of the job's data: attempt records, results, or the records
@@ -111,7 +144,7 @@ func (l *attemptList) scan(part byte, f AttemptFilter, step uint32) {
 			high = record.PrefixEnd(low)
 		}
 	}
-	if from := record.KeyTaskPart(part, l.after.Ref); !l.after.Ref.Job.IsZero() && bytes.Compare(from, low) > 0 {
+	if from := record.KeyTaskPart(part, l.after.Ref); !l.after.Ref.Job.IsZero() && l.after.Run == l.run && bytes.Compare(from, low) > 0 {
 		low = from
 	}
 	if to := record.PrefixEnd(record.KeyTaskPart(part, l.until)); !l.until.Job.IsZero() && bytes.Compare(to, high) < 0 {
@@ -135,7 +168,7 @@ func (l *attemptList) scan(part byte, f AttemptFilter, step uint32) {
 }
 
 func (l *attemptList) add(part byte, k, b []byte) bool {
-	a := AttemptView{Ref: record.ParseTaskPart(k)}
+	a := AttemptView{Ref: record.ParseTaskPart(k), Run: l.run}
 	switch part {
 	case record.PartAttempt:
 		_, a.order = record.ParseAttempt(k)
@@ -171,7 +204,7 @@ func (l *attemptList) addPlain(f AttemptFilter, step uint32) {
 		if f.Step != "" && uint32(i) != step || f.Shard != nil && *f.Shard != 0 || !l.g.Step(dag.StepID(i)).Single() {
 			continue
 		}
-		a := AttemptView{Ref: l.j.Ref(uint32(i))}
+		a := AttemptView{Ref: l.j.Ref(uint32(i)), Run: l.run}
 		if l.running(&a, &l.j.Steps[i].Task) {
 			l.take(a)
 		}

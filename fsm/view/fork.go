@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -55,6 +56,9 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 		Partition: o.GetPartition(), Priority: o.GetPriority(), TimeoutMs: o.GetTimeoutMs(), Headers: o.GetHeaders(),
 		Version: o.GetVersion(), Attributes: o.GetAttributes(), ForkOf: id[:], ForkStep: from, ForkTakes: len(doc.Steps) > 0,
 	}}
+	if v.State.Version >= meta.VersionInheritSchedule {
+		f.Options.Schedule, f.Options.TickMs, f.Options.NoDefaults = o.GetSchedule(), o.GetTickMs(), o.GetNoDefaults()
+	}
 	for i := range f.Plan {
 		if _, given := results[f.Plan[i].Name]; given {
 			f.Plan[i].Why = "its result is given"

@@ -31,6 +31,7 @@ type JobView struct {
 	Batch        record.BatchID      // zero if none
 	Headers      map[string]string
 	Undo         *kernel.Undoing   // its compensation; nil if none
+	UndoScope    UndoScope         // what that compensation leaves out
 	UndoOf       record.JobID      // the job that this one compensates; zero if none
 	Run          uint64            // how often it has continued as new
 	RunSinceMS   int64             // when it last did; 0 if never
@@ -166,8 +167,10 @@ func (v View) job(j *kernel.Job) *JobView {
 	view := &JobView{
 		ID: j.ID, Namespace: j.Namespace, Workflow: g.Name, State: j.State, Key: j.Key,
 		CreatedMS: v.State.Shown(j.CreatedMS), FinishedMS: v.State.Shown(j.FinishedMS), CancelReason: j.CancelReason(),
-		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(),
 		Steps: make([]StepView, len(j.Steps)), Headers: j.Opts.GetHeaders(), StartsMS: j.StartsMS(&v.State),
+	}
+	if len(j.Opts.ScheduleId) > 0 { // derived jobs carry the name and the time only for their tasks
+		view.Schedule, view.TickMS = j.Opts.Schedule, j.Opts.TickMs
 	}
 	view.Unique = batches.Of(v.View).Unique(j, g.Name)
 	copy(view.Batch[:], j.Opts.Batch)
@@ -177,7 +180,7 @@ func (v View) job(j *kernel.Job) *JobView {
 	v.setParent(view, j.Opts)
 	if g.Compensable() {
 		if u := kernel.UndoingOf(v.Disk, j.ID); u != nil && u.State != 0 {
-			view.Undo = u
+			view.Undo, view.UndoScope = u, v.undoScope(j, g, u)
 		}
 	}
 	view.Halt = v.pauseState(j, g)

@@ -18,26 +18,32 @@ type LimitView struct {
 	Full       bool   // unless per-partition: no attempt may start now
 }
 
-// Limits lists the limits of a namespace ("" for all) in order of creation.
-func (v View) Limits(namespace string) (all []LimitView, err error) {
+// Limits lists the limits of a namespace ("" for all) in order of creation, with their usage at
+// the time of the last log entry.
+func (v View) Limits(namespace string) (all []LimitView, err error) { return v.LimitsAt(namespace, 0) }
+
+// LimitsAt is Limits with the usage at a later wall time, in Unix ms. Windows and rates recover
+// while an idle cluster writes no entries.
+func (v View) LimitsAt(namespace string, wallMS int64) (all []LimitView, err error) {
 	defer record.Catch(&err)
+	now := v.NowMS() + max(0, wallMS-v.WallMS())
 	names := v.limitInputs()
 	v.Disk.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(k, b []byte) bool {
 		if l := kernel.DecodeLimit(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); namespace == "" || l.Namespace == namespace {
 			v.loadUsage(l, names)
-			all = append(all, v.limit(l))
+			all = append(all, v.limit(l, now))
 		}
 		return true
 	})
 	return all, nil
 }
 
-func (v View) limit(l *kernel.Limit) LimitView {
+func (v View) limit(l *kernel.Limit, now int64) LimitView {
 	view := LimitView{Limit: l.Proto()}
 	for _, s := range l.States {
 		view.Held += s.Held
 		for _, b := range s.Times {
-			if b.Ms > v.State.NowMS-l.Period {
+			if b.Ms > now-l.Period {
 				view.Held += b.N
 			}
 		}
@@ -45,7 +51,7 @@ func (v View) limit(l *kernel.Limit) LimitView {
 	if l.Per {
 		view.Partitions = uint64(len(l.States))
 	} else if s := l.States[""]; s != nil {
-		ok, until := s.Room(v.State.NowMS)
+		ok, until := s.Room(now)
 		view.Full, view.FreeMS = !ok, v.State.Shown(until)
 	}
 	return view

@@ -2,10 +2,8 @@ package view
 
 import (
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/unique"
 )
 
 // RerunStep says what a retry or a fork would do with a step.
@@ -36,7 +34,7 @@ func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err er
 	if j == nil {
 		return nil, false, kernel.UnknownJob(id[:]).Refusal
 	}
-	if r := v.mayRetry(j); r != nil {
+	if r := v.MayRetry(id); r != nil {
 		return nil, false, r
 	}
 	if v.M.Version() < kernel.VersionRerun {
@@ -47,24 +45,6 @@ func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err er
 	p := retryPlanner{v: v, left: maxChildSteps}
 	plan = p.plan(j)
 	return plan, p.partial, nil
-}
-
-// mayRetry makes the same checks as kernel.RetryJob, in the same order.
-func (v View) mayRetry(j *kernel.Job) *kernel.Refusal {
-	r := j.MayRetry()
-	if r == nil && v.M.Version() >= kernel.VersionRerun {
-		r = v.M.MayRetryAlone(v.Disk, j)
-	}
-	if r == nil && j.Opts.Unique != nil {
-		r = unique.MayReopen(v.Disk, j, v.StoredGraph(j.Graph).Name)
-	}
-	if r == nil && len(j.Opts.Batch) > 0 {
-		r = batches.MayReopen(v.Disk, j)
-	}
-	if r == nil {
-		r = kernel.UndoingOf(v.Disk, j.ID).MayRetry(j.ID)
-	}
-	return r
 }
 
 // retryPlanner follows a retry into the child jobs that it resumes.

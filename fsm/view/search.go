@@ -51,7 +51,9 @@ func (v View) appendSearchText(to []byte, j *kernel.Job) []byte {
 	}
 	add(j.Key)
 	add(j.Reason)
-	add(j.Opts.GetSchedule())
+	if len(j.Opts.GetScheduleId()) > 0 {
+		add(j.Opts.GetSchedule())
+	}
 	if len(j.Opts.GetBatch()) > 0 {
 		add(record.JobID(j.Opts.GetBatch()).String())
 	}

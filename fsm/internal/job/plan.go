@@ -16,7 +16,8 @@ type Plan struct {
 	Namespace        string
 	Graph            *dag.Graph
 	Steps            []StepPlan
-	HasCrashLimitOne bool // some step has a crash limit of 1
+	HasCrashLimitOne bool     // some step has a crash limit of 1
+	Quorums          []uint32 // the races that need more than one value
 }
 
 // PlanKey identifies a Plan in the cache.

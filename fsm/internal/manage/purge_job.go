@@ -57,7 +57,7 @@ func Purge(t *txn.Tx, j *job.Job) {
 			t.Del(record.KeyAttempt(at, job.StepErrorNumber))
 		}
 		if j.Plan.Graph.Again != nil {
-			t.Del(record.KeyData(j.ID, record.PartRun))
+			workflow.DeleteRunInfo(t, j)
 		}
 	} else {
 		t.DropJobData(j.ID)
@@ -103,13 +103,14 @@ func RecheckAt(t *txn.Tx, j *job.Job) int64 {
 	return t.Now + min(max(t.Now-j.FinishedMS, minRecheckMS), maxRecheckMS)
 }
 
-// StillNeeded reports whether retention must keep an ended job: it is being compensated, it is the
-// failed compensation of a job that still exists, or its parent may still use it.
+// StillNeeded reports whether retention must keep an ended job: it is being compensated, it holds
+// its key or schedule for a retried member of its family, it is the failed compensation of a job
+// that still exists, or its parent may still use it.
 func StillNeeded(t *txn.Tx, j *job.Job) bool {
 	if !t.Since(meta.VersionFamily) {
 		return false
 	}
-	if workflow.Compensating(t, j) {
+	if workflow.Compensating(t, j) || j.HasRetriedMembers(t) {
 		return true
 	}
 	if compensated := t.Lookup(j.Opts.UndoOf); compensated != nil {

@@ -2,93 +2,118 @@ package manage
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
-	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // MayRetryChild rejects the direct retry of a child job whose effects would no longer be part of
-// its parent: they would build on compensated steps, or nothing would ever compensate them.
-func MayRetryChild(t ancestry, j *job.Job) *refusal.Refusal {
-	for child, p := j, t.AttachedParent(j); p != nil; child, p = p, t.AttachedParent(p) {
-		i := child.Opts.ParentStep
-		name := p.Plan.Steps[i].Step.Name
-		link := t.Get(record.KeyChild(record.TaskRef{Job: p.ID, Step: i, Shard: child.Opts.ParentItem}))
-		if len(link) > len(child.ID) && bytes.HasPrefix(link, child.ID[:]) {
-			return refusal.New(refusal.CodeConflict,
-				"job %s is part of step %s of job %s, which has tolerated its failure: submit a new job instead", j.ID, name, p.ID)
-		}
-		if !bytes.Equal(link, child.ID[:]) {
-			if p.Plan.Graph.Again != nil {
-				return refusal.New(refusal.CodeConflict,
-					"job %s is no longer part of job %s, which has continued as new or restarted step %s with a new child job", j.ID, p.ID, name)
-			}
-			return refusal.New(refusal.CodeConflict,
-				"job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
-		}
-		if (p.LostRace(i) || p.FailureTolerated(i)) && (!p.State.Ended() || p.State == record.JobSuccess) {
-			return refusal.New(refusal.CodeConflict,
-				"job %s is part of step %s of job %s, which lost a race: its result is no longer needed", j.ID, name, p.ID)
+// its parent: they would build on compensated steps, restore a part of a saga that was rolled back,
+// or never be compensated.
+func MayRetryChild(a Ancestry, j *job.Job) *refusal.Refusal {
+	var rolledBack *job.Job
+	for child, p := j, attachedParent(a, j); p != nil; child, p = p, attachedParent(a, p) {
+		if r := refuseUnneeded(a, j, child, p); r != nil {
+			return r
 		}
 		if !p.State.Ended() || !p.Plan.Graph.Compensable() && !p.Plan.Graph.Races() {
 			continue
 		}
-		if u := job.ReadCompensation(t, p.ID); u != nil && (u.State == job.CompensationRunning || u.State == job.CompensationStuck) {
-			return refusal.New(refusal.CodeConflict, "job %s is part of job %s, whose compensation has not finished: retry job %[2]s when it has", j.ID, p.ID)
-		}
-		switch p.Plan.Graph.Rerun(t.History(p))[i] {
-		case dag.RerunReset:
+		if job.AwaitsCompensation(a, p.ID) {
 			return refusal.New(refusal.CodeConflict,
-				"job %s is part of job %s, which has compensated the steps before it: retry job %[2]s instead", j.ID, p.ID)
-		case dag.RerunOmit:
-			return refusal.New(refusal.CodeConflict,
-				"job %s is part of step %s of job %s, which went on without it: its result is no longer needed", j.ID, name, p.ID)
+				"job %s is part of job %s, whose compensation has not finished: retry job %s when it has", j.ID, p.ID, retryInstead(a, p))
 		}
+		i, history := child.Opts.ParentStep, a.History(p)
+		switch actions := p.Plan.Graph.Rerun(history); {
+		case actions[i] == dag.RerunReset:
+			return refusal.New(refusal.CodeConflict,
+				"job %s is part of job %s, which has compensated the steps before it: retry job %s instead", j.ID, p.ID, retryInstead(a, p))
+		case actions[i] == dag.RerunOmit:
+			return refusal.New(refusal.CodeConflict,
+				"job %s is part of step %s of job %s, which went on without it: its result is no longer needed", j.ID, p.Plan.Steps[i].Step.Name, p.ID)
+		case a.Since(meta.VersionFamilyRetry) && (isSaga(j) || compensatedBeside(a, p, child, history, actions)):
+			rolledBack = p
+		}
+	}
+	if rolledBack != nil {
+		return refusal.New(refusal.CodeConflict,
+			"job %s is part of a saga that was rolled back: retry job %s instead, or redrive with --top-level", j.ID, retryInstead(a, rolledBack))
 	}
 	return nil
 }
 
-// ancestry reads the ancestors of a job. It lets RetryJob and its dry run, which reads committed
-// state, share MayRetryChild.
-type ancestry interface {
-	job.Reader
-	AttachedParent(child *job.Job) *job.Job
-	History(j *job.Job) []dag.StepHistory
+// refuseUnneeded rejects the retry of j if p has no use for the result of child, which is j or an
+// ancestor of j.
+func refuseUnneeded(a Ancestry, j, child, p *job.Job) *refusal.Refusal {
+	at, _ := child.PlaceInParent()
+	name, link := p.Plan.Steps[at.Step].Step.Name, a.Get(record.KeyChild(at))
+	switch linked := bytes.HasPrefix(link, child.ID[:]); {
+	case linked && len(link) > len(child.ID):
+		return refusal.New(refusal.CodeConflict,
+			"job %s is part of step %s of job %s, which has tolerated its failure: submit a new job instead", j.ID, name, p.ID)
+	case !linked && p.Plan.Graph.Again != nil:
+		return refusal.New(refusal.CodeConflict,
+			"job %s is no longer part of job %s, which has continued as new or restarted step %s with a new child job", j.ID, p.ID, name)
+	case !linked:
+		return refusal.New(refusal.CodeConflict,
+			"job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
+	case (p.LostRace(at.Step) || p.FailureTolerated(at.Step)) && (!p.State.Ended() || p.State == record.JobSuccess):
+		return refusal.New(refusal.CodeConflict,
+			"job %s is part of step %s of job %s, which lost a race: its result is no longer needed", j.ID, name, p.ID)
+	}
+	return nil
 }
 
-// StoredAncestry implements ancestry on committed state, for readers outside Apply. It must not
-// touch Apply's caches, so it builds a partial plan for each job, without queues and task kinds.
-type StoredAncestry struct {
-	job.Reader
-	Graphs *txn.GraphCache
+// isSaga reports whether a job has steps that may need compensation. Finally steps do not count.
+func isSaga(j *job.Job) bool {
+	return slices.ContainsFunc(j.Plan.Steps, func(sp job.StepPlan) bool { return sp.Step.Compensable() })
 }
 
-func (s StoredAncestry) AttachedParent(child *job.Job) *job.Job {
-	id, ok := record.JobIDOf(child.Opts.Parent)
-	if !ok {
-		return nil
+// compensatedBeside reports whether the end of p has compensated a step or a sibling of child, so
+// that a retry of p would run it again. The losers of a decided race do not count.
+func compensatedBeside(a Ancestry, p, child *job.Job, history []dag.StepHistory, actions []dag.RerunAction) bool {
+	for i, h := range history {
+		s := p.Plan.Steps[i].Step
+		if !s.Compensable() || !h.Began || !actions[i].Runs() {
+			continue
+		}
+		if h.Compensated {
+			return true
+		}
+		// A sibling that failed or was canceled compensates itself, which leaves no mark on the step.
+		// The children of a step share their graph, so the first two stand for all.
+		for shard := uint64(0); shard <= 2 && s.Child(); shard++ {
+			link := a.Get(record.KeyChild(record.TaskRef{Job: p.ID, Step: uint32(i), Shard: shard}))
+			if sibling := lookup(a, link); sibling != nil && sibling.ID != child.ID && isSaga(sibling) {
+				return true
+			}
+		}
 	}
-	p := job.ReadJob(s, id)
-	if p == nil {
-		return nil
-	}
-	g := s.Graphs.Get(s, p.Graph)
-	p.Plan = &job.Plan{Graph: g, Steps: make([]job.StepPlan, g.Len())}
-	for i := range g.Steps {
-		p.Plan.Steps[i] = job.StepPlan{Step: &g.Steps[i], Opts: g.Steps[i].Options}
-	}
-	return workflow.UnlessDetached(workflow.VerifyParent(p, child), child)
+	return false
 }
 
-func (s StoredAncestry) History(j *job.Job) []dag.StepHistory { return j.History(s, j.Plan.Graph) }
+// RetryRoot returns the job whose retry resumes j together with its ancestors: the highest one up to
+// which all have ended and still need j. That may be j. running reports that the parent of root
+// needs it too, and has not ended.
+func RetryRoot(a Ancestry, j *job.Job) (root *job.Job, running bool) {
+	for p := attachedParent(a, j); p != nil && refuseUnneeded(a, j, j, p) == nil; p = attachedParent(a, j) {
+		if !p.State.Ended() {
+			return j, true
+		}
+		j = p
+	}
+	return j, false
+}
 
-// liveAncestry implements ancestry within a transaction.
-type liveAncestry struct{ *txn.Tx }
-
-func (a liveAncestry) AttachedParent(child *job.Job) *job.Job {
-	return workflow.AttachedParent(a.Tx, child)
+// retryInstead returns the job that a refusal recommends for the descendants of p. A redrive stores
+// the refusal, so old entries must keep naming p.
+func retryInstead(a Ancestry, p *job.Job) record.JobID {
+	if a.Since(meta.VersionFamilyRetry) {
+		p, _ = RetryRoot(a, p)
+	}
+	return p.ID
 }

@@ -16,8 +16,9 @@ import (
 // results; the others get fresh attempts. It implements sdk.Client.Retry.
 //
 // Refusals: NOT_FOUND, NOT_ENDED (the job is running), CONFLICT (it has succeeded, is being
-// compensated, or is a child job that only its parent can retry), TYPE_MISMATCH (its tasks are in
-// use with other types), EXISTS (another job holds its unique key).
+// compensated, is a child job that only its parent can retry, or would overlap another job of its
+// schedule), TYPE_MISMATCH (its tasks are in use with other types), EXISTS (another job holds its
+// unique key, or that of its top-level job).
 func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil {
@@ -25,30 +26,44 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	}
 	r := j.MayRetry()
 	if r == nil && t.Since(meta.VersionRerun) {
-		r = MayRetryChild(liveAncestry{t}, j)
+		r = MayRetryChild(t, j)
 	}
 	if r == nil {
-		r = Reopen(t, j)
+		r = mayReopen(t, j)
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
+	if t.Since(meta.VersionFamilyRetry) {
+		claimForRetry(t, j)
+	}
+	reopen(t, j)
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// Reopen returns an ended job to RUNNING and starts its next round. A parent also calls it for a
-// child job, which may even have succeeded if the parent has compensated it since
-// (workflow.Compensated).
+// Reopen is the retry of a child job by its parent. The child may even have succeeded, if the parent
+// has compensated it since (workflow.Compensated).
 func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
+	r := mayReopen(t, j)
+	if r == nil {
+		reopen(t, j)
+	}
+	return r
+}
+
+// mayReopen decides whether an ended job may run again, whoever asks for it. It changes nothing.
+func mayReopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	if r := submit.CheckTaskTypes(t, j.Plan.Graph, j.Namespace); r != nil {
 		return r
 	}
 	if r := lease.MayPin(t, j.Namespace, j.Opts.GetVersion()); r != nil {
 		return r
 	}
-	if r := t.M.Hooks.MayReopen(t, j); r != nil {
-		return r
-	}
+	return t.M.Hooks.MayReopen(t, j)
+}
+
+// reopen returns an ended job to RUNNING and starts its next round.
+func reopen(t *txn.Tx, j *job.Job) {
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
 	t.M.Hooks.EndUndone(t, j)
 	j.State, j.FinishedMS, j.PurgeMS, j.Reason = record.JobRunning, 0, 0, ""
@@ -71,7 +86,6 @@ func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	if !t.Since(meta.VersionRerun) && j.State != record.JobFailure {
 		j.Failed, j.FailedAt = false, record.TaskRef{}
 	}
-	return nil
 }
 
 // retryNow implements StartJob with Retries set. It ends the backoff of the job's tasks in RETRY,

@@ -138,18 +138,24 @@ func SubmitFromCluster(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 }
 
 // SubmitDerived submits a child job or compensation job for origin. The new job has the options
-// o. It inherits the pinned version, partition, priority and headers of origin, and its retention
-// unless it is a detached child.
+// o, and those that it inherits from origin, as docs/reference/derived-jobs.md lists them.
 func SubmitDerived(t *txn.Tx, origin *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
 	o.Version = origin.Opts.GetVersion()
 	o.Partition, o.Priority, o.Headers = origin.Opts.GetPartition(), origin.Opts.GetPriority(), origin.Opts.GetHeaders()
 	if t.Since(meta.VersionAnnounce) {
 		o.NoDefaults = origin.Opts.GetNoDefaults()
 	}
+	if t.Since(meta.VersionInheritSchedule) {
+		o.Schedule, o.TickMs = origin.Opts.GetSchedule(), origin.Opts.GetTickMs()
+	}
+	detached := len(o.Parent) > 0 && origin.Plan.Steps[o.ParentStep].Opts.Detached
+	if !detached && t.Since(meta.VersionFamilyRetry) {
+		o.TopKey, o.TopSchedule = origin.FamilyKey(), origin.FamilySchedule()
+	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
 	record.Must(err)
 	c := &fsmpb.SubmitJob{Job: id[:], Namespace: origin.Namespace, Graph: graph, Input: &fsmpb.Value{Inline: input}, Options: options}
-	if detached := len(o.Parent) > 0 && origin.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
+	if !detached && t.Since(meta.VersionFamily) {
 		c.RetainMs = origin.RetainMS
 	}
 	if a := SubmitFromCluster(t, c); a.Refusal != nil {

@@ -109,6 +109,9 @@ func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 		}
 		p.Steps[i] = sp
 		p.HasCrashLimitOne = p.HasCrashLimitOne || sp.Retry.CrashLimit == 1
+		if s.Kind == dag.StepSome && s.Enough() > 1 {
+			p.Quorums = append(p.Quorums, uint32(i))
+		}
 	}
 	m.Plans.Put(key, p, GraphBytes(g, encoded))
 	return p

@@ -74,6 +74,9 @@ type hooks interface {
 	StepCleared(t *Tx, j *job.Job, i uint32)
 	// MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
 	MayReopen(t *Tx, j *job.Job) *refusal.Refusal
+	// FamilyResumed is called when a child job or compensation job is retried alone while its
+	// family is idle. The top-level job takes its unique key and its place in its schedule again.
+	FamilyResumed(t *Tx, top *job.Job)
 	// EndUndone is called before an ended job is purged or retried, while it still has its end
 	// time. Features revert what they recorded in JobEnded.
 	EndUndone(t *Tx, j *job.Job)

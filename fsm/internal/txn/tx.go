@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -230,7 +231,10 @@ func (t *Tx) isDropped(key []byte) bool {
 		return false
 	}
 	whole, some := t.dropped[record.JobID(key[1:17])]
-	return whole || some && len(key) > 17 && bytes.IndexByte(record.PartsOfRun, key[17]) >= 0
+	if whole || !some || len(key) == 17 {
+		return whole
+	}
+	return bytes.IndexByte(record.PartsOfRun, key[17]) >= 0 && (key[17] != record.PartLog || !t.Since(meta.VersionPastRuns))
 }
 
 // PendingKeys estimates how many keys a commit would write.

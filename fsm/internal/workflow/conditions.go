@@ -38,6 +38,8 @@ func SkipIfNotNeeded(t *txn.Tx, j *job.Job, i uint32) bool {
 	}
 	if skip {
 		FinishStep(t, j, i, record.TaskSkipped)
+	} else {
+		recheckRaces(t, j, i)
 	}
 	return skip
 }

@@ -14,8 +14,9 @@ import (
 
 // Continue-as-new (dag.Graph.Again) restarts a job with a new input when all of its steps are done.
 // Submitting a successor job instead would lose the signals that arrive between the two, and would
-// change the ID that clients know. So the job keeps its ID, its buffered signals and its approval
-// links, and the data of the finished run is deleted.
+// change the ID that clients know. So the job keeps its ID, its buffered signals, its approval
+// links and its recent history (past_runs.go). The other data of the finished run is deleted, so
+// its effects are final: they cannot be compensated.
 
 // minRunIntervalMS is the minimum interval between the starts of two runs, so that a loop that
 // never waits cannot flood the log. It does not apply after a run that consumed a signal, because
@@ -84,6 +85,7 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	t.SpendSteps(j)
 	t.TallyOut(j)
 	consumed := t.Since(meta.VersionPromptAgain) && t.M.Hooks.RunEnded(t, j)
+	keepRun(t, j, run.Number)
 	byRange := deleteRun(t, j)
 	if j.DeadlineMS > 0 {
 		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})

@@ -17,11 +17,13 @@ const maxStepsDeletedByKey = 8
 
 // DeletableByKey reports whether a job is small and simple enough that all of its data keys follow
 // from its record. They can then be deleted without a scan or a range tombstone.
-func DeletableByKey(t *txn.Tx, j *job.Job) bool {
+func DeletableByKey(t *txn.Tx, j *job.Job) bool { return !j.Logged && deletableExceptLog(j) }
+
+func deletableExceptLog(j *job.Job) bool {
 	if j.Quarantined() { // its record may not account for all of its keys
 		return false
 	}
-	if len(j.Steps) > maxStepsDeletedByKey || j.Blobs > 0 || j.Logged || j.HasViews || j.InputChanged ||
+	if len(j.Steps) > maxStepsDeletedByKey || j.Blobs > 0 || j.HasViews || j.InputChanged ||
 		j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
 		return false
 	}
@@ -44,21 +46,25 @@ func DeleteByKey(t *txn.Tx, j *job.Job) {
 }
 
 // deleteRun deletes the data of a finished run before the job continues as new, and reports whether
-// it used range tombstones. Buffered signals and approval links are kept.
+// it used range tombstones. Buffered signals and approval links are kept, and from
+// VersionPastRuns also the log, whose limits apply to all runs together.
 func deleteRun(t *txn.Tx, j *job.Job) (byRange bool) {
+	keepLog := t.Since(meta.VersionPastRuns)
 	payload.DropBlobs(t, j)
-	if DeletableByKey(t, j) {
+	if (keepLog || !j.Logged) && deletableExceptLog(j) {
 		DeleteByKey(t, j)
 	} else if !t.Since(meta.VersionPromptAgain) || !dropRunKeys(t, j) {
 		byRange = true
 		for _, part := range record.PartsOfRun {
-			t.DropPrefix(record.KeyData(j.ID, part))
+			if part != record.PartLog || !keepLog {
+				t.DropPrefix(record.KeyData(j.ID, part))
+			}
 		}
 		t.NoteDropped(j.ID, false)
 	}
 	payload.CloseLists(t, j)
 	j.InlineValues, j.Groups, j.Memo = job.InlineValues{}, nil, nil
-	j.Blobs, j.Logged, j.Dirty = 0, false, true
+	j.Blobs, j.Logged, j.Dirty = 0, j.Logged && keepLog, true
 	j.Failed, j.FailedAt = false, record.TaskRef{}
 	return byRange
 }

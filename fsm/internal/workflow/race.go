@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -48,6 +49,48 @@ func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 		return
 	}
 	CompleteWait(t, j, i, append(w.Buf, "]}"...))
+}
+
+// mayBeSkipped reports whether a race that cannot get enough values has to wait nevertheless,
+// because conditions may yet skip all of its branches. The race is then skipped too. Failing it at
+// once would make the outcome depend on which condition is evaluated first.
+func mayBeSkipped(t *txn.Tx, j *job.Job, race uint32) bool {
+	g := j.Plan.Graph
+	if !t.Since(meta.VersionSkippedRace) || g.Steps[race].Enough() < 2 || g.HasSpared(dag.StepID(race), j.Progress) {
+		return false
+	}
+	t.SpendSteps(j)
+	skippable := make([]bool, race)
+	may := func(d dag.StepID) bool { return skippable[d] }
+	for i := range skippable {
+		s, step := &j.Steps[i], &g.Steps[i]
+		taken, _ := s.Decided()
+		switch s.State {
+		case record.TaskSkipped:
+			skippable[i] = true
+		case record.TaskBlocked, record.TaskScheduled:
+			skippable[i] = len(step.When) > 0 && !taken || step.Lacks(may)
+		}
+	}
+	return g.Steps[race].Input.Lacks(may)
+}
+
+// recheckRaces is called when a step turns out not to be skipped. That may decide a race for which
+// mayBeSkipped held, and which is not a direct dependent of the step.
+func recheckRaces(t *txn.Tx, j *job.Job, taken uint32) {
+	if !t.Since(meta.VersionSkippedRace) {
+		return
+	}
+	for _, race := range j.Plan.Quorums {
+		if race <= taken || j.Steps[race].State != record.TaskBlocked {
+			continue
+		}
+		t.Spend(1 + len(j.Plan.Steps[race].Step.Input.Any)/16)
+		if arrived, open := j.RaceValues(race); len(arrived)+open < j.Plan.Steps[race].Step.Enough() {
+			t.DeferToNextEntry(j)
+			return
+		}
+	}
 }
 
 func tooFewValuesError(s *dag.Step, n int) *fsmpb.Error {

@@ -91,7 +91,7 @@ func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 	}
 	t.CountSteps(len(step.Input.Any))
 	arrived, open := j.RaceValues(i)
-	return len(arrived) >= step.Enough() || len(arrived)+open < step.Enough()
+	return len(arrived) >= step.Enough() || len(arrived)+open < step.Enough() && !mayBeSkipped(t, j, i)
 }
 
 // StepDone finishes a step with success.

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -100,26 +102,47 @@ func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
 	Abort(t, j, job.CauseExpired, record.JobCanceled)
 }
 
-// FireJobTimeout fails a job that has exceeded its run timeout. The error names the first
-// unfinished step.
+// FireJobTimeout fails a job that has exceeded its run timeout.
 func FireJobTimeout(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	if j == nil || j.State.Ended() {
 		return
 	}
-	at := record.TaskRef{Job: id}
-	for i := range j.Steps {
-		if !j.Steps[i].State.Ended() {
-			at.Step = uint32(i)
-			break
-		}
-	}
+	at := j.Ref(lateStep(t, j))
 	j.DeadlineMS = 0 // its timer has just fired, and needs no clearing
 	j.Failed, j.FailedAt = true, at
 	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done",
 		Millis(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
 	lease.RecordStepError(t, at, &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason})
 	Abort(t, j, job.CauseFailed, record.JobFailure)
+}
+
+// lateStep returns the step that a job's timeout names: the first of those that are furthest along.
+// Before VersionTimeoutStep it is the first unfinished step.
+func lateStep(t *txn.Tx, j *job.Job) (late uint32) {
+	best := 0
+	for i := range j.Steps {
+		rank := 0
+		switch s := &j.Steps[i]; {
+		case s.State.Ended():
+		case !t.Since(meta.VersionTimeoutStep):
+			return uint32(i)
+		case s.State == record.TaskBlocked && j.Plan.Steps[i].Step.Finally:
+			rank = 1
+		case s.Waiting > 0 || s.State == record.TaskBlocked: // a streaming fold starts before its map is done
+			rank = 2
+		case s.State == record.TaskStarted:
+			rank = 5
+		case s.State == record.TaskScheduled || j.Plan.Steps[i].Step.Kind == dag.StepSignal:
+			rank = 3
+		default: // queued, backing off, or running child jobs
+			rank = 4
+		}
+		if rank > best {
+			late, best = uint32(i), rank
+		}
+	}
+	return late
 }
 
 // Millis converts milliseconds to a Duration, for formatting in messages.

@@ -1,0 +1,99 @@
+package fsm
+
+import (
+	"cmp"
+
+	"github.com/fanfold/fanfold/fsm/batches"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/queues"
+	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/fsm/undo"
+	"github.com/fanfold/fanfold/fsm/unique"
+)
+
+// admitAgain is the features' rule for every way in which an ended job runs again: a retry, its dry
+// run, a redrive, and a parent or compensation job that resumes its children. It changes nothing.
+//
+// The unique key, the batches and the schedule belong to the top-level job, so a member of its
+// family may run exactly if the top-level job may. A family that is at work has been admitted
+// already.
+func admitAgain(a manage.Ancestry, j *job.Job, overlap func(manage.Ancestry, *job.Job) *refusal.Refusal) *refusal.Refusal {
+	if r := job.RefuseDamaged(j); r != nil {
+		return r
+	}
+	top := j
+	if a.Since(meta.VersionFamilyRetry) {
+		top = manage.TopLevel(a, j)
+	}
+	if top == j || !top.Active(a) {
+		r := cmp.Or(unique.MayRunAgain(a, top), batches.MayReopen(a, top), overlap(a, top))
+		if r != nil && top != j {
+			return refusal.New(r.Code, "job %s is part of job %s, which cannot run now: %s", j.ID, top.ID, r.Message)
+		}
+		if r != nil {
+			return r
+		}
+	}
+	return undo.MayRunAgain(a, j)
+}
+
+// MayReopen applies admitAgain within a transaction.
+func (features) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
+	return admitAgain(t, j, schedules.In(t).MayOverlap)
+}
+
+// WouldReopen applies admitAgain to a view, which a reads.
+func (features) WouldReopen(v *kernel.View, a manage.Ancestry, j *kernel.Job) *kernel.Refusal {
+	return admitAgain(a, j, schedules.Of(v).MayOverlap)
+}
+
+// FamilyResumed is called when a member of an idle family is retried alone.
+func (features) FamilyResumed(t *kernel.Tx, top *kernel.Job) {
+	if top.Opts.Unique != nil {
+		unique.In(t).FamilyResumed(top)
+	}
+	schedules.In(t).JobRuns(top)
+}
+
+// familyIdle releases what a top-level job holds for its family.
+func familyIdle(t *kernel.Tx, top *kernel.Job) {
+	if top.Opts.Unique != nil && t.Notifies(top, "unique key") {
+		unique.In(t).JobSettled(top)
+	}
+	if t.Notifies(top, "schedule") {
+		schedules.In(t).JobSettled(top)
+	}
+}
+
+// memberSettled calls familyIdle if j was retried alone and was the last of its family at work.
+func memberSettled(t *kernel.Tx, j *kernel.Job) {
+	if !j.Derived() || !t.Since(meta.VersionFamilyRetry) || !t.Notifies(j, "top-level job") {
+		return
+	}
+	if top := manage.MemberSettled(&t.Tx, j); top != nil {
+		familyIdle(t, top)
+	}
+}
+
+// redriveWaits returns what a redrive has to wait for before it retries a job, or "".
+func redriveWaits(t *kernel.Tx, j *kernel.Job) string {
+	top := j
+	if t.Since(meta.VersionFamilyRetry) {
+		top = manage.TopLevel(t, j)
+	}
+	switch {
+	case t.AtQuota(j.Namespace) || queues.In(t).Closed(j):
+		return "a quota is reached, or its queue is drained"
+	case top != j && top.Active(t):
+		return ""
+	case unique.In(t).HeldByOlder(top):
+		return "an older job holds its keep-latest key"
+	case schedules.In(t).MayOverlap(t, top) != nil:
+		return "another job of schedule " + top.Opts.Schedule + " is unfinished"
+	}
+	return ""
+}
