@@ -106,3 +106,15 @@ func TestAudit_PagesAndStrangers(t *testing.T) {
 		t.Errorf("noted: %s", got)
 	}
 }
+
+func TestAudit_ValuesAreTruncatedAndQuoted(t *testing.T) {
+	for reason, want := range map[string]string{
+		strings.Repeat("a b ", 1000): `reason="` + strings.Repeat("a b ", 50) + `"`,
+		strings.Repeat("é", 1000):    "reason=" + strings.Repeat("é", 200),
+		"a\u202eb":                   `reason="a\u202eb"`,
+	} {
+		if got := describeRequest((&apiv1.CancelJobRequest{Reason: reason}).ProtoReflect()); got != want {
+			t.Errorf("%.300s, want %s", got, want)
+		}
+	}
+}

@@ -48,6 +48,9 @@ const noLeaderRetryMS = 100
 // shortly. Clients back off from there.
 const handOverRetryMS = 5
 
+// maxErrorMessage limits the message of a rejection, which may quote the request.
+const maxErrorMessage = 32 << 10
+
 // errorInfo converts an error to its API form. An unknown error becomes INTERNAL, and its details
 // go only to the node's log.
 func (s *server) errorInfo(err error) *apiv1.ErrorInfo {
@@ -55,7 +58,8 @@ func (s *server) errorInfo(err error) *apiv1.ErrorInfo {
 	var over *engine.OverloadedError
 	switch {
 	case errors.As(err, &refusal):
-		return &apiv1.ErrorInfo{Code: string(refusal.Code), Message: refusal.Message, RetryAfterMs: refusal.RetryAfterMS}
+		return &apiv1.ErrorInfo{Code: string(refusal.Code), Message: convert.Truncate(refusal.Message, maxErrorMessage),
+			RetryAfterMs: refusal.RetryAfterMS}
 	case errors.As(err, &over):
 		return &apiv1.ErrorInfo{Code: convert.CodeOverloaded, Message: over.Error(), RetryAfterMs: over.RetryAfter.Milliseconds()}
 	case errors.Is(err, engine.ErrNotLeader):

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/binary"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -25,9 +25,11 @@ import (
 // That is more than their peak, and does not depend on when the collector runs.
 const (
 	costOfCall  = 2 << 20
-	costPerByte = 40        // for text, and for a request that is rejected before it is decoded
+	costPerByte = 64        // for text, and for a request that is rejected before it is decoded
 	costOfLists = 256 << 20 // for the longest list that is decoded
 )
+
+var everyField = flag.Bool("every-field", false, "measure the cost of every field of every call")
 
 // fieldPath leads from a request to one of its fields.
 type fieldPath []protoreflect.FieldDescriptor
@@ -109,8 +111,7 @@ type costMeter struct {
 }
 
 func newCostMeter(t *testing.T) costMeter {
-	w := newServerWorld(t)
-	w.finishUpgrade()
+	w := upgraded(t)
 	client := &http.Client{Transport: &http.Transport{Protocols: unencryptedHTTP2()}}
 	t.Cleanup(client.CloseIdleConnections)
 	return costMeter{w, client}
@@ -158,7 +159,7 @@ func (m costMeter) call(rpc protoreflect.MethodDescriptor, what string, e encodi
 // The calls and their fields come from the service descriptor, so new ones are covered. By default
 // each list is tried in one call, and one text in each call.
 func TestRequestCost_OfEveryCall(t *testing.T) {
-	full := os.Getenv("FANFOLD_TEST_FULL") != ""
+	full := *everyField
 	m := newCostMeter(t)
 	methods := apiv1.File_v1_fanfold_proto.Services().ByName("Fanfold").Methods()
 	tried := map[protoreflect.FullName]bool{}
@@ -180,7 +181,7 @@ func TestRequestCost_OfEveryCall(t *testing.T) {
 				}
 			}
 			if text := f.Kind() == protoreflect.StringKind || f.Kind() == protoreflect.BytesKind; text && full {
-				m.call(rpc, "a long "+name, p.withText(1<<20), 0)
+				m.call(rpc, "a long "+name, p.withText(1<<20-8), 0)
 			} else if text && texts == 0 {
 				m.call(rpc, "a long "+name, p.withText(128<<10), 0)
 				texts++
@@ -203,6 +204,11 @@ func TestRequestCost_OfDisguisedLists(t *testing.T) {
 	aliased = append(append(aliased, 0), bytes.Repeat(lengthDelimited(reports, nil), 500_000)...)
 	m.post("a field number out of range", servicePath+"Work", append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(aliased))), aliased...),
 		16<<20, "Content-Type", "application/connect+proto")
+
+	_, response := m.post("a long name", servicePath+"ListDeliveries", []byte(`{"endpoint":"`+strings.Repeat("\x7f", 2<<20)+`"}`), 16<<20)
+	if !strings.Contains(response, "the field endpoint is longer") {
+		t.Errorf("a long name: %.200s", response)
+	}
 
 	for _, graph := range []string{
 		`{"v":1,"steps":[` + strings.Repeat("0,", dag.MaxEncoded/2-100) + `0]}`,

@@ -9,11 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/internal/reqlimit"
 	"github.com/fanfold/fanfold/fsm"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
@@ -33,13 +30,6 @@ func (w *serverWorld) announceBody(path, token string, length int, contentType .
 		w.t.Fatal(err)
 	}
 	return res.StatusCode
-}
-
-func (w *serverWorld) finishUpgrade() {
-	w.t.Helper()
-	if _, err := w.client.FinishUpgrade(w.t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
-		w.t.Fatal(err)
-	}
 }
 
 func TestStalled_TheRoleIsCheckedBeforeTheBodyIsRead(t *testing.T) {
@@ -89,8 +79,7 @@ func TestStalled_WebhooksLeaveRoomForOthers(t *testing.T) {
 }
 
 func TestStalled_ApprovalsLeaveRoomForOthers(t *testing.T) {
-	w := newServerWorld(t)
-	w.finishUpgrade()
+	w := upgraded(t)
 	_, link := w.asking("Proceed?")
 	for range 70 {
 		if status := w.announceBody(link, "", 100, "application/x-www-form-urlencoded"); status != http.StatusContinue {

@@ -78,7 +78,7 @@ func (s *server) submitJobs(
 			job.Graph = j.GetGraph()
 		}
 		if err != nil {
-			slab[i].Id, slab[i].Error = j.GetId(), s.errorInfo(err)
+			slab[i].Id, slab[i].Error = convert.Truncate(j.GetId(), convert.NameMax), s.errorInfo(err)
 			continue
 		}
 		if j.GetSignal() != nil {

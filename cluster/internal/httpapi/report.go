@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -98,9 +97,7 @@ func (h *handler) report(ctx context.Context, q *reportRequest) (*reportResponse
 
 // parseOutcome decodes one report. With an error, it still returns the lease if that is valid.
 func parseOutcome(doc json.RawMessage) (o outcome, err error) {
-	decoder := json.NewDecoder(bytes.NewReader(doc))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&o); err != nil {
+	if err := unmarshalStrict(doc, &o); err != nil {
 		var only struct{ Lease *lease }
 		if json.Unmarshal(doc, &only) != nil {
 			return outcome{}, err

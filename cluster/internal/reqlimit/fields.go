@@ -20,6 +20,11 @@ const (
 	maxNested      = 400_000 // for a list inside each element of a long list
 )
 
+// maxText limits a string that is in no list. Such strings are names and short notes, which errors
+// and log entries may repeat. One in a list belongs to a job or a report, which is rejected or
+// truncated without affecting the others.
+const maxText = 1 << 20
+
 // uncountedBytes is the size of a request that cannot reach a limit, because an occurrence takes at
 // least two bytes.
 const uncountedBytes = 2 * maxReports
@@ -77,6 +82,7 @@ type counter struct {
 	field   protoreflect.FieldDescriptor   // nil for the request itself
 	message protoreflect.MessageDescriptor // nil unless the field holds messages
 	limit   int
+	listed  bool // the field is a list or map, or is inside one
 	seen    int
 	inner   []*counter // by the index of a field of message; created on first use
 }
@@ -87,7 +93,7 @@ func (c *counter) of(f protoreflect.FieldDescriptor) *counter {
 		c.inner = make([]*counter, c.message.Fields().Len())
 	}
 	if c.inner[f.Index()] == nil {
-		inner := &counter{field: f, limit: FieldLimit(f)}
+		inner := &counter{field: f, limit: FieldLimit(f), listed: c.listed || f.IsList() || f.IsMap()}
 		if !f.IsList() && !f.IsMap() {
 			inner.limit = max(inner.limit, c.limit) // it may occur once in each of c's messages
 		}
@@ -99,7 +105,11 @@ func (c *counter) of(f protoreflect.FieldDescriptor) *counter {
 	return c.inner[f.Index()]
 }
 
-func (c *counter) add() error {
+// add counts a value whose encoding has the given size.
+func (c *counter) add(size int) error {
+	if size > maxText && !c.listed && c.field.Kind() == protoreflect.StringKind {
+		return fmt.Errorf("the field %s is longer than %d bytes", c.field.Name(), maxText)
+	}
 	c.seen++
 	if c.seen > c.limit {
 		return fmt.Errorf("the request has more than %d values for the field %s: split it into several calls", c.limit, c.field.Name())
@@ -126,7 +136,7 @@ func (c *counter) countProto(data []byte) error {
 			continue
 		}
 		inner := c.of(f)
-		err := inner.add()
+		err := inner.add(len(value))
 		if err == nil && inner.message != nil && kind == protowire.BytesType {
 			value, _ = protowire.ConsumeBytes(value)
 			err = inner.countProto(value)
@@ -156,7 +166,7 @@ func (c *counter) countObject(object gjson.Result) (err error) {
 			return false // the codec rejects it
 		}
 		inner := c.of(f)
-		err = inner.add()
+		err = inner.add(len(value.Raw))
 		switch {
 		case err != nil:
 		case f.IsList() && value.IsArray(), f.IsMap() && value.IsObject():
@@ -174,7 +184,7 @@ func (c *counter) countElements(list gjson.Result) (err error) {
 	first := true
 	list.ForEach(func(_, element gjson.Result) bool {
 		if !first {
-			err = c.add()
+			err = c.add(len(element.Raw))
 		}
 		first = false
 		if err == nil {
