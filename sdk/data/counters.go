@@ -24,8 +24,8 @@ const (
 
 // Count adds n to a counter of the job. ctx must be that of a mapper or reducer; with any other,
 // Count does nothing. Each task's additions count exactly once, when it succeeds. A job fails if it
-// has more than 100 counters, or a name that is not 1 to 128 bytes of UTF-8. Count is safe for
-// concurrent use.
+// has more than 100 counters, a name that is not 1 to 128 bytes of UTF-8, or a sum that overflows
+// int64. Count is safe for concurrent use.
 func Count(ctx context.Context, name string, n int64) {
 	m, _ := ctx.Value(meterKey{}).(*meter)
 	if m == nil {
@@ -34,6 +34,9 @@ func Count(ctx context.Context, name string, n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if counter := m.user[name]; counter != nil {
+		if overflows(*counter, n) && m.err == nil {
+			m.err = errOverflow(name)
+		}
 		*counter += n
 		return
 	}
@@ -49,6 +52,28 @@ func Count(ctx context.Context, name string, n int64) {
 }
 
 var errTooManyCounters = sdk.Permanent(fmt.Errorf("the job has more than %d counters: emit records to count by key", maxCounters))
+
+func overflows(a, b int64) bool { return (a+b > a) != (b > 0) }
+
+func errOverflow(name string) error {
+	return sdk.Permanent(fmt.Errorf("the counter %q overflows a 64-bit integer: count in a larger unit", name))
+}
+
+// addCounters adds the counters of tasks to total, and checks the limits of the result.
+func addCounters(total *Counters, tasks ...Counters) error {
+	for _, c := range tasks {
+		for name, n := range c.User {
+			if overflows(total.User[name], n) {
+				return errOverflow(name)
+			}
+		}
+		total.Add(c)
+	}
+	if len(total.User) > maxCounters {
+		return errTooManyCounters
+	}
+	return nil
+}
 
 type meterKey struct{}
 

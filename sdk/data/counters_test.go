@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -158,6 +159,33 @@ func TestCount_RejectsWhatExceedsItsLimits(t *testing.T) {
 	} {
 		if _, err := sdktest.Try(t, named, data.List(test.items...)); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("got %v, want %s", err, test.want)
+		}
+	}
+}
+
+func TestCount_FailsTheJobInsteadOfOverflowing(t *testing.T) {
+	store(t)
+	job := data.MapReduce("overflow", func(ctx context.Context, amounts []int64, emit func(string, int)) error {
+		for _, n := range amounts {
+			data.Count(ctx, "c", n)
+		}
+		emit("k", 1)
+		return nil
+	}, func(ctx context.Context, _ string, _ iter.Seq[int]) (int, error) {
+		data.Count(ctx, "c", 1)
+		return 0, nil
+	})
+	if got := sdktest.Run(t, job, data.List([]int64{math.MaxInt64, 0, -1})).Counters.User["c"]; got != math.MaxInt64 {
+		t.Errorf("the largest sum is %d", got)
+	}
+	for _, items := range [][][]int64{
+		{{math.MaxInt64, math.MaxInt64}},
+		{{math.MinInt64, -1}},
+		{{math.MaxInt64}, {math.MaxInt64}},
+		{{math.MaxInt64}}, // with the reducer's
+	} {
+		if _, err := sdktest.Try(t, job, data.List(items...)); err == nil || !strings.Contains(err.Error(), `the counter "c" overflows`) {
+			t.Errorf("%v: %v", items, err)
 		}
 	}
 }

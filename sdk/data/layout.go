@@ -9,9 +9,11 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
@@ -26,13 +28,19 @@ const (
 	AsLines Layout = "txt" // tab-separated; a line break or tab in a column is an error
 	// AsCSV writes a header in each file: key, then value or the fields' JSON names.
 	AsCSV Layout = "csv"
+	// AsSpreadsheetCSV is like AsCSV, but puts an apostrophe before a cell that a spreadsheet would
+	// run as a formula. Numbers are unchanged.
+	AsSpreadsheetCSV Layout = "sheet.csv"
 	// AsJSONLines writes {"key":...,"value":...} on each line. Invalid UTF-8 in strings is
 	// replaced.
 	AsJSONLines Layout = "jsonl"
 )
 
+// hasCells reports whether cellWriter writes the layout.
+func (l Layout) hasCells() bool { return l == AsLines || l == AsCSV || l == AsSpreadsheetCSV }
+
 func (l Layout) check() error {
-	if l != AsLines && l != AsCSV && l != AsJSONLines && format.OutputOf(string(l)) == nil {
+	if !l.hasCells() && l != AsJSONLines && format.OutputOf(string(l)) == nil {
 		return fmt.Errorf("%q is no layout: there are AsLines, AsCSV, AsJSONLines and that of package data/parquet", string(l))
 	}
 	return nil
@@ -53,7 +61,7 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 		return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }), nil
 	}
 	columns := columnsOf(row)
-	if layout != AsLines && layout != AsCSV {
+	if !layout.hasCells() {
 		if err := layout.check(); err != nil {
 			return nil, err
 		}
@@ -74,21 +82,40 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 	}), nil
 }
 
-// cellWriter starts a file in the layout AsLines or AsCSV, and returns a function that writes one
-// row.
+// cellWriter starts a file of lines or CSV, and returns a function that writes one row. That may
+// change the cells.
 func cellWriter(to *bufio.Writer, layout Layout, header []string) func(cells []string) error {
 	if layout == AsLines {
 		return func(cells []string) error { return writeLine(to, cells) }
 	}
 	// csv.NewWriter reuses a *bufio.Writer, so rows needs no Flush of its own.
 	rows := csv.NewWriter(to)
+	if layout == AsSpreadsheetCSV {
+		escapeFormulas(header)
+	}
 	_ = rows.Write(header)
 	return func(cells []string) error {
+		if layout == AsSpreadsheetCSV {
+			escapeFormulas(cells)
+		}
 		// Quote a single empty cell, because CSV readers skip empty lines.
 		if len(cells) == 1 && cells[0] == "" {
 			return writeLine(to, []string{`""`})
 		}
 		return rows.Write(cells)
+	}
+}
+
+var signedNumber = regexp.MustCompile(`^[-+](\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
+
+// escapeFormulas marks cells as text if they start like a formula. Spreadsheets may skip leading
+// white space, and accept the full-width forms of the signs.
+func escapeFormulas(cells []string) {
+	for i, cell := range cells {
+		first, _ := utf8.DecodeRuneInString(strings.TrimSpace(cell))
+		if strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(cell) {
+			cells[i] = "'" + cell
+		}
 	}
 }
 

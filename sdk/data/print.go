@@ -46,7 +46,7 @@ func (c *untypedCodec) typeName() string {
 }
 
 // Print writes the table's first limit rows, or all if limit is negative, in the order of
-// [Table.All]. It does not need the table's Go types. The layout is AsLines, AsCSV or AsJSONLines,
+// [Table.All]. It does not need the table's Go types. The layout is one of this package's,
 // with the columns of [Table.Write]. The lines of a [Streaming] job are written as they are, or
 // else divided into key and value at their first tab.
 func (t Stored) Print(ctx context.Context, w io.Writer, layout Layout, limit int64) error {
@@ -81,7 +81,7 @@ func (t Stored) Print(ctx context.Context, w io.Writer, layout Layout, limit int
 
 // printer returns a function that writes a row, and the schemas that the table's files must have.
 func (t *Stored) printer(to *bufio.Writer, layout Layout) (row func(key, value []byte) error, schemas [2]string, err error) {
-	if layout != AsLines && layout != AsCSV && layout != AsJSONLines {
+	if !layout.hasCells() && layout != AsJSONLines {
 		return nil, schemas, fmt.Errorf("cannot print the layout %q: use AsLines, AsCSV or AsJSONLines", string(layout))
 	}
 	if t.ValueType != lineType {

@@ -42,7 +42,7 @@ func printsAsWritten[K comparable, V any](t *testing.T, key K, values ...V) {
 		rows = append(rows, data.Row[K, V]{Key: key, Value: v})
 	}
 	table := tableOf(t, rows...)
-	for _, layout := range []data.Layout{data.AsLines, data.AsCSV, data.AsJSONLines} {
+	for _, layout := range []data.Layout{data.AsLines, data.AsCSV, data.AsSpreadsheetCSV, data.AsJSONLines} {
 		files, err := table.Write(t.Context(), t.TempDir(), layout)
 		if err != nil {
 			t.Fatal(err)
@@ -89,6 +89,20 @@ func TestPrint_NeedsNoGoTypes(t *testing.T) {
 	printsAsWritten(t, key{Base{"e\x00u"}, time.Unix(1e9, 0).UTC(), new(int16(-2)), [2]bool{true}, netip.MustParseAddr("192.0.2.1"), 0.3},
 		value{1, 1e6, 0.1, []byte("x"), map[string][]int64{"a": {1}}, &value{N: 2}, "text", 5}, value{})
 	printsAsWritten(t, key{}, 1)
+}
+
+func TestPrint_KeepsFormulasAsTextForASpreadsheet(t *testing.T) {
+	store(t)
+	type row = data.Row[string, string]
+	table := tableOf(t, row{Key: "\t=1", Value: "-1.5e3"}, row{Key: "-2+3", Value: "a=b"}, row{Key: "=1+1", Value: "@SUM(A1)"}).Stored
+	for layout, want := range map[data.Layout]string{
+		data.AsCSV:            "key,value\n\"\t=1\",-1.5e3\n-2+3,a=b\n=1+1,@SUM(A1)\n",
+		data.AsSpreadsheetCSV: "key,value\n'\t=1,-1.5e3\n'-2+3,a=b\n'=1+1,'@SUM(A1)\n",
+	} {
+		if got := printed(t, table, layout, -1); got != want {
+			t.Errorf("%s: %q, want %q", layout, got, want)
+		}
+	}
 }
 
 func TestPrint_LimitsRowsAndKeepsJSONValid(t *testing.T) {

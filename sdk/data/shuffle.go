@@ -42,11 +42,10 @@ func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error
 	list := valueWriter{name: w.temporary("runs-%x", sdk.Fence(ctx))}
 	var mapped Counters
 	for i := range runs {
-		mapped.Add(countersOf(runs[i].Stats))
+		if err := addCounters(&mapped, countersOf(runs[i].Stats)); err != nil {
+			return nil, err
+		}
 		runs[i].Stats = nil // reducers do not need them
-	}
-	if len(mapped.User) > maxCounters {
-		return nil, errTooManyCounters
 	}
 	doc, err := list.add(runs)
 	if err == nil {

@@ -265,8 +265,11 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 	if len(made) == 0 {
 		return t, nil
 	}
-	if len(t.Counters.User) > maxCounters {
-		return t, errTooManyCounters
+	var checked Counters
+	for _, r := range made {
+		if err := addCounters(&checked, r.Mapped, countersOf(r.Stats)); err != nil {
+			return t, err
+		}
 	}
 	w := made[0].Work
 	store, err := openStore(w.Store)

@@ -8,6 +8,7 @@ package mrstats
 
 import (
 	"maps"
+	"math"
 	"slices"
 )
 
@@ -25,7 +26,7 @@ type Counters struct {
 	User map[string]int64 `json:"user,omitempty"`
 }
 
-// Add adds other counters to c.
+// Add adds other counters to c. A user's counter stops at the limits of int64; its job fails then.
 func (c *Counters) Add(other Counters) {
 	c.FilesRead += other.FilesRead
 	c.BytesRead += other.BytesRead
@@ -39,7 +40,14 @@ func (c *Counters) Add(other Counters) {
 		c.User = map[string]int64{}
 	}
 	for name, n := range other.User {
-		c.User[name] += n
+		switch sum := c.User[name] + n; {
+		case n > 0 && sum < c.User[name]:
+			c.User[name] = math.MaxInt64
+		case n < 0 && sum > c.User[name]:
+			c.User[name] = math.MinInt64
+		default:
+			c.User[name] = sum
+		}
 	}
 }
 

@@ -25,6 +25,7 @@ var tableLayouts = map[string]data.Layout{"text": data.AsLines, "csv": data.AsCS
 func jobTableCmd(a *cli.App) *cobra.Command {
 	var format, step, types string
 	var limit int64
+	var escape bool
 	cmd := onJob(a, "table ID", "Print the table that a map-reduce job has produced",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			if o := output.Format(a.Format); o == output.Lines && !cmd.Flags().Changed("format") {
@@ -32,8 +33,14 @@ func jobTableCmd(a *cli.App) *cobra.Command {
 			} else if !o.IsTable() {
 				return exit.Usagef("-o %s does not apply to a table's rows: use --format text, csv or jsonl", o)
 			}
-			if tableLayouts[format] == "" {
+			layout := tableLayouts[format]
+			switch {
+			case layout == "":
 				return exit.Usagef("invalid --format %q: use text, csv or jsonl", format)
+			case escape && layout != data.AsCSV:
+				return exit.Usagef("--escape-formulas requires --format csv")
+			case escape:
+				layout = data.AsSpreadsheetCSV
 			}
 			if !cmd.Flags().Changed("limit") {
 				limit = -1
@@ -54,7 +61,7 @@ func jobTableCmd(a *cli.App) *cobra.Command {
 						errors.New("a program of release 0.2 has made this table, and has not recorded its types"))
 				}
 			}
-			err = table.Print(cmd.Context(), output.PlainOnTerminal(a.Out), tableLayouts[format], limit)
+			err = table.Print(cmd.Context(), output.PlainOnTerminal(a.Out), layout, limit)
 			if err != nil && strings.Contains(err.Error(), "AsCSV") {
 				return exit.With(exit.Usage, "add --format csv or --format jsonl", err)
 			} else if err != nil && types != "" {
@@ -71,6 +78,7 @@ func jobTableCmd(a *cli.App) *cobra.Command {
 reach. The table is the job's result, or else that of its only map-reduce. Rows are in key order;
 those of ` + "`fanfold mapreduce`" + ` are the reducers' lines.`
 	cmd.Flags().StringVar(&format, "format", "text", "text (tab-separated), csv or jsonl")
+	cmd.Flags().BoolVar(&escape, "escape-formulas", false, "for a spreadsheet: put an apostrophe before CSV cells that it would run as formulas")
 	cmd.Flags().Int64Var(&limit, "limit", 0, "print only this many rows (default: all)")
 	cmd.Flags().StringVar(&step, "step", "", "print the table that this step has returned")
 	cmd.Flags().StringVar(&types, "types", "",
