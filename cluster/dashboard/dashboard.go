@@ -270,5 +270,5 @@ func (d *dashboard) render(w interface{ Write([]byte) (int, error) }, name strin
 		out.Reset()
 		out.WriteString("cannot render this page: " + template.HTMLEscapeString(err.Error()))
 	}
-	_, _ = w.Write(out.Bytes())
+	_, _ = w.Write(escapeDirection(out.Bytes()))
 }

@@ -191,7 +191,7 @@ func (n *node) ListSaved(context.Context, *connect.Request[apiv1.ListSavedReques
 
 // ListLogs returns one more line with each call.
 func (n *node) ListLogs(_ context.Context, r *connect.Request[apiv1.ListLogsRequest]) (*connect.Response[apiv1.ListLogsResponse], error) {
-	line := &apiv1.LogLine{Text: fmt.Sprintf("line %d %s", r.Msg.GetAfter(), evil)}
+	line := &apiv1.LogLine{Text: fmt.Sprintf("line %d %s\nforged\u202e", r.Msg.GetAfter(), evil)}
 	return answer(&apiv1.ListLogsResponse{Entries: []*apiv1.TaskLogEntry{{Line: line}}, Next: r.Msg.GetAfter() + 1})
 }
 
@@ -342,6 +342,17 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 		if strings.Contains(body, `="/`) || strings.Contains(body, "style=") || strings.Contains(body, "onclick") {
 			t.Errorf("%s has an address that a proxy cannot move, or what the policy forbids", page)
 		}
+	}
+}
+
+func TestPages_TextOfUsersCannotAlterItsSurroundings(t *testing.T) {
+	_, at := serve(t)
+	if _, body := get(t, at+"task?step=plan&id="+id); !strings.Contains(body, "\n    forged\\u202e") {
+		t.Errorf("the log line is not indented and escaped:\n%s", body)
+	}
+	const form = "<input value=\"\u202e\"><textarea rows=\"1\">\u202e</textarea>"
+	if got, want := string(escapeDirection([]byte("<p>\u2067"+form+"\u202e."))), `<p>\u2067`+form+`\u202e.`; got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }
 

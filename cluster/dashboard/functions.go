@@ -57,10 +57,12 @@ var functions = template.FuncMap{
 	"encoded": func(text string) bool { return strings.Contains(text, `{"$encoded":`) },
 	"clock":   func(ms int64) string { return time.UnixMilli(ms).UTC().Format("15:04:05.000") },
 	"level":   func(l int32) string { return fmt.Sprintf("%-5s", slog.Level(l)) },
-	"step":    stepAddress,
-	"state":   glance.State,
-	"shard":   glance.Shard,
-	"lower":   strings.ToLower,
+	// indent keeps the further lines of a log entry from passing for entries of their own.
+	"indent": strings.NewReplacer("\r\n", "\n    ", "\r", "\n    ", "\n", "\n    ").Replace,
+	"step":   stepAddress,
+	"state":  glance.State,
+	"shard":  glance.Shard,
+	"lower":  strings.ToLower,
 	"are": func(jobs uint64) string {
 		if jobs == 1 {
 			return "1 job will be"

@@ -54,7 +54,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	}
 	code, hint := exit.Of(err)
 	if code != exit.Interrupted || !errors.Is(err, context.Canceled) {
-		fmt.Fprintln(errOut, "fanfold:", err)
+		fmt.Fprintln(errOut, "fanfold:", output.Indented(err.Error()))
 	}
 	if code == exit.Usage && hint == "" {
 		hint = "see `fanfold --help`, or add --help to any command"

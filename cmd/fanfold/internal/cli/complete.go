@@ -46,7 +46,7 @@ func (a *App) CompleteJob() Completion {
 			&apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
 		for _, j := range answer.GetJobs() {
 			about := j.GetWorkflow() + " " + glance.State(j) + " " + output.Age(j.GetCreatedMs(), time.Now())
-			found = append(found, cobra.CompletionWithDesc(j.GetId(), output.Plain(about)))
+			found = append(found, cobra.CompletionWithDesc(j.GetId(), output.OneLine(about)))
 		}
 		return found, err
 	})
@@ -58,7 +58,7 @@ func (a *App) CompleteBatch() Completion {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListBatches,
 			&apiv1.ListBatchesRequest{Namespace: namespace, PageSize: 100})
 		for _, b := range answer.GetBatches() {
-			found = append(found, cobra.CompletionWithDesc(b.GetId(), output.Plain(b.GetName()+" "+b.GetState())))
+			found = append(found, cobra.CompletionWithDesc(b.GetId(), output.OneLine(b.GetName()+" "+b.GetState())))
 		}
 		return found, err
 	})
@@ -127,7 +127,7 @@ func (a *App) CompleteSignal() Completion {
 			for _, s := range whole.GetJob().GetSteps() {
 				if name := s.GetTask(); s.GetKind() == "signal" && !names[name] {
 					names[name] = true
-					found = append(found, cobra.CompletionWithDesc(name, output.Plain(j.GetWorkflow())))
+					found = append(found, cobra.CompletionWithDesc(name, output.OneLine(j.GetWorkflow())))
 				}
 			}
 		}

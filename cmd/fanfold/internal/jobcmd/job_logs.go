@@ -83,6 +83,6 @@ func printLogLine(a *cli.App, e *apiv1.TaskLogEntry) error {
 	at := time.UnixMilli(e.GetLine().GetTimeMs()).UTC().Format("2006-01-02T15:04:05.000Z")
 	name := glance.Task(e.GetStep(), e.GetShard())
 	_, err := fmt.Fprintf(a.Out, "%s %-5s %s#%d %s\n", at, slog.Level(e.GetLine().GetLevel()), name, e.GetAttempt(),
-		output.Plain(e.GetLine().GetText()))
+		output.Indented(e.GetLine().GetText()))
 	return err
 }

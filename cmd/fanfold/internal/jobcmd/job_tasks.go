@@ -87,8 +87,8 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 			})
 			for _, t := range answer.GetAttempts() {
 				if stacks && t.GetErrorStack() != "" && a.Printer().Format.IsTable() {
-					fmt.Fprintf(a.Out, "\n%s attempt %d:\n%s\n", glance.Task(t.GetStep(), t.GetShard()), t.GetNumber(),
-						output.Plain(strings.TrimSpace(t.GetErrorStack())))
+					fmt.Fprintf(a.Out, "\n%s attempt %d:\n    %s\n", glance.Task(t.GetStep(), t.GetShard()), t.GetNumber(),
+						output.Indented(strings.TrimSpace(t.GetErrorStack())))
 				}
 			}
 			return err

@@ -34,6 +34,17 @@ func Plain(text string) string {
 	return b.String()
 }
 
+// Indented is like Plain, and also indents every line but the first, so that none can pass for the
+// next message.
+func Indented(text string) string {
+	return strings.ReplaceAll(Plain(strings.TrimRight(text, "\r\n")), "\n", "\n    ")
+}
+
+// OneLine is like Plain, and also replaces line breaks and tabs by spaces.
+func OneLine(text string) string { return Plain(breaksToSpaces.Replace(text)) }
+
+var breaksToSpaces = strings.NewReplacer("\r\n", " ", "\n", " ", "\t", " ")
+
 // isControl reports whether a terminal interprets r instead of showing it. That includes the
 // bidirectional overrides, which can disguise the end of a name.
 func isControl(r rune) bool {

@@ -34,3 +34,9 @@ func TestTheTextOfUsersSteersNoTerminal(t *testing.T) {
 		t.Errorf("a document is %q", got)
 	}
 }
+
+func TestIndented_LeavesNoFurtherLineInColumnZero(t *testing.T) {
+	if got, want := Indented("a\nfanfold: b\r\nc\rd\u202e\n"), "a\n    fanfold: b\n    c\\x0dd\\u202e"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

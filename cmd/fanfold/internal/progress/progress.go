@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"golang.org/x/term"
 
@@ -78,13 +79,13 @@ func (d *Display) Show(bars ...Bar) {
 	d.draw()
 }
 
-// sanitize returns bars whose labels and notes, which users choose, are single lines without
-// control characters.
+// sanitize returns bars whose texts, which users choose, are single lines without control
+// characters.
 func sanitize(bars []Bar) []Bar {
 	out := slices.Clone(bars)
 	for i := range out {
-		for _, text := range []*string{&out[i].Label, &out[i].Note} {
-			*text = output.Plain(strings.ReplaceAll(strings.ReplaceAll(*text, "\n", " "), "\t", " "))
+		for _, text := range []*string{&out[i].Label, &out[i].Note, &out[i].Detail} {
+			*text = output.OneLine(*text)
 		}
 	}
 	return out
@@ -180,8 +181,15 @@ func (b Bar) render(width int, colour bool) string {
 	return label + full + empty + cut(numbers, width-len(label)-cells)
 }
 
-// cut shortens ASCII text.
-func cut(text string, width int) string { return text[:max(0, min(len(text), width))] }
+// cut shortens text to at most width bytes of whole characters. No character takes more columns than
+// it has bytes, so the line cannot wrap.
+func cut(text string, width int) string {
+	end := max(0, min(len(text), width))
+	for end > 0 && end < len(text) && !utf8.RuneStart(text[end]) {
+		end--
+	}
+	return text[:end]
+}
 
 func total(n uint64) string {
 	if n == 0 {

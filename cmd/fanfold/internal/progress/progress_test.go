@@ -48,6 +48,19 @@ func TestDisplay_ATerminalIsRedrawnInPlace(t *testing.T) {
 	}
 }
 
+func TestDisplay_KeepsUsersTextOnItsLine(t *testing.T) {
+	var out bytes.Buffer
+	New(&out).Show(Bar{Label: "a", State: "STARTED", Detail: "one\ntwo\x1b[A"})
+	if want := "a STARTED 0/? one two\\x1b[A\n"; out.String() != want {
+		t.Errorf("%q, want %q", out.String(), want)
+	}
+	for width := range 80 {
+		if line := (Bar{Label: "x" + strings.Repeat("é", 40), Note: strings.Repeat("語", 40)}).render(width, false); !utf8.ValidString(line) {
+			t.Errorf("width %d: %q", width, line)
+		}
+	}
+}
+
 func TestBar_FitsTheTerminal(t *testing.T) {
 	bar := Bar{Label: strings.Repeat("label", 9), State: "STARTED", Done: 5, Total: 10, Note: strings.Repeat("note", 30)}
 	for _, width := range []int{40, 80, 200} {

@@ -266,7 +266,7 @@ func (s *session) deliver(ctx context.Context, result table) (err error) {
 		c.RecordsRead, c.RecordsEmitted, c.RecordsWritten, output.Bytes(c.BytesWritten))
 	for _, counter := range c.List() {
 		if counter.User {
-			fmt.Fprintf(s.Err, "counter %s: %d\n", counter.Name, counter.Value)
+			fmt.Fprintf(s.Err, "counter %s: %d\n", output.OneLine(counter.Name), counter.Value)
 		}
 	}
 	return nil
