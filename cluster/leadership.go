@@ -147,7 +147,7 @@ const (
 	stepDownPoll = 20 * time.Millisecond
 )
 
-// transferTo asks a voter to take over, and returns nil if this node's term of leadership has ended.
+// transferTo asks a voter to take over, and returns nil if this node has given up leadership.
 // Raft's error does not decide that: it reports a timeout when a slow disk, here or at the target,
 // delays an election that is under way.
 func (i *instance) transferTo(ctx context.Context, target raft.Server) error {
@@ -156,10 +156,22 @@ func (i *instance) transferTo(ctx context.Context, target raft.Server) error {
 	if err == nil || errors.Is(err, engine.ErrNotLeader) { // the latter: it has not begun
 		return err
 	}
-	if i.awaitStepDown(ctx, term, lateTransferWait) {
+	if !i.leads() { // the election has begun, and this node's disk delays its part
 		return nil
 	}
-	return cmp.Or(ctx.Err(), err)
+	if !i.awaitStepDown(ctx, term, lateTransferWait) || i.awaitLeader(ctx, lateTransferWait) == i.conf.LocalID {
+		return cmp.Or(ctx.Err(), err)
+	}
+	return nil
+}
+
+// awaitLeader returns the leader's ID as soon as there is one, or "" after limit.
+func (i *instance) awaitLeader(ctx context.Context, limit time.Duration) raft.ServerID {
+	for began := time.Now(); ; {
+		if _, leader := i.raft.LeaderWithID(); leader != "" || time.Since(began) >= limit || !sleep(ctx.Done(), stepDownPoll) {
+			return leader
+		}
+	}
 }
 
 // awaitStepDown waits until this node does not lead in term, and reports whether that happened

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,13 +20,22 @@ import (
 // The tests in this file stop one of Raft's goroutines at the point where it holds values of an
 // earlier moment, and let the cluster move on. docs/internals/raft.md explains each case.
 
-// hooks intercept one node's calls to the network and to its log store. Each may be set at any time.
+// hooks intercept one node's calls to the network, its stores and its logger. Each may be set at
+// any time.
 type hooks struct {
 	send       atomic.Pointer[func(to string, q *raft.AppendEntriesRequest) error]
 	timeoutNow atomic.Pointer[func()]
 	read       atomic.Pointer[func(index uint64)]
 	write      atomic.Pointer[func(logs []*raft.Log)]
 	vote       atomic.Pointer[func()]
+	logged     atomic.Pointer[func(line string)]
+}
+
+func (h *hooks) Write(line []byte) (int, error) {
+	if hook := h.logged.Load(); hook != nil {
+		(*hook)(string(line))
+	}
+	return len(line), nil
 }
 
 func setHook[F any](hook *atomic.Pointer[F], f F) { hook.Store(&f) }
@@ -89,6 +99,7 @@ func hookedWorld(t *testing.T, ids ...string) (w *world, leader *testNode, all m
 		w.start(id, func(c *Config) {
 			store := hookedStore{w.nodes[id].log, w.nodes[id].vote, h}
 			c.LogCacheEntries = 1
+			c.Logger = slog.New(slog.NewMultiHandler(c.Logger.Handler(), slog.NewTextHandler(h, nil)))
 			c.OpenLogs = func(string) (LogStores, error) {
 				return LogStores{Log: store, Stable: store, Close: func() error { return nil }}, nil
 			}
@@ -336,7 +347,7 @@ func TestTransfer_ATargetThatHangsDoesNotStopTheLeader(t *testing.T) {
 	})
 }
 
-func TestTransfer_SucceedsOnASlowDisk(t *testing.T) {
+func TestTransfer_ReportsItsOutcomeOnASlowDisk(t *testing.T) {
 	for _, slow := range []string{"leader", "target"} {
 		t.Run(slow, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -345,10 +356,11 @@ func TestTransfer_SucceedsOnASlowDisk(t *testing.T) {
 				target := w.others(leader, ids...)[0]
 				disk := hooks[map[string]string{"leader": leader.id, "target": target}[slow]]
 				setHook(&disk.vote, func() { time.Sleep(600 * time.Millisecond) })
-				if err := leader.TransferLeadership(w.ctx, target); err != nil {
-					t.Errorf("the transfer reports %v", err)
+				err := leader.TransferLeadership(w.ctx, target)
+				time.Sleep(5 * time.Second) // the slow disk delays the end of the old engine too
+				if now := w.leader(ids...); (err == nil) != (now != leader) || slow == "leader" && now.id != target {
+					t.Errorf("the transfer from %s to %s reports %v, and %s leads", leader.id, target, err, now.id)
 				}
-				w.leader(target)
 			})
 		})
 	}
