@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
@@ -71,7 +72,9 @@ func newNode(t *testing.T) node {
 func scrape(t *testing.T) string {
 	t.Helper()
 	w := httptest.NewRecorder()
-	metrics.New(newNode(t)).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	latencies := metrics.NewLatencies()
+	latencies.ObserveRequest("SubmitJobs", time.Millisecond)
+	metrics.New(newNode(t), latencies).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	body, err := io.ReadAll(w.Result().Body)
 	if err != nil || w.Code != 200 {
 		t.Fatalf("%d, %v: %s", w.Code, err, body)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -62,5 +63,39 @@ func TestDoctor_ReportsRecentIncidents(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("findings (-want +got):\n%s", diff)
+	}
+}
+
+func TestDoctor_NamesTheNodeWithASlowDisk(t *testing.T) {
+	for _, c := range []struct {
+		leader string
+		disk   *apiv1.NodeDisk
+		want   string
+	}{
+		{"n1", nil, ""},
+		{"n1", &apiv1.NodeDisk{SyncMicros: 1200}, "ok fsync of n1 median 1.2ms "},
+		{"n1", &apiv1.NodeDisk{SyncMicros: 500_000, Slow: true}, "warn fsync of n1 median 500ms it leads"},
+		{"n2", &apiv1.NodeDisk{SyncMicros: 500_000, Slow: true}, "warn fsync of n1 median 500ms this slow disk"},
+	} {
+		got := ""
+		for _, f := range clustercmd.CheckNodeSync(&apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: c.leader, Disk: c.disk}) {
+			got += strings.Join([]string{f.Result, f.About, f.Says, f.Next}, " ")
+		}
+		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
+
+func TestDoctor_WarnsWhenOneMoreFailureLosesTheQuorum(t *testing.T) {
+	// V is a reachable voter, v an unreachable one, and n an unreachable non-voter.
+	for members, warns := range map[string]bool{"V": false, "VVV": false, "VVv": true, "Vvv": false, "VVVVv": false, "VVVvv": true, "VVVn": false} {
+		s := new(apiv1.ClusterStatusResponse)
+		for _, m := range members {
+			s.Nodes = append(s.Nodes, &apiv1.Node{Voter: m != 'n', Reachable: m == 'V'})
+		}
+		if got := clustercmd.CheckQuorum(s); (len(got) > 0) != warns {
+			t.Errorf("%s: %v", members, got)
+		}
 	}
 }

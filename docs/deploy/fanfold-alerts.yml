@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is nearly full, or will be full within four hours.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfolddiskfills
+      - alert: FanfoldDiskSlow
+        expr: histogram_quantile(0.5, rate(fanfold_node_sync_seconds_bucket[5m])) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} to sync the log.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfolddiskslow
       - alert: FanfoldJobsRejected
         expr: max by (job) (fanfold_node_disk_rejecting) == 1
         for: 1m

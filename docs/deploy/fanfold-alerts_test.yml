@@ -39,6 +39,24 @@ tests:
         exp_samples:
           - {labels: '{alertname="FanfoldNoLeader"}', value: 1}
           - {labels: '{alertname="FanfoldNodeMissing"}', value: 1}
+  - name: a slow disk on n1, occasional stalls on n2, and no writes on n3
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n1", le="0.1"}', values: 0+10x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n1", le="0.5"}', values: 0+100x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n1", le="+Inf"}', values: 0+100x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n2", le="0.1"}', values: 0+90x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n2", le="0.5"}', values: 0+95x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n2", le="+Inf"}', values: 0+100x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n3", le="0.1"}', values: 0x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n3", le="0.5"}', values: 5x60}
+      - {series: 'fanfold_node_sync_seconds_bucket{job="f", instance="n3", le="+Inf"}', values: 5x60}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="FanfoldDiskSlow", instance="n1"}', value: 1}
   - name: nothing answers
     interval: 1m
     input_series:

@@ -37,7 +37,7 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 			found.Result = Warn
 		}
 		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status), checkStateHashes(p.Status),
-			CheckNodeDisk(p.Status), CheckStreams(p.Status))
+			CheckNodeDisk(p.Status), CheckNodeSync(p.Status), CheckStreams(p.Status))
 		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
 		}
@@ -52,7 +52,7 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 		return all
 	}
 	identities, foreign := checkIdentities(survey)
-	all = slices.Concat(all, identities, checkStatus(newest, foreign), CheckIncidents(newest))
+	all = slices.Concat(all, identities, checkStatus(newest, foreign), CheckQuorum(newest), CheckIncidents(newest))
 	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
 		return all
 	}
@@ -187,7 +187,8 @@ func checkStatus(s *apiv1.ClusterStatusResponse, foreign []string) (all []Findin
 		case n.GetId() != s.GetNodeId() && !n.GetReachable():
 			all = append(all,
 				Finding{about, Fail, "is unreachable from " + s.GetNodeId(),
-					"start the node, or check its --api and --raft ports; replace it only if its disk is lost"})
+					"start the node, or check its --api and --raft ports; replace it only if its disk is lost; " +
+						"if it was scaled away, run fanfold cluster remove " + n.GetId()})
 			continue
 		case n.GetBehind() > glance.BehindMax:
 			all = append(all,
