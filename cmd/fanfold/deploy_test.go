@@ -40,7 +40,23 @@ func TestDeploy_ComposeMakesACluster(t *testing.T) {
 	d.serves(3, deployValue(t, "compose.yaml", `get the addresses (\S+)\.`), "/readyz")
 }
 
-func TestDeploy_TheStatefulSetMakesACluster(t *testing.T) {
+// statefulSet is the StatefulSet of kubernetes.yaml.
+type statefulSet struct {
+	name, service, volume string
+	replicas              int
+	args                  []string
+}
+
+// pod returns the host name and the arguments of a pod.
+func (s statefulSet) pod(ordinal int) (host string, args []string) {
+	name := fmt.Sprint(s.name, "-", ordinal)
+	for _, arg := range s.args {
+		args = append(args, strings.ReplaceAll(arg, "$(POD)", name))
+	}
+	return name + "." + s.service, args
+}
+
+func readStatefulSet(t *testing.T) statefulSet {
 	var set struct {
 		Kind     string
 		Metadata struct{ Name string }
@@ -60,14 +76,18 @@ func TestDeploy_TheStatefulSetMakesACluster(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	d, c := newDeployment(t), set.Spec.Template.Spec.Containers[0]
-	for i := range set.Spec.Replicas {
-		pod := fmt.Sprint(set.Metadata.Name, "-", i)
-		args := slices.Concat(c.Command[1:], c.Args)
-		for i := range args {
-			args[i] = strings.ReplaceAll(args[i], "$(POD)", pod)
-		}
-		d.start(pod+"."+set.Spec.Service, deployValue(t, "kubernetes.yaml", `mountPath: ([\w/]+)`), args, nil)
+	c := set.Spec.Template.Spec.Containers[0]
+	return statefulSet{
+		name: set.Metadata.Name, service: set.Spec.Service, volume: deployValue(t, "kubernetes.yaml", `mountPath: ([\w/]+)`),
+		replicas: set.Spec.Replicas, args: slices.Concat(c.Command[1:], c.Args),
+	}
+}
+
+func TestDeploy_TheStatefulSetMakesACluster(t *testing.T) {
+	d, set := newDeployment(t), readStatefulSet(t)
+	for i := range set.replicas {
+		host, args := set.pod(i)
+		d.start(host, set.volume, args, nil)
 	}
 	var probes []string
 	for _, kind := range []string{"startup", "liveness", "readiness"} {
@@ -134,7 +154,7 @@ func newDeployment(t *testing.T) *deployment {
 // another returns a deployment with its own ports.
 func (d *deployment) another() *deployment {
 	t := d.t
-	free, err := child.Ports(6)
+	free, err := child.Ports(10)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +166,7 @@ func (d *deployment) local(text string) string {
 	return regexp.MustCompile(`[\w.-]+:\d+`).ReplaceAllStringFunc(text, func(address string) string {
 		if d.here[address] == "" {
 			if len(d.free) == 0 {
-				d.t.Fatalf("%s is none of the addresses of three nodes: %v", address, d.here)
+				d.t.Fatalf("%s is none of the addresses of five nodes: %v", address, d.here)
 			}
 			d.here[address], d.free = d.free[0], d.free[1:]
 		}

@@ -43,7 +43,9 @@ metadata:
   name: fanfold
 spec:
   serviceName: fanfold
-  replicas: 3
+  replicas: 3 # to change it, follow "Scaling" in kubernetes.md
+  # With Delete, scaling to zero would destroy every copy of the data.
+  persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   podManagementPolicy: Parallel # bootstrapping needs all pods
   selector:
     matchLabels: {app: fanfold}
