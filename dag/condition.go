@@ -12,7 +12,7 @@ import (
 // none of them.
 type Condition struct {
 	// Of is the value to test. It must be a string, a number, true, false or null. Numbers are
-	// compared as text.
+	// compared as text. An OpAs reads the value as a Go type.
 	Of  Expr  `json:"of"`
 	Is  []Raw `json:"is"`
 	Not bool  `json:"not,omitempty"`
@@ -48,20 +48,27 @@ const EncodedMark = `{"$encoded":`
 var encodedMark = []byte(EncodedMark)
 
 // Holds evaluates the condition. It returns an error if the value cannot be read, is too long, is
-// encoded, or is not a scalar.
+// encoded, is not a scalar, or does not fit its As.
 func (c *Condition) Holds(r Resolver) (bool, error) {
-	w := &limitedBuffer{}
-	if err := Render(w, &c.Of, r); err != nil {
-		return false, fmt.Errorf("the value of %s: %w", &c.Of, err)
+	holds, _, err := c.Evaluate(r)
+	return holds, err
+}
+
+// Evaluate is like Holds. It also returns the name of a member that a task's result lacks although
+// its type always writes it, or ""; see As.Written.
+func (c *Condition) Evaluate(r Resolver) (holds bool, missing string, err error) {
+	s, w := simplifier{r: r, skipped: skippedIn(r)}, &limitedBuffer{}
+	if err := s.render(w, &c.Of); err != nil {
+		return false, "", fmt.Errorf("the value of %s: %w", &c.Of, err)
 	}
 	value := bytes.TrimSpace(w.Bytes())
 	switch {
 	case bytes.HasPrefix(value, encodedMark):
-		return false, fmt.Errorf("%s is encoded, so that the cluster cannot decide by it: have a task return what decides, and nothing else", &c.Of)
+		return false, "", fmt.Errorf("%s is encoded, so that the cluster cannot decide by it: have a task return what decides, and nothing else", &c.Of)
 	case len(value) > 0 && (value[0] == '{' || value[0] == '['):
-		return false, fmt.Errorf("%s is an object or a list: decide by a string, a number, true or false", &c.Of)
+		return false, "", fmt.Errorf("%s is an object or a list: decide by a string, a number, true or false", &c.Of)
 	}
-	return slices.ContainsFunc(c.Is, func(is Raw) bool { return sameScalar(value, is) }) != c.Not, nil
+	return slices.ContainsFunc(c.Is, func(is Raw) bool { return sameScalar(value, is) }) != c.Not, s.missing, nil
 }
 
 // sameScalar reports whether two JSON scalars are equal. Strings are compared after unescaping, and

@@ -27,7 +27,8 @@ func ParseDefaults(data []byte) (Options, error) {
 	}
 	o := Options{
 		Queue: all.Queue, Priority: all.Priority, TimeoutMS: all.TimeoutMS, HardTimeoutMS: all.HardTimeoutMS,
-		HeartbeatMS: all.HeartbeatMS, QueueWaitMS: all.QueueWaitMS, PartitionBy: all.PartitionBy, Retry: all.Retry,
+		HeartbeatMS: all.HeartbeatMS, QueueWaitMS: all.QueueWaitMS, PartitionBy: all.PartitionBy, PartitionAs: all.PartitionAs,
+		Retry: all.Retry,
 	}
 	b := NewBuilder("defaults")
 	b.Output(b.Task("defaults", Step{Task: "defaults", Input: Input(), Options: o}))
@@ -43,7 +44,7 @@ func ParseDefaults(data []byte) (Options, error) {
 
 // EncodeDefaults is the inverse of ParseDefaults. Equal options give equal bytes.
 func EncodeDefaults(o Options) []byte {
-	data, _ := json.Marshal(o) // Options holds only strings, integers and booleans
+	data, _ := json.Marshal(o) // only invalid JSON in PartitionAs could fail
 	return data
 }
 
@@ -91,8 +92,8 @@ func (s *Step) withDefaults(d Options, unset []string) Options {
 	if open("queue_wait_ms") && s.Kind == StepTask {
 		fill(&o.QueueWaitMS, d.QueueWaitMS)
 	}
-	if open("partition_by") && s.Kind == StepTask {
-		fill(&o.PartitionBy, d.PartitionBy)
+	if open("partition_by") && s.Kind == StepTask && o.PartitionBy == "" {
+		o.PartitionBy, o.PartitionAs = d.PartitionBy, d.PartitionAs
 	}
 	// Steps with types come from the Go SDK, where a step's retry policy replaces the default
 	// policy entirely instead of field by field.

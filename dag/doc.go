@@ -15,6 +15,7 @@
 //   - [List] iterates over a list expression with a small, storable [Cursor], so that a map over a
 //     million items in a 64 MiB document never holds them in memory. [Render] writes the value of
 //     any [Expr].
+//   - [As] describes the Go type of a value, so that a condition sees what a task would decode.
 //   - [Retry] is a retry policy in integers, so that every machine computes the same delay.
 //
 // The package knows nothing of task state, leases or time. Package fsm holds those, and asks this

@@ -56,6 +56,15 @@ func (e Expr) write(b *strings.Builder) {
 	if b.Len() > maxExprText {
 		return
 	}
+	if e.Op == OpAs && e.As != nil && e.Of != nil {
+		if e.As.Kind == KindPresent {
+			b.WriteString("the presence of ")
+		} else if e.Of.Op == OpAs { // write something, or a cycle would not end
+			b.WriteString("as ")
+		}
+		e.Of.write(b)
+		return
+	}
 	switch e.Op {
 	case OpStep:
 		b.WriteString(e.Step)
@@ -125,7 +134,7 @@ func copyExpr(root Expr, p *problems, place *Step) Expr {
 		if reported {
 			return Expr{Op: e.Op}
 		}
-		e.Value = compacted(e.Value)
+		e.Value, e.As = compacted(e.Value), e.As.clone()
 		fields := e.Fields
 		e.Fields = nil
 		for _, f := range fields {

@@ -195,6 +195,8 @@ type Options struct {
 	// (fairness key), to which fair scheduling and per-partition limits apply; see PartitionOf. It
 	// is valid only for a StepTask. The default is the job's partition.
 	PartitionBy string `json:"partition_by,omitempty"`
+	// PartitionAs is the Go type along PartitionBy. Requires cluster version 6.
+	PartitionAs *As `json:"partition_as,omitempty"`
 }
 
 // Retry is a retry policy in integers, so that every replica computes the same delay.
@@ -236,6 +238,8 @@ const (
 	OpPick Op = "pick"
 	// OpFirst is the first of Any that needs no skipped step, or null. Requires cluster version 3.
 	OpFirst Op = "first"
+	// OpAs is the scalar Of, read as the Go type As. Requires cluster version 6.
+	OpAs Op = "as"
 )
 
 // Expr is a value that the cluster computes from other values, without a worker and without storing
@@ -245,10 +249,11 @@ type Expr struct {
 	Step   string  `json:"step,omitempty"`   // OpStep
 	Value  Raw     `json:"value,omitempty"`  // OpConst
 	Fields []Field `json:"fields,omitempty"` // OpObject
-	Of     *Expr   `json:"of,omitempty"`     // OpChunk, OpFlatten, OpPick
+	Of     *Expr   `json:"of,omitempty"`     // OpChunk, OpFlatten, OpPick, OpAs
 	N      uint32  `json:"n,omitempty"`      // OpChunk, at least 1
 	At     string  `json:"at,omitempty"`     // OpPick
 	Any    []Expr  `json:"any,omitempty"`    // OpFirst
+	As     *As     `json:"as,omitempty"`     // OpAs; optional for OpPick
 
 	id StepID // resolved Step
 	// whole is the value of a constant that pickIndexed has created. Value holds only its start.

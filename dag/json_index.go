@@ -38,6 +38,8 @@ type table struct {
 	partial bool            // the value has more than tableEntries children
 	// opaque is set if the value is encoded or malformed. Lookups then fall back to Part.
 	opaque bool
+	// distinct is set for an object that is not partial and repeats no name.
+	distinct bool
 }
 
 const (
@@ -54,17 +56,36 @@ func (x *Index) Size() int {
 	return x.size
 }
 
-// find returns the part that the pointer tokens refer to. ok is false if the index cannot answer.
-func (x *Index) find(doc Document, tokens []string) (at span, ok bool) {
+// find returns the part that the pointer tokens refer to. path has the type of each token, or nil.
+// ok is false if the index cannot answer.
+func (x *Index) find(doc Document, tokens []string, path []*Member) (at span, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at = span{0, doc.Size()}
 	for depth, token := range tokens {
-		if at, ok = x.child(doc, at, depth, token); !ok || at.from == at.to {
+		parent := at
+		at, ok = x.child(doc, parent, depth, token)
+		if ok && path[depth] != nil {
+			at, ok = x.tables[parent].field(token, path[depth])
+		}
+		if !ok || at.from == at.to {
 			break
 		}
 	}
 	return at, ok
+}
+
+// field looks up a struct's field. It leaves to Member.read whatever takes more than selecting one
+// member.
+func (t *table) field(name string, m *Member) (at span, ok bool) {
+	matches := 0
+	for key, value := range t.members {
+		if m.matches(name, key) {
+			at = value
+			matches++
+		}
+	}
+	return at, t.distinct && !m.Quoted && m.Default == nil && (matches == 1 || matches == 0 && !m.Required)
 }
 
 // child looks up one token in the value at parent, which lies inside depth brackets.
@@ -126,6 +147,7 @@ func (t *table) scan(value []byte, base int64, depth int) (size int, err error) 
 		return 0, err
 	}
 	w.pos++
+	t.distinct = opened == '{'
 	empty, err := w.first(opened)
 	for more := !empty; more && err == nil; more, err = w.separator(opened) {
 		t.partial = len(t.items)+len(t.members) == tableEntries
@@ -145,7 +167,8 @@ func (t *table) scan(value []byte, base int64, depth int) (size int, err error) 
 			t.items = append(t.items, child)
 			size += itemBytes
 		} else if name, ok := unquote(value[quoted[0]-1 : quoted[1]+1]); ok {
-			t.members[name] = child
+			_, repeated := t.members[name]
+			t.members[name], t.distinct = child, t.distinct && !repeated
 			size += memberBytes + len(name)
 		}
 	}
@@ -173,13 +196,20 @@ func (s span) read(doc Document) ([]byte, error) {
 // pickIndexed evaluates a Pick of a stored document, also through other Picks and First. The
 // result is a constant that reads from the document. ok is false if the caller has to render the
 // source instead, which also reports any error.
-func pickIndexed(e *Expr, r Resolver, skipped func(StepID) bool) (part Expr, ok bool) {
+func (s *simplifier) pickIndexed(e *Expr) (part Expr, ok bool) {
+	r, skipped := s.r, s.skipped
 	indexer, indexes := r.(Indexer)
 	pick := e
 	var tokens []string
+	var path []*Member
 	for e.Op == OpPick || e.Op == OpFirst && !e.Lacks(skipped) {
 		if e.Op == OpPick {
-			tokens, e = append(pointerTokens(e.At), tokens...), e.Of
+			names := pointerTokens(e.At)
+			members := make([]*Member, len(names))
+			for i := 0; e.As != nil && i < len(names); i++ {
+				members[i] = &e.As.Path[i]
+			}
+			tokens, path, e = append(names, tokens...), append(members, path...), e.Of
 		} else {
 			e = &e.Any[slices.IndexFunc(e.Any, func(x Expr) bool { return !x.Lacks(skipped) })]
 		}
@@ -192,11 +222,11 @@ func pickIndexed(e *Expr, r Resolver, skipped func(StepID) bool) (part Expr, ok 
 		return part, false
 	}
 	var at span
-	indexer.Indexed(e, doc, func(x *Index) { at, ok = x.find(doc, tokens) })
+	indexer.Indexed(e, doc, func(x *Index) { at, ok = x.find(doc, tokens, path) })
 	// Use the open document, because opening it again would cost a second lookup.
 	if !ok && pick.Of == e {
 		whole, err := span{0, doc.Size()}.read(doc)
-		return Const(bytes.Clone(Part(whole, pick.At))), err == nil
+		return s.part(whole, pick), err == nil
 	}
 	if !ok || at.from == at.to {
 		return Const([]byte("null")), ok

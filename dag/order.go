@@ -153,7 +153,7 @@ func (g *Graph) link() {
 		}
 	}
 	decides := func(of *Expr) {
-		if of.Op == OpStep && !slices.Contains(g.deciders, of.id) {
+		if of := of.untyped(); of.Op == OpStep && !slices.Contains(g.deciders, of.id) {
 			g.deciders = append(g.deciders, of.id)
 		}
 	}

@@ -2,12 +2,10 @@ package dag
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"strings"
 	"sync"
 )
@@ -140,66 +138,4 @@ func memberName(name string) []byte {
 		panic("dag: a string that is not JSON: " + err.Error()) // json encodes every string
 	}
 	return []byte(strings.TrimSuffix(b.String(), "\n") + ":")
-}
-
-// simplify returns the expression with its run-dependent parts replaced: OpFirst by its first
-// available value, OpPick by the picked constant, and the result of a skipped step by null. The
-// code that renders values and reads lists accepts only simplified expressions.
-func simplify(e *Expr, r Resolver) (*Expr, error) {
-	skipped := func(StepID) bool { return false }
-	if c, ok := r.(Chooser); ok {
-		skipped = c.Skipped
-	}
-	needed := false
-	e.walk(func(x *Expr) {
-		needed = needed || x.Op == OpFirst || x.Op == OpPick || x.Op == OpStep && skipped(x.id)
-	})
-	if !needed {
-		return e, nil
-	}
-	var rewrite func(e *Expr) (Expr, error)
-	rewrite = func(e *Expr) (out Expr, err error) {
-		switch {
-		case e.Op == OpStep && skipped(e.id):
-			return Const([]byte("null")), nil
-		case e.Op == OpFirst:
-			for i := range e.Any {
-				if !e.Any[i].Lacks(skipped) {
-					return rewrite(&e.Any[i])
-				}
-			}
-			return Const([]byte("null")), nil
-		case e.Op == OpPick:
-			if part, ok := pickIndexed(e, r, skipped); ok {
-				return part, nil
-			}
-			of, err := rewrite(e.Of)
-			if err != nil {
-				return out, err
-			}
-			var doc bytes.Buffer
-			if err := Render(&doc, &of, r); err != nil {
-				return out, err
-			}
-			// Copy the part, so that a List does not keep all of doc alive.
-			return Const(bytes.Clone(Part(doc.Bytes(), e.At))), nil
-		}
-		out = *e
-		out.Fields = slices.Clone(e.Fields)
-		for i := range out.Fields {
-			if out.Fields[i].Of, err = rewrite(&e.Fields[i].Of); err != nil {
-				return out, err
-			}
-		}
-		if e.Of != nil {
-			of, err := rewrite(e.Of)
-			if err != nil {
-				return out, err
-			}
-			out.Of = &of
-		}
-		return out, nil
-	}
-	out, err := rewrite(e)
-	return &out, err
 }

@@ -2,14 +2,15 @@ package dag
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 )
 
 // Suits returns an error if a signal's value has the wrong JSON type for a condition that tests it.
-// Otherwise the condition would silently not match, for example for "true" instead of true, or for
-// true instead of an object that contains the answer.
+// Otherwise the condition would fail the job or silently not match, for example for "true" instead
+// of true, or for true instead of an object that contains the answer.
 func (g *Graph) Suits(signal string, value []byte) error {
 	var all []Condition
 	for i := range g.Steps {
@@ -22,36 +23,100 @@ func (g *Graph) Suits(signal string, value []byte) error {
 	if bytes.HasPrefix(value, encodedMark) {
 		return nil
 	}
+	r := signalResolver{graph: g, signal: signal, value: value}
 	for i := range all {
-		at, ok := strings.CutPrefix(all[i].Of.At, "/value")
-		ok = ok && (at == "" || at[0] == '/')
-		if !ok || all[i].Of.Op != OpPick || !g.isSignalResult(all[i].Of.Of, signal) {
-			continue
+		check := r.checkUntyped
+		if all[i].Of.Op == OpAs && !isNull(value) {
+			check = r.checkTyped
 		}
-		if at != "" && kindOf(value) != "an object" {
-			return fmt.Errorf("the signal %s brings %.40s, and the job goes on by %s in it: send an object that has it",
-				signal, value, strings.TrimPrefix(at, "/"))
-		}
-		part, is := Part(value, at), all[i].Is
-		// An omitted member stands for the zero value of its type.
-		if at != "" && kindOf(part) == "null" {
-			continue
-		}
-		if !slices.ContainsFunc(is, func(r Raw) bool { return kindOf(r) == kindOf(part) }) {
-			return fmt.Errorf("the job goes on by %s of the signal %s, which is %.40s and has to be %s",
-				strings.TrimPrefix(all[i].Of.At, "/"), signal, part, kindOf(is[0]))
+		if err := check(&all[i]); err != nil {
+			return fmt.Errorf("the job branches on the signal %s: %w", signal, err)
 		}
 	}
 	return nil
 }
 
-// isSignalResult reports whether e is the result of a step that waits for the signal, or an OpFirst
-// that includes one.
-func (g *Graph) isSignalResult(e *Expr, signal string) bool {
-	if e.Op == OpFirst {
-		return slices.ContainsFunc(e.Any, func(x Expr) bool { return g.isSignalResult(&x, signal) })
+// signalResolver resolves the steps that wait for one signal to its value. The job's other steps
+// count as skipped, and its input is null.
+type signalResolver struct {
+	graph  *Graph
+	signal string
+	value  []byte
+}
+
+func (r signalResolver) Skipped(id StepID) bool {
+	s := r.graph.Step(id)
+	return s.Kind != StepSignal || s.Task != r.signal
+}
+
+func (r signalResolver) IsList(*Expr) bool { return false }
+
+func (r signalResolver) Elements(*Expr) (Elements, error) { return nil, errors.ErrUnsupported }
+
+func (r signalResolver) Document(e *Expr) (Document, error) {
+	switch e.Op {
+	case OpConst:
+		return Bytes(e.Value), nil
+	case OpStep:
+		return Bytes(slices.Concat([]byte(`{"value":`), r.value, []byte("}"))), nil
 	}
-	return e.Op == OpStep && g.Steps[e.id].Kind == StepSignal && g.Steps[e.id].Task == signal
+	return Bytes(null), nil
+}
+
+// checkTyped evaluates a condition that tests the signal's value, to find a value of the wrong type.
+func (r signalResolver) checkTyped(c *Condition) error {
+	var names []string
+	c.Of.Sources(nil, func(source *Expr, path []string) {
+		if r.isResult(source) && len(path) > 0 && path[0] == "value" {
+			names = path
+		}
+	})
+	if names == nil {
+		return nil
+	}
+	var wrong *typeError
+	switch _, err := c.Holds(r); {
+	case !errors.As(err, &wrong):
+		return nil
+	case wrong.onPath:
+		return wrongPart(nil, wrong.why)
+	}
+	return wrongPart(names[1:], wrong.why)
+}
+
+// checkUntyped compares the JSON type of what a condition tests with those of its cases.
+func (r signalResolver) checkUntyped(c *Condition) error {
+	of := c.Of.untyped()
+	at, ok := strings.CutPrefix(of.At, "/value")
+	if !ok || at != "" && at[0] != '/' || of.Op != OpPick || !r.isResult(of.Of) {
+		return nil
+	}
+	names := pointerTokens(at)
+	if at != "" && kindOf(r.value) != "an object" {
+		return wrongPart(nil, fmt.Errorf("must be an object with the field %.80q, but is %s", names[0], describeValue(r.value)))
+	}
+	part := Part(r.value, at)
+	// An omitted member stands for the zero value of its type.
+	if at != "" && isNull(part) || slices.ContainsFunc(c.Is, func(is Raw) bool { return kindOf(is) == kindOf(part) }) {
+		return nil
+	}
+	return wrongPart(names, fmt.Errorf("must be %s, but is %s", kindOf(c.Is[0]), describeValue(part)))
+}
+
+func wrongPart(names []string, why error) error {
+	if len(names) == 0 {
+		return fmt.Errorf("its value %w", why)
+	}
+	return fmt.Errorf("its field %s %w", strings.Join(names, "."), why)
+}
+
+// isResult reports whether e is the result of a step that waits for the signal, or an OpFirst that
+// includes one.
+func (r signalResolver) isResult(e *Expr) bool {
+	if e.Op == OpFirst {
+		return slices.ContainsFunc(e.Any, func(x Expr) bool { return r.isResult(&x) })
+	}
+	return e.Op == OpStep && !r.Skipped(e.id)
 }
 
 func kindOf(value []byte) string {
@@ -68,7 +133,7 @@ func kindOf(value []byte) string {
 	case 't', 'f':
 		return "true or false"
 	case 'n':
-		return "null"
+		return null
 	}
 	return "a number"
 }

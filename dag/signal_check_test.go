@@ -21,9 +21,9 @@ func TestSuits_AValueThatCannotDecideIsNamed(t *testing.T) {
 		`{"yes": false, "why": ""}`: "",
 		`{}`:                        "",
 		`{"$encoded": "x"}`:         "",
-		`{"yes": "true"}`:           `value/yes of the signal said, which is "true" and has to be true or false`,
-		`true`:                      "the signal said brings true, and the job goes on by yes in it",
-		`null`:                      "brings null",
+		`{"yes": "true"}`:           `signal said: its field yes must be true or false, but is the string "true"`,
+		`true`:                      `signal said: its value must be an object with the field "yes", but is true`,
+		`null`:                      "but is null",
 	} {
 		if err := g.Suits("said", []byte(value)); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, not %q", value, err, want)

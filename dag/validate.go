@@ -182,8 +182,8 @@ func (c *checker) refs() {
 // expr checks an expression whose operator is set. An operator must have exactly its own operands,
 // so that each expression has only one encoding.
 func (c *checker) expr(e *Expr) {
-	has := [...]bool{e.Step != "", e.Value != nil, e.Fields != nil, e.Of != nil, e.N != 0, e.At != "", e.Any != nil}
-	var want [7]bool
+	has := [...]bool{e.Step != "", e.Value != nil, e.Fields != nil, e.Of != nil, e.N != 0, e.At != "", e.Any != nil, e.As != nil}
+	var want [8]bool
 	switch e.Op {
 	case OpInput:
 	case OpStep:
@@ -206,11 +206,22 @@ func (c *checker) expr(e *Expr) {
 		if !ValidPointer(e.At) {
 			c.addf("%.80q is no JSON pointer: write a slash before each name, for instance /customer/id", e.At)
 		}
+		if e.As != nil {
+			want[7] = true
+			c.as(e.As, e.At)
+		}
 	case OpFirst:
 		want[6] = true
 		for i := range e.Any {
 			c.expr(&e.Any[i])
 		}
+	case OpAs:
+		if e.As != nil {
+			want[3], want[7] = true, true
+			c.as(e.As, "")
+			break
+		}
+		fallthrough // with the message of releases that lack the operator, which a job may store
 	default:
 		c.addf("the expression's operator is %.80q, which this program does not know: use a newer release, or correct it", e.Op)
 		return
@@ -219,7 +230,7 @@ func (c *checker) expr(e *Expr) {
 		c.addf("the expression %s has wrong operands: %s", e, operandRule(e.Op))
 	}
 	if e.Of != nil {
-		if e.Op != OpPick {
+		if e.Op != OpPick && e.Op != OpAs {
 			c.list(e.Of, string(e.Op))
 		}
 		c.expr(e.Of)
@@ -254,6 +265,8 @@ func operandRule(op Op) string {
 		return "it takes a value and a JSON pointer"
 	case OpFirst:
 		return "it takes at least one value"
+	case OpAs:
+		return "it takes a value and a type"
 	}
 	return "it takes none"
 }

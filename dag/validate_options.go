@@ -40,6 +40,9 @@ func (c *checker) options(s *Step) {
 	if !ValidPointer(o.PartitionBy) {
 		c.addf("partition_by is %.80q, which is no JSON pointer: write a slash before each name, for instance /customer/id", o.PartitionBy)
 	}
+	if o.PartitionAs != nil {
+		c.as(o.PartitionAs, o.PartitionBy)
+	}
 	if o.PartitionBy != "" && s.Kind != StepTask {
 		c.addf("partition_by is for a plain task: give the job a partition, or put the item's work into a workflow of its own")
 	}

@@ -1,10 +1,13 @@
 package dag
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // ForVersion returns an error if the graph, which was decoded from data, uses features that a
@@ -70,6 +73,8 @@ var fieldsSince = map[string]uint32{
 	"tolerate_milli": 4,
 
 	"finally": 5, "job_timeout_ms": 5, "plan_queue": 5, "plan_scope": 5,
+
+	"as": 6, "partition_as": 6,
 }
 
 const upgradeRule = "when all nodes run this release, say `fanfold cluster upgrade finish`"
@@ -77,9 +82,60 @@ const upgradeRule = "when all nodes run this release, say `fanfold cluster upgra
 // Version4Error returns the error with which release 0.2 rejects an encoded graph, or nil if that
 // release can decode it. A job stores the error of a rejected plan in the replicated state, so
 // until the cluster is at version 5, every replica must produce the text of that release.
-func Version4Error(data []byte) error {
-	_, err := decode(data, 0, true)
+func Version4Error(data []byte) error { return olderError(data, true) }
+
+// Version5Error is Version4Error for release 0.3, and for clusters below version 6.
+func Version5Error(data []byte) error { return olderError(data, false) }
+
+// olderError decodes a graph as a release that lacks the fields of version 6. It renames those
+// fields, so that encoding/json rejects them at the same point, and restores the names in the error.
+func olderError(data []byte, version4 bool) error {
+	swap := make(map[string]string)
+	var texts []string
+	for _, field := range slices.Sorted(maps.Keys(fieldsSince)) {
+		if fieldsSince[field] > 5 {
+			other := "_" + field[1:]
+			swap[field], swap[other] = other, field
+			for _, format := range []string{"unknown field %q", "the field %q is repeated"} {
+				a, b := fmt.Sprintf(format, field), fmt.Sprintf(format, other)
+				texts = append(texts, a, b, b, a)
+			}
+		}
+	}
+	if len(data) <= MaxEncoded && json.Valid(data) {
+		data = bytes.Clone(data)
+		renameFields(newWindow(Bytes(data)), data, swap)
+	}
+	_, err := decode(data, 0, version4)
+	if err == nil {
+		return nil
+	}
+	if text := strings.NewReplacer(texts...).Replace(err.Error()); text != err.Error() {
+		return errors.New(text)
+	}
 	return err
+}
+
+// renameFields replaces field names by others of the same length, except in constants. w must be a
+// window over data, which must be valid JSON.
+func renameFields(w *window, data []byte, names map[string]string) {
+	opened, err := w.scalarOrOpen()
+	if err != nil || opened == 0 {
+		return
+	}
+	empty, err := w.first(opened)
+	for more := !empty; more && err == nil; more, err = w.separator(opened) {
+		field := ""
+		if opened == '{' {
+			field = string(data[w.member[0]:w.member[1]])
+			copy(data[w.member[0]:], names[field])
+		}
+		if field != "value" && field != "is" {
+			renameFields(w, data, names)
+		} else if w.value(0) != nil {
+			return
+		}
+	}
 }
 
 // rejectLaterField fails as encoding/json does on the first field that release 0.2 does not know.

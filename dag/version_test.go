@@ -99,7 +99,7 @@ func BenchmarkDecode_AStepThatWaitsFor(b *testing.B) {
 func TestForVersion_KnowsEveryFieldThatCameLater(t *testing.T) {
 	const graph = `{"v":1,"name":"w","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"%s}%s,"options":{"queue":"q"%s}}],` +
 		`"output":{"op":"step","step":"a"}}`
-	ofExpr, ofStep := []string{"any", "at"}, []string{"finally", "graph", "undo", "until", "when"}
+	ofExpr, ofStep := []string{"any", "as", "at"}, []string{"finally", "graph", "undo", "until", "when"}
 	for field, since := range fieldsSince {
 		if field == "is" || field == "not" || field == "graph" || field == "again" { // only in "when", or with a kind that came later
 			continue
