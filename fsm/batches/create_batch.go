@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -38,7 +39,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	all := [numCallbacks]*fsmpb.BatchCallback{onDeath: c.OnDeath, onComplete: c.OnComplete, onSuccess: c.OnSuccess}
 	settings := encodeCallbacks(c, all)
 	if raw := t.Get(keyBatch(id)); raw != nil {
-		if !bytes.Equal(t.MustGet(keyBatchCallbacks(id)), settings) || decodeBatch(id, raw).deleting {
+		if !t.sameSettings(t.MustGet(keyBatchCallbacks(id)), settings, c) || decodeBatch(id, raw).deleting {
 			return kernel.No(kernel.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
 		}
 		return kernel.Answer{Job: id, Existing: true, Batch: t.batch(id).state}
@@ -65,6 +66,31 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	t.Counters().BatchesCreated++
 	return kernel.Answer{Job: id, Batch: b.state}
 }
+
+// sameSettings reports whether the settings of the command c repeat the stored ones. Graphs count as
+// equal if they differ only in their types, which the first request may have predated.
+func (t Tx) sameSettings(stored, settings []byte, c *fsmpb.CreateBatch) bool {
+	if same := bytes.Equal(stored, settings); same || !t.Since(meta.VersionTypedValues) {
+		return same
+	}
+	t.Spend((len(stored) + len(settings)) / graphBytesPerCost)
+	untyped := func(graph []byte) []byte {
+		if plain := dag.WithoutTypes(graph); plain != nil {
+			return plain
+		}
+		return graph
+	}
+	old, repeated := decodeCallbacks(stored), decodeCallbacks(settings)
+	for i, cb := range repeated {
+		if cb != nil && bytes.Equal(untyped(cb.Graph), untyped(old[i].GetGraph())) {
+			cb.Graph = old[i].GetGraph()
+		}
+	}
+	return bytes.Equal(stored, encodeCallbacks(c, repeated))
+}
+
+// graphBytesPerCost is how many bytes of a graph are decoded and encoded per unit of entry budget.
+const graphBytesPerCost = 20
 
 // checkCallback rejects a callback whose job could not be submitted.
 func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *kernel.Refusal {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -30,6 +31,9 @@ func (t Tx) writeOff(c *kernel.Job, at record.TaskRef) {
 	e := record.NewEncoder(8 + len(cause.Type) + len(cause.Message))
 	e.Str(cause.Type)
 	e.Str(cause.Message)
+	if cause.Details != "" {
+		e.Str(cause.Details)
+	}
 	t.Set(record.KeyChild(at), slices.Concat(c.ID[:], e))
 }
 
@@ -37,6 +41,9 @@ func (t Tx) writeOff(c *kernel.Job, at record.TaskRef) {
 func caughtError(r reader, at record.TaskRef) *fsmpb.Error {
 	d := record.NewDecoder("link to a child job", r.Get(record.KeyChild(at))[len(record.JobID{}):])
 	e := &fsmpb.Error{Type: d.Str(), Message: d.Str()}
+	if len(d.B) > 0 {
+		e.Details = d.Str()
+	}
 	d.End()
 	return e
 }
@@ -56,7 +63,8 @@ func (t Tx) rootCause(c *kernel.Job) *fsmpb.Error {
 			return t.rootCause(inner)
 		}
 	}
-	return &fsmpb.Error{Type: e.GetType(), Message: e.GetMessage()}
+	// An error has a cause only from VersionErrorDetails on. It stands in for a child that was purged.
+	return &fsmpb.Error{Type: cmp.Or(e.GetCause(), e.GetType()), Message: e.GetMessage(), Details: e.GetDetails()}
 }
 
 // describeEnd describes the end of a child that did not succeed, for the error of its parent.
@@ -71,9 +79,29 @@ func (t Tx) describeEnd(c *kernel.Job) string {
 
 // failStep fails a step that runs child jobs, and cancels the children of its items.
 func (t Tx) failStep(j *kernel.Job, i uint32, why string) {
+	e := &fsmpb.Error{Type: errorJobFailed, Message: kernel.Truncate(why, maxErrorBytes)}
+	if c := t.failedChild(j.Ref(i)); c != nil {
+		cause := t.rootCause(c)
+		e.Cause, e.Details = cause.Type, cause.Details
+	}
 	j.Steps[i].Seq = 0 // makes the step ignore the ends of its children
 	t.cancelAllItems(j, i)
-	t.GiveUp(j, i, &fsmpb.Error{Type: errorJobFailed, Message: kernel.Truncate(why, maxErrorBytes)})
+	t.GiveUp(j, i, e)
+}
+
+// failedChild returns the child job whose failure ends a step, or nil. It finds none below
+// VersionErrorDetails.
+func (t Tx) failedChild(at record.TaskRef) *kernel.Job {
+	if !t.Since(meta.VersionErrorDetails) {
+		return nil
+	}
+	if m := ManyOf(t, at); m != nil {
+		at.Shard = m.failedBy
+	}
+	if c := t.Child(at); c != nil && c.State.Ended() && c.State != record.JobSuccess {
+		return c
+	}
+	return nil
 }
 
 // JobSettled resumes a parent that was waiting for the compensation of a child that it wrote off.

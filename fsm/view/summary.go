@@ -289,7 +289,7 @@ func (v View) partitionOf(j *kernel.Job, g *dag.Graph, i uint32) string {
 	case s.Input.Op == dag.OpInput ||
 		tk.Attempts > 0 && (tk.State == record.TaskRetry || tk.State == record.TaskDead || tk.State == record.TaskSuccess):
 		if doc := (&limitedBuffer{left: maxKeyedInput}); v.TaskInput(doc, j.Ref(i)) == nil {
-			return cmp.Or(dag.PartitionOf(doc.Bytes(), s.Options.PartitionBy), j.Opts.GetPartition())
+			return cmp.Or(s.Options.PartitionOf(doc.Bytes()), j.Opts.GetPartition())
 		}
 	}
 	return j.Opts.GetPartition()

@@ -72,6 +72,10 @@ func (a *Attempt) Encode() []byte {
 		e.Str(a.Err.GetMessage())
 		e.Str(a.Err.GetStack())
 	}
+	if a.Err.GetDetails() != "" || a.Err.GetCause() != "" { // from VersionErrorDetails
+		e.Str(a.Err.GetDetails())
+		e.Str(a.Err.GetCause())
+	}
 	return e
 }
 
@@ -80,6 +84,9 @@ func DecodeAttempt(b []byte) *Attempt {
 	a := &Attempt{Why: AttemptEnd(d.Byte()), Fence: d.Fence(), Run: decodeRun(d)}
 	if d.Bool() {
 		a.Err = &fsmpb.Error{Type: d.Str(), Message: d.Str(), Stack: d.Str()}
+		if len(d.B) > 0 {
+			a.Err.Details, a.Err.Cause = d.Str(), d.Str()
+		}
 	}
 	d.End()
 	return a

@@ -166,9 +166,14 @@ const MaxPartitionInput = 1 << 20
 // bytes that it rendered. The text is "" if there is no such scalar or the input exceeds the size
 // limit most.
 func InputScalar(s Source, ref record.TaskRef, pointer string, most int) (text string, read int) {
+	return InputPartition(s, ref, &dag.Options{PartitionBy: pointer}, most)
+}
+
+// InputPartition is InputScalar for the fairness key that a step's options select.
+func InputPartition(s Source, ref record.TaskRef, o *dag.Options, most int) (text string, read int) {
 	w := &CappedBuffer{Max: most}
 	if s.WriteTaskInput(w, ref, nil) == nil {
-		text = dag.PartitionOf(w.Buf, pointer)
+		text = o.PartitionOf(w.Buf)
 	}
 	return text, len(w.Buf)
 }
@@ -188,4 +193,5 @@ type PartitionKey struct {
 	Op      dag.Op
 	Step    dag.StepID
 	Pointer string
+	As      string // the encoded dag.Options.PartitionAs, if there is one
 }

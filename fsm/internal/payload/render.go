@@ -77,12 +77,15 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 		maxBytes, shared = job.MaxBlob, shared && !j.InputChanged
 	}
 	key := job.PartitionKey{Op: e.Op, Step: e.StepID(), Pointer: sp.Opts.PartitionBy}
+	if shared && sp.Opts.PartitionAs != nil {
+		key.As = string(dag.EncodeDefaults(dag.Options{PartitionAs: sp.Opts.PartitionAs}))
+	}
 	if shared {
 		if name, ok := t.EntryMemo(j).Partitions[key]; ok {
 			return name
 		}
 	}
-	name, read := job.InputScalar(t.SourceFor(j, t), ref, sp.Opts.PartitionBy, maxBytes)
+	name, read := job.InputPartition(t.SourceFor(j, t), ref, &sp.Opts, maxBytes)
 	t.M.Did.Scanned(read)
 	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
 	if shared {

@@ -86,17 +86,18 @@ func StoreError(t *txn.Tx, j *job.Job, ref record.TaskRef, fence record.Fence, e
 	t.Charge(j, v.Size())
 }
 
-// settledError encodes an error as the JSON value {"error": {"type": ..., "message": ...}}.
-// encoding/json writes a struct's fields in declaration order, so every replica writes the same
-// bytes.
+// settledError encodes an error as the JSON value {"error": {"type": ..., "message": ...}}, with
+// "details" if it has any. encoding/json writes a struct's fields in declaration order, so every
+// replica writes the same bytes.
 func settledError(e *fsmpb.Error) job.Value {
 	type errorDoc struct {
-		Type    string `json:"type"`
-		Message string `json:"message"`
+		Type    string          `json:"type"`
+		Message string          `json:"message"`
+		Details json.RawMessage `json:"details,omitempty"`
 	}
 	b, err := json.Marshal(struct {
 		Error errorDoc `json:"error"`
-	}{errorDoc{e.Type, e.Message}})
+	}{errorDoc{e.Type, e.Message, json.RawMessage(e.Details)}})
 	record.Must(err)
 	return job.Value{Inline: b}
 }

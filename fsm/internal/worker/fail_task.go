@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"encoding/json"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
@@ -61,7 +62,7 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 		requeueRateLimited(t, j, ref, tk, fence, l, c.RateLimitedMs)
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
-	a := failedAttempt{why: job.EndError, err: truncateError(c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after}
+	a := failedAttempt{why: job.EndError, err: truncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after}
 	if c.Timeout {
 		a.why = job.EndTimeout
 	}
@@ -78,7 +79,7 @@ func failStuck(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Sessio
 	}
 	j, dead := t.Job(ref.Job), t.M.State.Dead
 	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, "the handler ignored its timeout")
-	failAttempt(t, j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: job.EndTimeout, err: truncateError(c.Error)})
+	failAttempt(t, j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: job.EndTimeout, err: truncateError(t, c.Error)})
 	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
@@ -258,10 +259,15 @@ func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsm
 	workflow.Abort(t, j, job.CauseFailed, record.JobCanceled)
 }
 
-// truncateError returns a copy of e that is cut to the sizes that are stored.
-func truncateError(e *fsmpb.Error) *fsmpb.Error {
-	return &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255),
+// truncateError returns a copy of e that is cut to the sizes that are stored. Details cannot be cut,
+// so it drops those that are too long.
+func truncateError(t *txn.Tx, e *fsmpb.Error) *fsmpb.Error {
+	stored := &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255),
 		Message: refusal.Truncate(e.GetMessage(), 4<<10), Stack: refusal.Truncate(e.GetStack(), 16<<10)}
+	if d := e.GetDetails(); d != "" && len(d) <= 4<<10 && t.Since(meta.VersionErrorDetails) && json.Valid([]byte(d)) {
+		stored.Details = d
+	}
+	return stored
 }
 
 // maxPauseMS limits how long a handler's report of a rate limit can pause its kind of task.

@@ -83,6 +83,9 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 				o.Queue = old.Queue
 			}
 		}
+		if !t.Since(meta.VersionTypedValues) {
+			o.PartitionAs = nil
+		}
 		encoded := dag.EncodeDefaults(o)
 		if string(encoded) == "{}" {
 			encoded = nil

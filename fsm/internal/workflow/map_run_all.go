@@ -70,7 +70,7 @@ func summarizeFailures(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.
 	for i, f := range all {
 		e := lease.LastError(t, j, record.TaskRef{Job: j.ID, Step: step, Shard: f.Shard})
 		if i == 0 {
-			sum.Type = e.GetType()
+			sum.Type, sum.Details = e.GetType(), e.GetDetails()
 		}
 		others -= f.N
 		parts = append(parts, refusal.Truncate(cmp.Or(e.GetMessage(), e.GetType()), maxFailureText))

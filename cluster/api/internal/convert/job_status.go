@@ -83,6 +83,7 @@ func taskError(e *fsm.TaskError) *apiv1.TaskError {
 	}
 	return &apiv1.TaskError{
 		Type: e.Err.GetType(), Message: e.Err.GetMessage(), Stack: e.Err.GetStack(), Step: e.Step, Shard: e.Shard,
+		Details: e.Err.GetDetails(), Cause: e.Err.GetCause(),
 	}
 }
 
