@@ -83,7 +83,8 @@ func (b *BatchCallback) message() *apiv1.BatchCallback {
 	if b == nil {
 		return nil
 	}
-	return &apiv1.BatchCallback{Graph: b.graph, Data: b.data}
+	plain, typed := splitGraph(b.graph)
+	return &apiv1.BatchCallback{Graph: plain, TypedGraph: typed, Data: b.data}
 }
 
 // Batch is a handle to a group of jobs with completion callbacks. It holds only the ID and is safe

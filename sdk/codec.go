@@ -101,6 +101,8 @@ func encodedOf(doc []byte) (e picked, ok bool) {
 type picked struct {
 	Encoded
 	At string `json:"$at"` // a JSON pointer
+	// Quotes is 1 or -1 if the value goes into, or comes from, a field with the tag option string.
+	Quotes int `json:"$quotes"`
 }
 
 // sealer encodes the items of one list.
@@ -225,7 +227,14 @@ func (c *Client) unsealOne(e picked) ([]byte, error) {
 		return nil, fmt.Errorf("%w by %s (key %q): %w", ErrSealed, e.Codec, e.Key, err)
 	}
 	if e.At != "" {
-		return dag.Part(plain, e.At), nil
+		plain = dag.Part(plain, e.At)
+	}
+	var text *string
+	switch {
+	case e.Quotes > 0 && string(plain) != "null":
+		return json.Marshal(string(plain))
+	case e.Quotes < 0 && json.Unmarshal(plain, &text) == nil && text != nil && json.Valid([]byte(*text)):
+		return []byte(*text), nil
 	}
 	return plain, nil
 }

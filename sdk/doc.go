@@ -44,7 +44,11 @@
 //		}
 //		worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": 16}})
 //		worker.Register(WordCount)
-//		go worker.Run(ctx)
+//		go func() {
+//			if err := worker.Run(ctx); err != nil {
+//				log.Fatal(err)
+//			}
+//		}()
 //		job, err := WordCount.Submit(ctx, client, "/books")
 //		if err != nil {
 //			log.Fatal(err)
@@ -94,9 +98,9 @@
 //   - Chains: [NewWorkflow], [Then], [After].
 //   - Fan-out and fan-in: [Each], [Fold], [Join], [Zip].
 //   - Reshaping values: [Pick], [Const], [Chunk], [Flatten].
-//   - Branches and races: [If], [When], [Switch], [FirstOf], [SomeOf].
-//   - Error handling: [ThenSettled], [EachSettled], [Tolerate], [RunAll].
-//   - Sagas (compensation) and cleanup: [WithUndo], [Finally].
+//   - Branches and races: [If], [When], [Switch], [FirstOf], [SomeOf], [StrictConditions].
+//   - Error handling: [ThenSettled], [Failed], [EachSettled], [Tolerate], [RunAll].
+//   - Sagas (compensation) and cleanup: [WithUndo], [Finally], [JobOutcome].
 //   - Child workflows and dynamic graphs: [ThenJob], [EachJob], [Expand].
 //   - Durable timers: [Delay], [DelayUntil].
 //   - Signals and human approval: [AwaitSignal], [Signal.Send], [WithSignal], [Signal.Link].
@@ -109,7 +113,7 @@
 //   - Control: [Client.Cancel], [Client.Pause], [Client.Retry], [Client.Fork],
 //     [Client.ChangeInput].
 //   - Dead-letter queue: [Client.Dead], [Client.StartRedrive].
-//   - Errors: [JobError], [APIError], and sentinels such as [ErrNotFound] for errors.Is.
+//   - Errors: [JobError], [DeclareError], [APIError], and sentinels such as [ErrNotFound].
 //
 // # Related packages
 //

@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,19 +67,28 @@ var (
 )
 
 // JobError describes a failed or canceled job. It matches [ErrJobFailed] or [ErrJobCanceled] in
-// errors.Is.
+// errors.Is, and also the declared error that failed the job; see [DeclareError].
 type JobError struct {
 	Job     string // the job's ID
 	State   State  // Failure or Canceled
 	Step    string
 	Shard   uint64 // item of an Each
-	Type    string // Go type of the error
+	Type    string // code of a declared error, or else Go type of the error
 	Message string
 	Stack   string // of a panic
 	// Undo is the state of the job's compensation: UNDONE, STUCK, or UNDOING if the wait ended
 	// first. It is empty if there was nothing to compensate.
 	Undo string
+	// Cause is set if a child job has failed: it is the Type of the error that failed the child, at
+	// any depth. It requires cluster version 6.
+	Cause string
+	// Details holds the fields of a declared error type, as decoded JSON.
+	Details any
 }
+
+// Unwrap returns the error that is declared with the code in Cause or Type, for errors.Is and
+// errors.As.
+func (e *JobError) Unwrap() []error { return recognize(cmp.Or(e.Cause, e.Type), e.Details) }
 
 func (e *JobError) Error() string {
 	var b strings.Builder
@@ -120,8 +130,26 @@ func jobError(id string, state State, e *apiv1.TaskError) error {
 	}
 	return &JobError{
 		Job: id, State: state, Step: e.GetStep(), Shard: e.GetShard(),
-		Type: e.GetType(), Message: e.GetMessage(), Stack: e.GetStack(),
+		Type: e.GetType(), Message: e.GetMessage(), Stack: e.GetStack(), Cause: e.GetCause(), Details: decodeDetails(e.GetDetails()),
 	}
+}
+
+// JobOutcome tells a [Finally] task how its job ended: nil if all other steps have succeeded, and
+// otherwise the [*JobError] that Await returns.
+//
+// A compensation task ([WithUndo]) gets the error of the job that it compensates. That is nil for the
+// loser of a race, and for a child job that had succeeded. In other tasks JobOutcome returns nil, and
+// outside a task it panics.
+func JobOutcome(ctx context.Context) error {
+	m := attemptOf(ctx, "JobOutcome").msg
+	o := m.GetOutcome()
+	switch state := State(o.GetState()); {
+	case state.Ended():
+		return jobError(o.GetId(), state, o.GetError())
+	case state == "" && strings.HasSuffix(m.GetWorkflow(), ".undo"): // the name of every compensation job
+		return &JobError{Job: cmp.Or(o.GetId(), m.GetJob()), State: Failure, Message: "its error is unknown: it was purged, or the node is older than 0.4"}
+	}
+	return nil
 }
 
 // APIError is an error response from a node. Unwrap returns the sentinel error for its code.
@@ -217,6 +245,8 @@ func deadlineError(ctx context.Context, last error, mayHaveHappened bool) error 
 		return cause
 	case mayHaveHappened && !errors.Is(last, ErrOutcomeUnknown):
 		return fmt.Errorf("%w: %w: %w", ErrOutcomeUnknown, cause, last)
+	case last == errInFlight && (errors.Is(cause, context.Canceled) || errors.Is(cause, ErrClosed)):
+		return cause // the caller gave up before any node could be at fault
 	case errors.Is(last, ErrOverloaded), errors.Is(last, ErrOutcomeUnknown), errors.Is(last, ErrNoLeader):
 		return fmt.Errorf("%w: %w", last, cause)
 	}

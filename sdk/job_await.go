@@ -103,12 +103,15 @@ type awaiter struct {
 	unsent  []string // IDs not yet sent on the open stream
 	running bool     // the run goroutine exists
 	wake    chan struct{}
+
+	diagnoses diagnoses
 }
 
 // waiter is one Await. result is set before done is closed.
 type waiter struct {
 	done   chan struct{}
 	result *apiv1.JobResult
+	diagnosis
 }
 
 const askBatch = 1000 // job IDs per stream message
@@ -127,13 +130,19 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 	}
 	id = strings.ToUpper(id) // responses use upper case
 	w := &waiter{done: make(chan struct{})}
+	w.began = time.Now()
+	w.deadline, _ = ctx.Deadline()
+	w.schedule(w.began)
 	a.add(id, w)
 	defer awaiting(ctx, id)()
 	select {
 	case <-w.done:
 		return w.result, nil
 	case <-ctx.Done():
-		a.drop(id, w)
+		a.drop(id, w) // no examination changes w afterwards
+		if w.reason != "" {
+			return nil, fmt.Errorf("%w: %s", context.Cause(ctx), w.reason)
+		}
 		return nil, context.Cause(ctx)
 	}
 }
@@ -145,6 +154,7 @@ func (a *awaiter) add(id string, w *waiter) {
 		a.unsent = append(a.unsent, id)
 	}
 	a.waiting[id] = append(a.waiting[id], w)
+	a.diagnoseAt(w.due)
 	if !a.running {
 		a.running = true
 		a.wake = make(chan struct{}, 1)

@@ -3,6 +3,7 @@ package sdk
 import (
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"time"
 
@@ -106,6 +107,9 @@ type settings struct {
 	job     []JobOption
 	unset   []string // options that were explicitly set to none
 	errs    []error
+
+	aboutType reflect.Type
+	strict    bool // StrictConditions
 }
 
 func (s *settings) fail(format string, args ...any) {
@@ -135,7 +139,7 @@ type RetryPolicy struct {
 	// first one started. Default: unlimited.
 	Deadline time.Duration
 	// PermanentOn lists up to 100 non-retryable error types, named as in the attempt history, such
-	// as "*fs.PathError".
+	// as "*fs.PathError" or a code from [DeclareError].
 	PermanentOn []string
 	// DiscardOn lists up to 100 error types that are treated like [Discard].
 	DiscardOn []string
@@ -202,6 +206,7 @@ func milliseconds(d time.Duration) int64 {
 // the attempt fails, but the handler keeps its slot until it returns. Default: none. The resolution
 // is 1 ms.
 func Timeout(d time.Duration) AnyOption {
+	checkUnit("Timeout", d)
 	return func(s *settings) {
 		if d < 0 {
 			s.fail("Timeout(%v) is negative", d)
@@ -266,8 +271,11 @@ func (o PlainOption) taskOption(s *settings) { o(s) }
 func (o PlainOption) stepOption(s *settings) { o(s) }
 
 // PartitionBy takes a task's fairness key from its input. pointer is a JSON pointer (RFC 6901) to a
-// string, number or boolean, such as "/customer/id". If that value is missing, the job's [Partition]
-// applies. With a [Codec], the client reads the value from the job's input and sends it unencrypted.
+// string, number or boolean, such as "/customer/id". Names match as in encoding/json, and a missing
+// field is zero. If the key is empty or behind a nil pointer, the job's [Partition] applies.
+//
+// With a [Codec], the client reads the value from the job's input, sends it unencrypted, and logs a
+// warning. To hide it, submit the job with a [Partition] that is a keyed hash of the value.
 //
 // It applies to standalone tasks and to [Then]. Using such a task in an Each or a Fold is a build
 // error, because all items have the job's partition.
@@ -286,12 +294,14 @@ func PartitionBy(pointer string) PlainOption {
 // late result is rejected. It must not be shorter than [Timeout]. The default is Timeout plus 20 s,
 // or none without a Timeout.
 func HardTimeout(d time.Duration) AnyOption {
+	checkUnit("HardTimeout", d)
 	return func(s *settings) { s.duration("HardTimeout", "hard_timeout_ms", d, &s.options.HardTimeoutMS) }
 }
 
 // HeartbeatTimeout fails an attempt, like [HardTimeout], if its handler calls neither [Heartbeat]
 // nor [Progress] for d. Use at least a second, because workers batch heartbeats. Default: none.
 func HeartbeatTimeout(d time.Duration) AnyOption {
+	checkUnit("HeartbeatTimeout", d)
 	return func(s *settings) { s.duration("HeartbeatTimeout", "heartbeat_ms", d, &s.options.HeartbeatMS) }
 }
 
@@ -310,6 +320,7 @@ func (o PlainOption) submitOption(s *submitSettings) { s.override = append(s.ove
 // attempt. After that the task is EXPIRED and its job CANCELED. Default: none. It is rejected for
 // tasks of an Each or a Fold; [StartBy] applies to a whole job.
 func QueueWait(d time.Duration) PlainOption {
+	checkUnit("QueueWait", d)
 	return func(s *settings) { s.duration("QueueWait", "queue_wait_ms", d, &s.options.QueueWaitMS) }
 }
 

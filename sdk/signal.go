@@ -5,6 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"log/slog"
+	"reflect"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -14,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/selector"
 )
 
 // Signal is a typed message that a running workflow receives from outside, such as a human approval
@@ -75,7 +79,12 @@ func addWait(after Anchor, at, signal string, opts []WaitOption) anchor {
 			b.fail(at, "About: the Ref belongs to another workflow")
 			return b.failed()
 		}
-		step.Input, step.Options.Subject = dag.Object(dag.Field{Name: "about", Of: set.about.expr}), "/about"
+		subject := set.about.expr
+		if zero := selector.Zero(set.aboutType); zero != nil {
+			subject = as(subject, &dag.As{Zero: zero})
+		}
+		step.Input, step.Options.Subject = dag.Object(dag.Field{Name: "about", Of: subject}), "/about"
+		awaitedSubjects.Store(subjectKey{signal, set.aboutType}, nil)
 	}
 	return b.addStep(at, step)
 }
@@ -83,6 +92,11 @@ func addWait(after Anchor, at, signal string, opts []WaitOption) anchor {
 // Within sets the timeout of a wait. When it expires, the workflow continues with
 // [Received.TimedOut] set. By default a step waits forever.
 func Within(d time.Duration) WaitOnly {
+	checkUnit("Within", d)
+	return within(d)
+}
+
+func within(d time.Duration) WaitOnly {
 	return func(s *settings) {
 		if d <= 0 || milliseconds(d) > dag.MaxDurationMS {
 			s.fail("Within(%v) is not between 1ms and %v", d, time.Duration(dag.MaxDurationMS)*time.Millisecond)
@@ -94,9 +108,9 @@ func Within(d time.Duration) WaitOnly {
 
 // OrFail is like [Within], but the step fails when the timeout expires.
 func OrFail(d time.Duration) WaitOnly {
-	within := Within(d)
+	checkUnit("OrFail", d)
 	return func(s *settings) {
-		within(s)
+		within(d)(s)
 		s.options.LateFails = true
 	}
 }
@@ -106,7 +120,12 @@ func OrFail(d time.Duration) WaitOnly {
 // subject, the one that has waited longest receives the signal. A [Codec] hides the subject from the
 // cluster, so with a codec senders must address the job.
 func About[K comparable](v Ref[K]) WaitOnly {
-	return func(s *settings) { s.about = &v.at }
+	return about(v.at, (*K)(nil))
+}
+
+//go:noinline
+func about(v anchor, typ any) WaitOnly {
+	return func(s *settings) { s.about, s.aboutType = &v, pointee(typ) }
 }
 
 // Recipient is the address of a signal.
@@ -125,8 +144,40 @@ func ToUnique(workflow, key string) Recipient {
 
 // ToSubject addresses the step that waits [About] a subject. If none is waiting, the signal is
 // buffered for a week.
-func ToSubject[K comparable](subject K) Recipient {
-	return func(q *apiv1.SendSignalRequest) { q.Subject = fmt.Sprint(subject) }
+//
+// A step knows its subject by its JSON. If a type prints differently, as an enum with a String method
+// does, ToSubject sends the JSON when a workflow of this program waits for the signal about that type.
+// Otherwise it sends the printed text, for a step whose subject is such a string, and logs a warning.
+func ToSubject[K comparable](subject K) Recipient { return toSubject(subject) }
+
+// awaitedSubjects is the set of the subjectKeys in this program's workflows.
+var awaitedSubjects sync.Map
+
+type subjectKey struct {
+	signal string
+	typ    reflect.Type
+}
+
+//go:noinline
+func toSubject(subject any) Recipient {
+	return func(q *apiv1.SendSignalRequest) {
+		q.Subject = fmt.Sprint(subject)
+		t := reflect.TypeOf(subject)
+		if t == reflect.TypeFor[string]() {
+			return
+		}
+		doc, _ := encodeAny(subject) // without JSON, only the printed text is left
+		stored := dag.PartitionOf(doc, "")
+		if stored == "" || stored == q.Subject {
+			return
+		}
+		if _, awaited := awaitedSubjects.Load(subjectKey{q.Name, t}); awaited {
+			q.Subject = stored
+			return
+		}
+		warnOnce(slog.Default(), t.String(), "fanfold: a subject is sent as it prints, but a step that waits about its type expects its JSON: "+
+			"convert it to a string or an integer", "signal", q.Name, "type", t)
+	}
 }
 
 // SignalOption configures [Signal.Send] or [WithSignal].

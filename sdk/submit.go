@@ -99,7 +99,7 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 		return nil, err
 	}
 	if c.cfg.Codec != nil {
-		s.derivePartition(job)
+		s.derivePartition(job, c.log)
 	}
 	doc, err := c.seal(job.Input)
 	if err != nil {
@@ -119,10 +119,10 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	if err := s.checkUTF8(); err != nil {
 		return nil, err
 	}
-	s.job.Graph = job.Graph
+	s.job.Graph, s.job.TypedGraph = splitGraph(job.Graph)
 	s.job.Input = input
 	s.job.Namespace = c.cfg.Namespace
-	s.sent.job, s.sent.size = &s.job, len(job.Graph)+len(input.Inline)+64
+	s.sent.job, s.sent.size = &s.job, len(s.job.Graph)+len(s.job.TypedGraph)+len(input.Inline)+64
 	return &s.sent, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -59,7 +60,7 @@ func (s *submitSettings) fail(format string, args ...any) {
 func JobID(id string) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if _, err := ulid.ParseStrict(id); err != nil {
-			s.errs = append(s.errs, fmt.Errorf("JobID(%q): %w: not a ULID", id, ErrInvalid))
+			s.errs = append(s.errs, fmt.Errorf("JobID(%q): %w: not a ULID; to identify a job by a name of your own, use JobKey", id, ErrInvalid))
 		}
 		s.job.Id = id
 	})
@@ -144,6 +145,7 @@ func (o JobOption) submitOption(s *submitSettings) { o(s) }
 // [StartAt]. When it expires, the job ends in FAILURE with the error type fanfold.Timeout. Default:
 // none.
 func JobTimeout(d time.Duration) JobOption {
+	checkUnit("JobTimeout", d)
 	return func(s *submitSettings) {
 		if d <= 0 {
 			s.fail("JobTimeout(%v): %w: not positive", d, ErrInvalid)
@@ -173,7 +175,7 @@ func Partition(name string) SubmitOption {
 
 // derivePartition sets a job's fairness key from its input, which the cluster cannot read once it
 // is encrypted.
-func (s *submitSettings) derivePartition(job RawJob) {
+func (s *submitSettings) derivePartition(job RawJob, log *slog.Logger) {
 	if s.job.Options.GetPartition() != "" || !bytes.Contains(job.Graph, []byte(`"partition_by"`)) {
 		return
 	}
@@ -183,7 +185,11 @@ func (s *submitSettings) derivePartition(job RawJob) {
 	}
 	for i := range g.Steps {
 		if step := &g.Steps[i]; step.Options.PartitionBy != "" && step.Input.Op == dag.OpInput {
-			s.options().Partition = dag.PartitionOf(job.Input, step.Options.PartitionBy)
+			s.options().Partition = step.Options.PartitionOf(job.Input)
+			if s.options().Partition != "" {
+				warnOnce(log, step.Task, "PartitionBy sends a part of an encoded input in plain text: to hide it, submit with a Partition that is a hash of it",
+					"task", step.Task, "pointer", step.Options.PartitionBy)
+			}
 			return
 		}
 	}
@@ -358,6 +364,12 @@ func (sub *submitSettings) overridden(graph []byte) ([]byte, error) {
 		}
 		if step.Kind != dag.StepTask {
 			s.options.QueueWaitMS, s.options.PartitionBy = step.Options.QueueWaitMS, step.Options.PartitionBy
+		}
+		if s.options.PartitionBy != step.Options.PartitionBy {
+			s.options.PartitionAs = nil
+			if step.Types != "" && s.options.PartitionBy != "" { // the task has Go types
+				s.options.PartitionAs = anyCase(s.options.PartitionBy)
+			}
 		}
 		step.Options = s.options
 	}

@@ -44,6 +44,8 @@ type taskDef struct {
 // taskCore is what the copies of a task share: its identity and its handler.
 type taskCore struct {
 	name    string
+	at      string // file:line of the declaration, or of the call of Bind
+	serial  uint64 // see serials
 	in, out reflect.Type
 	types   string // fingerprint of the input and result types
 	// run decodes the input, calls the handler and encodes the result. It is nil if the task is
@@ -61,8 +63,8 @@ type taskCore struct {
 // NewTask declares a task (a background job, or an activity of a workflow) and its handler. The
 // name is stored with every job and identifies the task across applications, so it must not change
 // while jobs are unfinished. NewTask panics on an invalid name or option, and on types that JSON
-// cannot represent. It logs a warning for types that JSON would damage, such as a struct without
-// exported fields.
+// cannot represent. It logs a warning for types that JSON would damage, such as a struct with
+// unexported fields. Tag an unexported field json:"-" to say that it is not meant to be kept.
 //
 // Workers announce the options to the cluster, which applies them to every submission of the task
 // that does not set them itself.
@@ -88,7 +90,7 @@ func newTask(name string, in, out any, invoke invoker, opts []TaskOption) *taskD
 }
 
 func declareTask(name string, in, out any, opts []TaskOption, at string) *taskDef {
-	core := &taskCore{name: name, in: pointee(in), out: pointee(out)}
+	core := &taskCore{name: name, at: at, serial: serials.Add(1), in: pointee(in), out: pointee(out)}
 	var bad []string
 	if !validName(name) {
 		bad = append(bad, fmt.Sprintf("name %q: %s", name, nameRule))
@@ -122,7 +124,7 @@ func (t *Task[In, Out]) Bind(fn Func[In, Out]) Registrable {
 func (t *taskDef) bind(invoke invoker) Registrable {
 	core := *t.core
 	core.run = core.runner(invoke)
-	core.bound = true
+	core.bound, core.at = true, caller(2)
 	core.queue = t.options.Queue
 	return handlerOf(&core)
 }
@@ -199,6 +201,7 @@ func (t *taskDef) resolve() []error {
 		o.taskOption(&s)
 	}
 	t.options, t.defaults = s.options, s.jobDefaults()
+	t.options.PartitionAs = t.core.partitionType(t.options.PartitionBy)
 	return s.errs
 }
 
@@ -244,6 +247,7 @@ func invokerOf[In, Out any](fn Func[In, Out]) invoker {
 // runner wraps a handler with JSON decoding and encoding. Their errors are permanent.
 func (c *taskCore) runner(invoke invoker) Handler {
 	externalIn, externalOut := hasExternal(c.in), hasExternal(c.out)
+	plans := c.out.Kind() == reflect.Struct && c.out.Implements(reflect.TypeFor[planner]())
 	decodeInput := func(ctx context.Context, input []byte, into any) error {
 		if err := decode(input, into); err != nil {
 			return Permanent(taskDecodeError(ctx, "input", input, c.in, err))
@@ -254,9 +258,13 @@ func (c *taskCore) runner(invoke invoker) Handler {
 		return nil
 	}
 	return func(ctx context.Context, input []byte) ([]byte, error) {
+		serial := serials.Load()
 		out, err := invoke(ctx, input, decodeInput)
 		if err != nil {
 			return nil, err
+		}
+		if plans {
+			checkPlan(ctx, out.(planner), serial)
 		}
 		result, err := jsontype.Marshal(c.out, out)
 		if err != nil {
@@ -282,8 +290,15 @@ func (t *taskDef) announcement() string {
 
 // checkTypes warns about input and result types that JSON would damage, and returns the reason.
 func checkTypes(what, name, at string, in, out reflect.Type) error {
-	err := errors.Join(lossy.Check(in), lossy.Check(out))
+	err := lossy.Check(in)
+	if out != in {
+		err = errors.Join(err, lossy.Check(out))
+	}
 	if err == nil {
+		for _, field := range append(lossy.Unexported(in), lossy.Unexported(out)...) {
+			warnOnce(slog.Default(), field, `fanfold: an unexported field is lost in JSON encoding: export it, or tag it json:"-"`,
+				"field", field, what, name, "declared", at)
+		}
 		return nil
 	}
 	slog.Warn("fanfold: a type does not survive JSON encoding", what, name, "declared", at, "error", err)

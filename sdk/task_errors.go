@@ -174,6 +174,9 @@ func failure(err error) *apiv1.Failure {
 	f := &apiv1.Failure{Error: &apiv1.TaskError{
 		Type: clip(errorType(err), maxErrorType), Message: clip(err.Error(), maxErrorMessage),
 	}}
+	if code, details := identify(err, declaredErrors()); code != "" {
+		f.Error.Type, f.Error.Details = code, details
+	}
 	var p *PanicError
 	if errors.As(err, &p) {
 		f.Error.Stack = clip(string(p.Stack), maxErrorStack)

@@ -107,7 +107,8 @@ func (w *workflowDef) mustDefine(b *builder, in any, out anchor) {
 // Name returns the name of the workflow.
 func (w *Workflow[In, Out]) Name() string { return w.def.name }
 
-// Graph returns the workflow's graph as JSON, in the form that the cluster stores.
+// Graph returns the workflow's graph as JSON, in the form that the cluster stores. Use it with
+// [Client.SubmitRaw], which also adapts it to a cluster below version 6.
 func (w *Workflow[In, Out]) Graph() []byte { return w.def.copyGraph() }
 
 //go:noinline
@@ -180,16 +181,6 @@ func (a anchor) live(at string) (*builder, error) {
 		return nil, fmt.Errorf("%s: the Ref belongs to workflow %s, which is finished; pass values between workflows by Then", at, a.b.name)
 	}
 	return a.b, nil
-}
-
-// encodeGraph encodes a graph and validates it by decoding the result, as the server does.
-func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
-	data := dag.Encode(g)
-	checked, err := dag.Decode(data)
-	if err != nil {
-		return nil, nil, err
-	}
-	return checked, data, nil
 }
 
 // checkList returns an error if values of a type are not encoded as JSON arrays.

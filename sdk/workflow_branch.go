@@ -1,17 +1,15 @@
 package sdk
 
 import (
-	"encoding/json"
 	"fmt"
-	"reflect"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/selector"
 )
 
 // isTrue is the condition that a value is true.
 func isTrue(v anchor) dag.Condition {
-	return dag.Condition{Of: v.expr, Is: []dag.Raw{dag.Raw("true")}}
+	return dag.Condition{Of: as(v.expr, boolType), Is: []dag.Raw{dag.Raw("true")}}
 }
 
 // If is a conditional branch. It runs the "yes" branch on the input if cond is true, and the "no"
@@ -19,7 +17,8 @@ func isTrue(v anchor) dag.Condition {
 // SKIPPED.
 //
 // The cluster evaluates cond, so a [Codec] never encodes it. Take it from a task that returns a
-// bool, or select it with [Pick].
+// bool, or select it with [Pick]; see also [Failed] and [StrictConditions]. A value that Go could not
+// decode as a bool fails the job. Clusters below version 6 compare the raw JSON instead.
 func If[In, Out any](cond Ref[bool], in Ref[In], yes, no Unit[In, Out]) Ref[Out] {
 	return Ref[Out]{at: addIf(caller(1), cond.at, in.at, yes.definition(), no.definition())}
 }
@@ -67,8 +66,8 @@ func On[K, In, Out any](key K, u Unit[In, Out]) Case[K, In, Out] {
 }
 
 // Switch is a multi-way branch. It runs the case whose key equals the given value, or the
-// "otherwise" branch if no case matches. Keys are strings, integers or bools. The rules of [If]
-// apply.
+// "otherwise" branch if no case matches. Keys are strings, integers or bools, or types with a
+// MarshalText method, which are compared by that text. The rules of [If] apply.
 func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In, Out], cases ...Case[K, In, Out]) Ref[Out] {
 	var keys []any
 	var units []definition
@@ -76,11 +75,11 @@ func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In,
 		keys = append(keys, c.key)
 		units = append(units, c.unit.definition())
 	}
-	return Ref[Out]{at: addSwitch(caller(1), on.at, in.at, keys, units, otherwise.definition())}
+	return Ref[Out]{at: addSwitch(caller(1), on.at, in.at, (*K)(nil), keys, units, otherwise.definition())}
 }
 
-// addSwitch adds a branch that runs units[i] for each keys[i].
-func addSwitch(at string, on, in anchor, keys []any, units []definition, otherwise definition) anchor {
+// addSwitch adds a branch that runs units[i] for each keys[i]. For keyType, see pointee.
+func addSwitch(at string, on, in anchor, keyType any, keys []any, units []definition, otherwise definition) anchor {
 	b, err := on.live(at)
 	if err != nil {
 		return anchor{b: on.b, err: err}
@@ -90,20 +89,21 @@ func addSwitch(at string, on, in anchor, keys []any, units []definition, otherwi
 		return b.failed()
 	}
 	branches := make([]branch, 0, len(keys)+1)
-	other := dag.Condition{Of: on.expr, Not: true}
+	value := as(on.expr, selector.Scalar(pointee(keyType)))
+	other := dag.Condition{Of: value, Not: true}
 	seen := make(map[any]bool)
 	for i, key := range keys {
-		doc, err := json.Marshal(key)
-		if err != nil || !jsontype.IsKey(reflect.TypeOf(key)) {
-			b.fail(at, "Switch: %v is not a string, integer or bool", key)
+		docs, err := selector.Encodings(key)
+		if err != nil {
+			b.fail(at, "Switch: %v", err)
 			return b.failed()
 		}
 		if seen[key] {
 			b.fail(at, "Switch has two cases for %v", key)
 		}
 		seen[key] = true
-		other.Is = append(other.Is, doc)
-		branches = append(branches, branch{when: dag.Condition{Of: on.expr, Is: []dag.Raw{doc}}, unit: units[i]})
+		other.Is = append(other.Is, docs...)
+		branches = append(branches, branch{when: dag.Condition{Of: value, Is: docs}, unit: units[i]})
 	}
 	return choose(at, "Switch", on, in, append(branches, branch{when: other, unit: otherwise}))
 }
@@ -127,7 +127,7 @@ func choose(at, verb string, on, in anchor, branches []branch) anchor {
 		return anchor{b: in.b, err: err}
 	}
 	if owner != b {
-		b.fail(at, "%s: the condition is a Ref of workflow %s", verb, owner.name)
+		b.fail(at, "%s: the condition is a Ref of workflow %s, and the input one of workflow %s: %s", verb, owner.name, b.name, passAsInput)
 		return b.failed()
 	}
 	first := dag.Expr{Op: dag.OpFirst}
@@ -240,7 +240,7 @@ func addSome(at, verb string, n int, values []anchor, opts []SomeOption) anchor 
 			return anchor{b: b, err: err}
 		}
 		if owner != b {
-			b.fail(at, "%s has a Ref of workflow %s", verb, owner.name)
+			b.fail(at, "%s has a Ref of workflow %s: %s", verb, owner.name, passAsInput)
 			return b.failed()
 		}
 		if !refersToSteps(&v.expr) {

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/fanfold/fanfold/dag"
 )
@@ -15,6 +16,8 @@ import (
 // records each error with its source line, so that all can be reported at once.
 type builder struct {
 	name     string
+	at       string   // file:line of its workflow
+	serial   uint64   // a builder that starts inside another's build function has a greater one
 	defaults settings // from the workflow's options
 	steps    []dag.Step
 	where    []string        // per step: file:line
@@ -28,7 +31,7 @@ type builder struct {
 }
 
 func newBuilder(name string, opts []WorkflowOption, at string) *builder {
-	b := &builder{name: name, names: map[string]bool{}, numbered: map[string]int{}}
+	b := &builder{name: name, at: at, serial: serials.Add(1), names: map[string]bool{}, numbered: map[string]int{}}
 	if !validName(name) {
 		b.fail(at, "workflow name %q: %s", name, nameRule)
 	}
@@ -57,10 +60,33 @@ func (b *builder) failAll(at string, errs []error) {
 
 // failed returns the value of a step that could not be added. Its error is already recorded, so
 // steps that use the value report no further errors.
-func (b *builder) failed() anchor { return anchor{b: b, err: errReported} }
+func (b *builder) failed() anchor { return anchor{b: b, err: &reportedError{b, len(b.errs)}} }
 
-// errReported marks a value whose error its builder has already recorded.
-var errReported = errors.New("sdk: reported")
+// reportedError marks a value whose error a builder has already recorded.
+type reportedError struct {
+	by   *builder
+	errs int // how many it had then
+}
+
+func (*reportedError) Error() string { return "sdk: reported" }
+
+// report records the error of a value, unless it has already. Another builder has recorded it if a
+// nested workflow used a Ref of the enclosing one.
+func (b *builder) report(err error) {
+	var reported *reportedError
+	switch {
+	case !errors.As(err, &reported):
+		b.errs = append(b.errs, err)
+	case reported.by != b && reported.errs > 0:
+		b.errs = append(b.errs, fmt.Errorf("a Ref belongs to workflow %s: %w", reported.by.name, reported.by.errs[reported.errs-1]))
+	}
+}
+
+// passAsInput is the advice for a workflow that uses a Ref of another.
+const passAsInput = "a nested workflow can use only its own input, so pass the value in with Zip or Join"
+
+// serials orders the creation of builders and tasks.
+var serials atomic.Uint64
 
 // stepSpec describes a step that runs a task, before it has its defaults and its name.
 type stepSpec struct {
@@ -103,6 +129,7 @@ func addStep(in anchor, at string, spec stepSpec) anchor {
 		s.errs = append(s.errs, spec.list)
 	}
 	b.failAll(at, s.errs)
+	s.options.PartitionAs = spec.core.partitionType(s.options.PartitionBy)
 	b.defaults.unset = append(b.defaults.unset, s.unset...)
 	step := dag.Step{
 		Name: b.stepName(at, s.name, spec.core.name), Kind: spec.kind,
@@ -186,9 +213,8 @@ func (b *builder) afterNames(at string, after []anchor) []string {
 	named := map[string]bool{}
 	for _, a := range after {
 		switch other, err := a.live(at); {
-		case errors.Is(err, errReported):
 		case err != nil:
-			b.errs = append(b.errs, err)
+			b.report(err)
 		case other != b:
 			b.fail(at, "After has a Ref of workflow %s", other.name)
 		default:
@@ -207,14 +233,14 @@ func (b *builder) afterNames(at string, after []anchor) []string {
 // finish validates the workflow and returns its graph and the graph's encoding.
 func (b *builder) finish(out anchor) (*dag.Graph, []byte, error) {
 	switch owner, err := out.live("result"); {
-	case errors.Is(err, errReported):
 	case err != nil:
-		b.errs = append(b.errs, err)
+		b.report(err)
 	case owner != b:
-		b.errs = append(b.errs, fmt.Errorf("the returned Ref belongs to workflow %s", owner.name))
+		b.fail(b.at, "the returned Ref belongs to workflow %s: %s", owner.name, passAsInput)
 	default:
 		b.findUnused(&out.expr)
 		b.inheritQueue()
+		b.markConditions()
 	}
 	b.done = true
 	if len(b.errs) > 0 {
@@ -251,8 +277,12 @@ func (b *builder) findUnused(out *dag.Expr) {
 		}
 	}
 	for i, s := range b.steps {
+		what := "step " + s.Name
+		if s.Kind == dag.StepSome { // the user has not named it
+			what = "the result of FirstOf or SomeOf"
+		}
 		if !used[s.Name] {
-			b.fail(b.where[i], "step %s is not used: return its value, pass it to another step, or make a later step wait for it with After", s.Name)
+			b.fail(b.where[i], "%s is not used: return its value, pass it to another step, or make a later step wait for it with After", what)
 		}
 	}
 }

@@ -15,8 +15,8 @@ func Then[In, Out any](in Ref[In], u Unit[In, Out], opts ...StepOption) Ref[Out]
 }
 
 // ThenSettled is [Then] with error handling, like try/catch: a permanent failure of the task
-// becomes a value instead of failing the job. The result has either Value or Error set, and [If]
-// can branch on it.
+// becomes a value instead of failing the job. The result has either Value or Error set. To branch on
+// it, give [If] the result of [Failed], or [Switch] on its picked Error.Type.
 func ThenSettled[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOption) Ref[Settled[Out]] {
 	return Ref[Settled[Out]]{at: addSettled(in.at, caller(1), task.def, opts)}
 }
@@ -80,11 +80,33 @@ func (s Settled[T]) Get() (T, error) {
 	return s.Value, nil
 }
 
+// Failed is true if a settled step has an error. It runs no task, and requires cluster version 6.
+//
+//	charged := sdk.ThenSettled(order, Charge)
+//	sdk.If(sdk.Failed(charged), order, Apologize, Ship)
+func Failed[T any](s Ref[Settled[T]]) Ref[bool] { return Ref[bool]{at: hasError(s.at)} }
+
+//go:noinline
+func hasError(settled anchor) anchor {
+	settled.expr = as(dag.Pick(settled.expr, "/error"), &dag.As{Kind: dag.KindPresent})
+	return settled
+}
+
 // SettledError is the last error of a step or item that failed permanently.
 type SettledError struct {
-	Type    string `json:"type,omitempty"` // Go type of the error
+	Type    string `json:"type,omitempty"` // code of a declared error, or else Go type of the error
 	Message string `json:"message,omitempty"`
-	Stack   string `json:"stack,omitempty"` // of a panic
+	Stack   string `json:"stack,omitempty"`                       // of a panic
+	Details any    `json:"details,omitempty" fanfold:"shapeless"` // fields of a declared error type, as decoded JSON
+}
+
+// Unwrap returns the error that is declared with the code in Type, for errors.Is and errors.As. See
+// [DeclareError].
+func (e *SettledError) Unwrap() []error {
+	if e == nil {
+		return nil
+	}
+	return recognize(e.Type, e.Details)
 }
 
 func (e *SettledError) Error() string {
@@ -123,7 +145,8 @@ func addFold(in anchor, at string, leaf *taskDef, merge *taskCore, opts []FoldOp
 }
 
 // Finally runs a task at the end of the job, whether the job succeeds, fails or is canceled. Use it
-// for cleanup: releasing a lock, deleting temporary files. The task's result is discarded.
+// for cleanup: releasing a lock, deleting temporary files. [JobOutcome] tells the task how the job
+// ended. Its result is discarded.
 //
 // As with a defer statement, the job must have got that far: the task does not run if its input, or
 // a step named by [After], has no result. After a failure it runs at the end of the job's
@@ -211,6 +234,7 @@ func After(refs ...Anchor) StepOnly {
 // worker. A retry of the job keeps the due time, unless an earlier step runs again and restarts the
 // delay. The resolution is 1 ms.
 func Delay(d time.Duration) StepOnly {
+	checkUnit("Delay", d)
 	return func(s *settings) {
 		if d < 0 || milliseconds(d) > dag.MaxDurationMS {
 			s.fail("Delay(%v) is not between 0 and %v", d, time.Duration(dag.MaxDurationMS)*time.Millisecond)

@@ -3,10 +3,11 @@ package sdk
 import (
 	"errors"
 	"fmt"
-	"reflect"
+	"log/slog"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/selector"
 )
 
 // Pair is the result of [Zip].
@@ -53,92 +54,36 @@ func Join[T any](fields ...Field[T]) Ref[T] {
 //
 //	sdk.Into(words, func(r *Report) *Counts { return &r.Words })
 func Into[T, F any](r Ref[F], field func(*T) *F) Field[T] {
-	return Field[T]{part: newPart(r.at, selectField(field))}
+	return Field[T]{part: newPart(r.at, selectorOf(field))}
 }
 
-func newPart(of anchor, field selectedField) part {
-	name, err := field.name()
+func newPart(of anchor, field selector.Func) part {
+	at := caller(2)
+	f, err := resolveField(field, false, at)
+	if err == nil && len(f.Names) > 1 {
+		err = fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON, and is not nested", field.Owner)
+	}
 	if err != nil {
-		err = fmt.Errorf("%s: Into: %w", caller(2), err)
+		return part{of: of, err: fmt.Errorf("%s: Into: %w", at, err)}
 	}
-	return part{name: name, of: of, err: err}
+	if f.Path[0].Quoted {
+		of.expr = as(of.expr, &dag.As{Kind: dag.KindQuoted})
+	}
+	return part{name: f.Names[0], of: of}
 }
 
-// selectedField is the struct field whose address a selector function returns.
-type selectedField struct {
-	owner, typ reflect.Type
-	offset     uintptr
-	err        error // why the selector could not be used
-}
-
-// selectField calls selector on a zero T to find out which field it selects.
-//
 //go:noinline
-func selectField[T, F any](selector func(*T) *F) selectedField {
-	zero := new(T)
-	return locateField(zero, func() any { return selector(zero) })
+func selectorOf[T, F any](field func(*T) *F) selector.Func {
+	return selector.Func{Owner: pointee((*T)(nil)), Call: func(owner any) any { return field(owner.(*T)) }}
 }
 
-func locateField(zero any, selector func() any) (f selectedField) {
-	f.owner = pointee(zero)
-	if f.owner.Kind() != reflect.Struct {
-		f.err = fmt.Errorf("%v is not a struct", f.owner)
-		return f
+// resolveField is selector.Func.Resolve, with a warning if the result is in doubt.
+func resolveField(field selector.Func, encoded bool, at string) (selector.Field, error) {
+	f, err := field.Resolve(encoded)
+	if err == nil && f.Doubt != nil {
+		warnOnce(slog.Default(), at, "fanfold: the cluster may not find a selected field: return it from a task instead", "at", at, "error", f.Doubt)
 	}
-	defer func() {
-		if v := recover(); v != nil {
-			f.err = fmt.Errorf("the function panics on a zero %v: %v", f.owner, v)
-		}
-	}()
-	p := selector()
-	f.typ = pointee(p)
-	f.offset = reflect.ValueOf(p).Pointer() - reflect.ValueOf(zero).Pointer()
-	return f
-}
-
-// name returns the field's JSON name. The field must not be in a nested struct.
-func (f selectedField) name() (string, error) {
-	if f.err != nil {
-		return "", f.err
-	}
-	for _, candidate := range jsontype.Fields(f.owner) {
-		if candidate.Direct && candidate.Offset == f.offset && candidate.Type == f.typ {
-			return candidate.Name, nil
-		}
-	}
-	return "", f.notEncoded()
-}
-
-// pointer returns the field's JSON pointer. The field may be in a nested struct.
-func (f selectedField) pointer() (string, error) {
-	if f.err != nil {
-		return "", f.err
-	}
-	pointer, ok := pointerTo(f.owner, f.offset, f.typ)
-	if !ok {
-		return "", f.notEncoded()
-	}
-	return pointer, nil
-}
-
-func (f selectedField) notEncoded() error {
-	return fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON", f.owner)
-}
-
-func pointerTo(t reflect.Type, offset uintptr, want reflect.Type) (pointer string, ok bool) {
-	for _, f := range jsontype.Fields(t) {
-		here := dag.Pointer(f.Name)
-		switch {
-		case !f.Direct:
-		case f.Offset == offset && f.Type == want:
-			return here, true
-		case f.Type.Kind() == reflect.Struct && f.Offset <= offset && offset < f.Offset+f.Type.Size() && !jsontype.EncodesItself(f.Type):
-			if rest, ok := pointerTo(f.Type, offset-f.Offset, want); ok {
-				return here + rest, true
-			}
-		}
-	}
-	return "", false
+	return f, err
 }
 
 // object builds a JSON object from parts.
@@ -156,13 +101,11 @@ func object(at string, parts []part) anchor {
 		case p.err != nil:
 			b.errs = append(b.errs, p.err)
 			bad = true
-		case errors.Is(err, errReported):
-			bad = true
 		case err != nil:
-			b.errs = append(b.errs, err)
+			b.report(err)
 			bad = true
 		case owner != b:
-			b.fail(at, "field %s has a Ref of workflow %s", p.name, owner.name)
+			b.fail(at, "field %s has a Ref of workflow %s: %s", p.name, owner.name, passAsInput)
 			bad = true
 		case seen[p.name]:
 			b.fail(at, "field %s is given twice", p.name)
@@ -177,14 +120,19 @@ func object(at string, parts []part) anchor {
 	return anchor{b: b, expr: e}
 }
 
-// commonBuilder returns the first live builder among the parts. Errors are reported to it.
-func commonBuilder(at string, parts []part) (*builder, error) {
-	err := fmt.Errorf("%s: Join has no fields", at)
+// commonBuilder returns the innermost live builder among the parts. Errors are reported to it: if
+// there are several, a nested workflow has captured a Ref of the enclosing one.
+func commonBuilder(at string, parts []part) (b *builder, err error) {
+	err = fmt.Errorf("%s: Join has no fields", at)
 	for _, p := range parts {
-		if p.of.b != nil && !p.of.b.done {
-			return p.of.b, nil
+		if p.of.b == nil || p.of.b.done {
+			_, err = p.of.live(at)
+		} else if b == nil || p.of.b.serial > b.serial {
+			b = p.of.b
 		}
-		_, err = p.of.live(at)
+	}
+	if b != nil {
+		return b, nil
 	}
 	return nil, err
 }
@@ -208,25 +156,33 @@ func constant(near Anchor, at string, typ, v any) anchor {
 	return anchor{b: b, expr: dag.Expr{Op: dag.OpConst, Value: data}}
 }
 
-// Pick selects a field of a struct value, which may be nested. It runs no task and copies no data.
-// field returns the field's address, as in [Into]:
+// Pick selects a field of a struct value. It runs no task and copies no data. field returns the
+// field's address, as in [Into]:
 //
 //	sdk.Pick(order, func(o *Order) *string { return &o.Customer })
+//
+// The field may be nested, also behind pointers. Its value is what a task would decode: names match
+// as in encoding/json, and a field that is missing, or behind a nil pointer, is zero.
+//
+// field runs only while the workflow is built, on sample values, so it cannot compute anything. A
+// function that is seen to assign to the field, or to choose between fields, is a build error.
 func Pick[T, F any](v Ref[T], field func(*T) *F) Ref[F] {
-	return Ref[F]{at: pickField(v.at, caller(1), selectField(field))}
+	return Ref[F]{at: pickField(v.at, caller(1), selectorOf(field))}
 }
 
-func pickField(v anchor, at string, field selectedField) anchor {
+func pickField(v anchor, at string, field selector.Func) anchor {
 	b, err := v.live(at)
 	if err != nil {
 		return anchor{b: v.b, err: err}
 	}
-	pointer, err := field.pointer()
+	f, err := resolveField(field, mayBeEncoded(&v.expr), at)
 	if err != nil {
 		b.fail(at, "Pick: %v", err)
 		return b.failed()
 	}
-	return anchor{b: b, expr: dag.Pick(v.expr, pointer)}
+	picked := dag.Pick(v.expr, dag.Pointer(f.Names...))
+	picked.As = &dag.As{Path: f.Path}
+	return anchor{b: b, expr: picked}
 }
 
 // Chunk splits a list into lists of n items; the last may be shorter. It runs no task and copies no

@@ -124,7 +124,7 @@ func writeStructShape(b *strings.Builder, t reflect.Type, above []reflect.Type) 
 		fmt.Fprintf(b, "^%d", len(above)-i)
 		return
 	}
-	fields := Fields(t)
+	fields := slices.DeleteFunc(fieldsOf(t, false), func(f Field) bool { return f.shapeless })
 	slices.SortFunc(fields, func(x, y Field) int { return strings.Compare(x.Name, y.Name) })
 	b.WriteByte('{')
 	for i, f := range fields {
@@ -132,7 +132,7 @@ func writeStructShape(b *strings.Builder, t reflect.Type, above []reflect.Type) 
 			b.WriteByte(',')
 		}
 		fmt.Fprintf(b, "%q:", f.Name)
-		if f.quoted {
+		if f.Quoted {
 			b.WriteString("string")
 			continue
 		}
@@ -151,6 +151,11 @@ func EncodesItself(t reflect.Type) bool {
 	return implements(t, jsonMarshaler) || implements(t, textMarshaler)
 }
 
+// DecodesItself reports whether t or *t has an UnmarshalJSON or UnmarshalText method.
+func DecodesItself(t reflect.Type) bool {
+	return implements(t, jsonUnmarshaler) || implements(t, reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
 // IsKey reports whether t is always encoded as a string, an integer or a bool, which are the values
 // that the cluster can compare.
 func IsKey(t reflect.Type) bool {
@@ -166,87 +171,4 @@ func IsKey(t reflect.Type) bool {
 
 func implements(t, iface reflect.Type) bool {
 	return t.Kind() != reflect.Interface && (t.Implements(iface) || reflect.PointerTo(t).Implements(iface))
-}
-
-// Field is a struct field that encoding/json encodes.
-type Field struct {
-	Name   string // in JSON
-	Type   reflect.Type
-	Offset uintptr // from the start of the outermost struct; valid only if Direct
-	Direct bool    // not reached through an embedded pointer
-	quoted bool    // has the string option
-	depth  int
-	tagged bool
-}
-
-// Fields lists the members of a struct by encoding/json's rules: embedded structs are flattened,
-// the shallowest name wins, at the same depth a tagged one, and otherwise none.
-func Fields(t reflect.Type) []Field {
-	var all []Field
-	collectFields(&all, t, 0, true, 0, nil)
-	best := map[string][]Field{}
-	var order []string
-	for _, f := range all {
-		have := best[f.Name]
-		switch {
-		case have == nil:
-			order = append(order, f.Name)
-			best[f.Name] = []Field{f}
-		case f.depth < have[0].depth, f.depth == have[0].depth && f.tagged && !have[0].tagged:
-			best[f.Name] = []Field{f}
-		case f.depth == have[0].depth && f.tagged == have[0].tagged:
-			best[f.Name] = append(have, f)
-		}
-	}
-	var fields []Field
-	for _, name := range order {
-		if fs := best[name]; len(fs) == 1 {
-			fields = append(fields, fs[0])
-		}
-	}
-	return fields
-}
-
-func collectFields(all *[]Field, t reflect.Type, base uintptr, direct bool, depth int, above []reflect.Type) {
-	if slices.Contains(above, t) {
-		return
-	}
-	above = append(above, t)
-	for i := range t.NumField() {
-		f := t.Field(i)
-		tag := f.Tag.Get("json")
-		if tag == "-" {
-			continue
-		}
-		name, opts, _ := strings.Cut(tag, ",")
-		inner, pointed := f.Type, false
-		if inner.Kind() == reflect.Pointer {
-			inner, pointed = inner.Elem(), true
-		}
-		if f.Anonymous && name == "" && inner.Kind() == reflect.Struct && (f.IsExported() || !pointed) {
-			collectFields(all, inner, base+f.Offset, direct && !pointed, depth+1, above)
-			continue
-		}
-		if !f.IsExported() {
-			continue
-		}
-		field := Field{Name: name, Type: f.Type, Offset: base + f.Offset, Direct: direct, depth: depth, tagged: name != ""}
-		if name == "" {
-			field.Name = f.Name
-		}
-		field.quoted = slices.Contains(strings.Split(opts, ","), "string") && quotable(f.Type)
-		*all = append(*all, field)
-	}
-}
-
-// quotable reports whether encoding/json honors the string option for a field of type t.
-func quotable(t reflect.Type) bool {
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	switch k := t.Kind(); {
-	case k == reflect.Bool, k == reflect.String, k >= reflect.Int && k <= reflect.Float64:
-		return true
-	}
-	return false
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // Check reports why values of t lose their data in JSON, or cannot be decoded from it. It returns
-// nil if it finds no reason. A struct with some exported fields passes: its unexported ones are
-// taken to be deliberate.
+// nil if it finds no reason. A struct with some exported fields passes: its unexported ones may be
+// deliberate, and [Unexported] lists them.
 func Check(t reflect.Type) error {
 	if _, ok := passed.Load(t); ok {
 		return nil
