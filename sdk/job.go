@@ -73,6 +73,9 @@ func (j *Job[Out]) Existing() bool { return j.existing }
 
 // Await waits until the job finishes or ctx is done, and returns the job's result. It survives
 // failovers and has no default timeout. A failed or canceled job returns a [*JobError].
+//
+// If no worker can run the job for a few seconds, the client logs the reason once, and the error for
+// an expired ctx includes it.
 func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	var out Out
 	err := j.client.awaitInto(ctx, j.id, &out)
@@ -121,12 +124,17 @@ func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
 //
 //go:noinline
 func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, error] {
+	return c.watch(ctx, id, false)
+}
+
+// watch implements Watch. With everyChange it also yields after changes that the status does not show.
+func (c *Client) watch(ctx context.Context, id string, everyChange bool) iter.Seq2[*JobStatus, error] {
 	return func(yield func(*JobStatus, error) bool) {
 		ctx, cancel := c.untilClosed(ctx)
 		defer cancel()
 		ctx, stopWatching := c.failIfUnreachable(ctx)
 		defer stopWatching()
-		w := watch{client: c, id: id, yield: yield}
+		w := watch{client: c, id: id, everyChange: everyChange, yield: yield}
 		for !w.over {
 			base, api := c.pick(ctx)
 			err := w.stream(ctx, api)
@@ -154,6 +162,8 @@ type watch struct {
 	yield  func(*JobStatus, error) bool
 	over   bool // the job has finished, or the caller has left the loop
 	pause  backoff
+
+	everyChange bool
 }
 
 // errStreamEnded means that a node closed a stream without an error, as it does at shutdown.
@@ -162,7 +172,7 @@ var errStreamEnded = errors.New("the stream was ended")
 func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: w.id, Namespace: w.client.cfg.Namespace}))
+	stream, err := api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: w.id, Namespace: w.client.cfg.Namespace, EveryChange: w.everyChange}))
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -285,12 +286,13 @@ type Seen[T any] struct {
 
 // Read returns the view's current value in a job.
 func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T], err error) {
-	seen.At, err = c.readView(ctx, w.name, id, &seen.Value)
+	seen.At, _, err = c.readView(ctx, w.name, id, &seen.Value)
 	return seen, err
 }
 
-// readView decodes a view's value into the given destination, and returns when it was published.
-func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, err error) {
+// readView decodes a view's value into the given destination, and returns when it was published and
+// its stored form.
+func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, stored []byte, err error) {
 	var all []*apiv1.Shown
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListShown(ctx, connect.NewRequest(&apiv1.ListShownRequest{Id: id, Namespace: c.cfg.Namespace, Name: view}))
@@ -304,30 +306,31 @@ func (c *Client) readView(ctx context.Context, view, id string, into any) (at ti
 		if doc, err = c.unseal(s.Value); err == nil {
 			err = decode(doc, into)
 		}
-		at = time.UnixMilli(s.AtMs)
+		at, stored = time.UnixMilli(s.AtMs), s.Value
 	}
 	if err != nil {
-		return at, fmt.Errorf("sdk: view %s of job %s: %w", view, id, err)
+		return at, stored, fmt.Errorf("sdk: view %s of job %s: %w", view, id, err)
 	}
-	return at, nil
+	return at, stored, nil
 }
 
 // Follow yields the view's current value and then each new one, until the job finishes or an error
-// occurs. It may skip values that were replaced quickly.
+// occurs. It may skip values that were replaced quickly, but never the last one.
 //
 //	for seen, err := range OrderStatus.Follow(ctx, client, id) {
 func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Seen[T], error] {
 	return func(yield func(Seen[T], error) bool) {
-		var last time.Time
-		for _, err := range c.Watch(ctx, id) {
+		var lastAt time.Time
+		var last, stored []byte // two values can be published in one millisecond
+		for _, err := range c.watch(ctx, id, true) {
 			var seen Seen[T]
 			if err == nil {
-				seen, err = w.Read(ctx, c, id)
+				seen.At, stored, err = c.readView(ctx, w.name, id, &seen.Value)
 			}
-			if err == nil && seen.At.Equal(last) || err == nil && seen.At.IsZero() {
+			if err == nil && (seen.At.IsZero() || seen.At.Equal(lastAt) && bytes.Equal(stored, last)) {
 				continue
 			}
-			last = seen.At
+			lastAt, last = seen.At, stored
 			if !yield(seen, err) || err != nil {
 				return
 			}

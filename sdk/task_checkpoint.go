@@ -58,12 +58,13 @@ func loadCheckpoint(ctx context.Context, v any) (bool, error) {
 
 // Once is a durable sub-step: it runs fn and records the result, and later attempts of the task get
 // that result without running fn. An error is not recorded. fn can run twice if the worker dies
-// before the result is recorded, so its side effects should use [Key] and name as an idempotency
-// key.
+// before the result is recorded, so its side effects need an idempotency key. [Key] is the same in
+// all sub-steps of a task, so append name to it.
 //
-// name identifies the sub-step and must be the same in every attempt. It has 1 to 255 bytes, and a
-// task may use 1,000 names. The size limits of [Save] apply. Sub-steps with different names may run
-// concurrently. Once panics outside a task.
+// name identifies the sub-step and must be the same in every attempt. In a loop, include the index:
+// a repeated name returns the first result without running fn, and logs a warning. A name has 1 to
+// 255 bytes, and a task may use 1,000 names. The size limits of [Save] apply. Sub-steps with different
+// names may run concurrently. Once panics outside a task.
 func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	var out T
 	err := runOnce(ctx, name, func() (any, error) { return fn(ctx) }, &out)
@@ -94,7 +95,24 @@ func runOnce(ctx context.Context, name string, fn func() (any, error), out any) 
 	if err != nil {
 		return fmt.Errorf("sdk: once %s: %w", name, err)
 	}
+	if a.saved.firstRepeat(name) {
+		a.warn("Once was called again with the same name, and returned the first result without running the function: "+
+			"give each sub-step its own name", "name", name)
+	}
 	return nil
+}
+
+// firstRepeat notes that Once has returned the result of a sub-step, and reports whether that is the
+// first time that the attempt has done so twice.
+func (k *savedState) firstRepeat(name string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.returned == nil {
+		k.returned = make(map[string]bool)
+	}
+	first := k.returned[name] && !k.repeated
+	k.returned[name], k.repeated = true, k.repeated || first
+	return first
 }
 
 func (a *attempt) encode(v any) ([]byte, error) {
@@ -125,6 +143,8 @@ type savedState struct {
 	steps      map[string][]byte
 	seq        uint64 // sequence number of the last checkpoint
 	running    map[string]*subStep
+	returned   map[string]bool // the names for which Once has returned a result
+	repeated   bool            // it has done so twice for one of them
 }
 
 // subStep is a running call of Once. doc and err are set before done is closed.

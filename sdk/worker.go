@@ -79,6 +79,9 @@ type Worker struct {
 	units    []Registrable
 	errs     []error
 	session  atomic.Pointer[session] // set by Run
+
+	registering sync.Mutex // orders Register and the start of Run
+	started     bool
 }
 
 // NewWorker returns a worker. [Worker.Run] reports errors in the configuration and in registration.
@@ -157,9 +160,16 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 }
 
 // Register adds tasks to the worker. A workflow stands for those of its tasks that have handlers.
-// Call it before Run. A worker receives only tasks that it has registered.
+// A worker receives only tasks that it has registered. Once Run has been called, Register logs an
+// error and does nothing else.
 func (w *Worker) Register(units ...Registrable) {
 	at := caller(1)
+	w.registering.Lock()
+	defer w.registering.Unlock()
+	if w.started {
+		w.cfg.Logger.Error("Register was called after Run, so the worker will not run these tasks: register them first", "worker", w.cfg.Name, "at", at)
+		return
+	}
 	w.units = append(w.units, units...)
 	for _, u := range units {
 		cores := u.definition().cores()
@@ -174,7 +184,7 @@ func (w *Worker) Register(units ...Registrable) {
 					w.tasks[core.name] = core
 				}
 			case have != nil:
-				w.errs = append(w.errs, fmt.Errorf("%s: task %s is registered twice with different functions", at, core.name))
+				w.errs = append(w.errs, fmt.Errorf("%s: task %s is registered twice with different functions, from %s and %s", at, core.name, have.at, core.at))
 			default:
 				w.tasks[core.name] = core
 			}
@@ -191,6 +201,9 @@ func (w *Worker) Register(units ...Registrable) {
 // configuration is invalid or the cluster rejects the worker, or for ExitWhenStuck. It may be
 // called once.
 func (w *Worker) Run(ctx context.Context) error {
+	w.registering.Lock()
+	w.started = true
+	w.registering.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(w.declared)) {
 		if w.tasks[name] == nil {
 			w.errs = append(w.errs, fmt.Errorf("%s: task %s is declared without a function: register the result of its Bind method", w.declared[name], name))
@@ -199,8 +212,9 @@ func (w *Worker) Run(ctx context.Context) error {
 	if len(w.tasks) == 0 && len(w.errs) == 0 {
 		w.errs = append(w.errs, errors.New("no task is registered"))
 	}
-	if len(w.errs) > 0 {
-		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, errors.Join(w.errs...))
+	if err := errors.Join(w.errs...); err != nil {
+		w.cfg.Logger.Error("worker cannot start", "worker", w.cfg.Name, "error", err.Error()) // `go worker.Run(ctx)` discards the result
+		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, err)
 	}
 	w.checkQueues()
 	s := newSession(ctx, w)

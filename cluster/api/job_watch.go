@@ -69,7 +69,7 @@ func (s *server) watchJob(
 		}
 		// Skip duplicates. Some changes, such as log lines, do not show in the status, and a change
 		// made before the view was opened has been sent already.
-		if !proto.Equal(sent, res.GetJob()) {
+		if q.GetEveryChange() || !proto.Equal(sent, res.GetJob()) {
 			sent = res.GetJob()
 			if err := stream.Send(&apiv1.WatchJobResponse{Job: sent, Index: res.GetIndex()}); err != nil || ended(res) {
 				return err

@@ -73,12 +73,32 @@ func (t Tx) submit(j *kernel.Job, i uint32) error {
 				return fmt.Errorf("the plan's graph is invalid: %w", err)
 			}
 		}
+		if typed := t.typedGraph(input); typed != nil {
+			plan.Graph = typed
+		}
 		graph, input = t.withQueue(plan.Graph, s.Options.PlanQueue), plan.Input
 		if graph, err = t.applyScope(j.Namespace, graph, s.Options.PlanScope); err != nil {
 			return err
 		}
 	}
 	return t.createChild(j, j.Ref(i), graph, input)
+}
+
+// typedGraph returns the form of a plan's graph that has Go types, or nil. A plan has both forms,
+// because its worker does not know the cluster's version.
+func (t Tx) typedGraph(doc []byte) []byte {
+	if !t.Since(meta.VersionTypedValues) {
+		return nil
+	}
+	if typed := dag.Part(doc, "/typed_graph"); typed[0] == '{' {
+		return typed
+	}
+	return nil
+}
+
+// tooNew reports whether a plan is invalid for the release that some replicas may still run.
+func (t Tx) tooNew(plan []byte) bool {
+	return !t.Since(meta.VersionTypedValues) && dag.Version5Error(plan) != nil
 }
 
 // withQueue assigns a queue to the steps of a plan that have none. It returns an invalid plan
@@ -89,7 +109,7 @@ func (t Tx) withQueue(plan []byte, queue string) []byte {
 	}
 	t.Spend(len(plan) / planBytesPerCost)
 	s := dag.Step{Kind: dag.StepJob, Graph: plan}
-	if s.InheritQueue(queue) != nil {
+	if t.tooNew(plan) || s.InheritQueue(queue) != nil {
 		return plan
 	}
 	return s.Graph
@@ -102,7 +122,7 @@ func (t Tx) applyScope(namespace string, plan []byte, scope []string) ([]byte, e
 		return plan, nil
 	}
 	t.Spend(3 * len(plan) / planBytesPerCost)
-	if _, err := dag.Decode(plan); err != nil {
+	if _, err := dag.Decode(plan); err != nil || t.tooNew(plan) {
 		return plan, nil
 	}
 	plan, err := dag.PinQueues(plan, t.M.Declarations().In(namespace))

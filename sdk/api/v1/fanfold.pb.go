@@ -1796,10 +1796,12 @@ func (x *TaskStatus) GetFence() *Fence {
 }
 
 type WatchJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	IntervalMs    int64                  `protobuf:"varint,3,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Id         string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace  string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	IntervalMs int64                  `protobuf:"varint,3,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	// Also send the status after a change that it does not show, such as a published view.
+	EveryChange   bool `protobuf:"varint,4,opt,name=every_change,json=everyChange,proto3" json:"every_change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1853,6 +1855,13 @@ func (x *WatchJobRequest) GetIntervalMs() int64 {
 		return x.IntervalMs
 	}
 	return 0
+}
+
+func (x *WatchJobRequest) GetEveryChange() bool {
+	if x != nil {
+		return x.EveryChange
+	}
+	return false
 }
 
 type WatchJobResponse struct {
@@ -6423,12 +6432,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	" \x01(\v2\x14.fanfold.v1.ProgressR\bprogress\x12\x1f\n" +
 	"\vsaved_bytes\x182 \x01(\x04R\n" +
 	"savedBytes\x12'\n" +
-	"\x05fence\x183 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\"`\n" +
+	"\x05fence\x183 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\"\x83\x01\n" +
 	"\x0fWatchJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1f\n" +
 	"\vinterval_ms\x18\x03 \x01(\x03R\n" +
-	"intervalMs\"Q\n" +
+	"intervalMs\x12!\n" +
+	"\fevery_change\x18\x04 \x01(\bR\veveryChange\"Q\n" +
 	"\x10WatchJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"X\n" +

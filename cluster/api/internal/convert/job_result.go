@@ -13,20 +13,23 @@ import (
 
 // JobResult returns the outcome of a finished job, including its result if that fits inline.
 func JobResult(v *fsm.View, j *fsm.JobView) (*apiv1.JobResult, error) {
-	res := &apiv1.JobResult{Id: j.ID.String(), State: j.State.String(), Error: taskError(j.Error), Undo: undoStatus(j.Undo)}
-	switch j.State {
-	case fsm.JobSuccess:
+	res := &apiv1.JobResult{Id: j.ID.String(), State: j.State.String(), Error: jobError(j), Undo: undoStatus(j.Undo)}
+	if j.State == fsm.JobSuccess {
 		doc, large, err := resultBytes(v, j.ID)
 		if err != nil {
 			return nil, err
 		}
 		res.Result, res.Large = doc, large
-	case fsm.JobCanceled:
-		if res.Error == nil {
-			res.Error = &apiv1.TaskError{Type: "canceled", Message: j.CancelReason}
-		}
 	}
 	return res, nil
+}
+
+// jobError returns the error of a job, or the reason why it was canceled.
+func jobError(j *fsm.JobView) *apiv1.TaskError {
+	if j.Error == nil && j.State == fsm.JobCanceled {
+		return &apiv1.TaskError{Type: "canceled", Message: j.CancelReason}
+	}
+	return taskError(j.Error)
 }
 
 // resultBytes renders a result up to the inline limit.

@@ -87,7 +87,7 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 		return err
 	}
 	if f.job.partitionBy != "" {
-		eachTask(graph, func(o *dag.Options) { o.PartitionBy = f.job.partitionBy })
+		eachTask(graph, func(o *dag.Options) { o.PartitionBy, o.PartitionAs = f.job.partitionBy, nil })
 	}
 	if graph, err = f.limits.Override(graph); err != nil {
 		return err
