@@ -96,6 +96,7 @@ func needsNoToken(r *http.Request, pages string) bool {
 // middleware, because the dashboard calls them directly and because only the decoded message names
 // the target.
 func (s *server) authorize(ctx context.Context, msg proto.Message) error {
+	s.useTypedGraphs(msg) // the checks must see the graphs that will run
 	a := authz.FromContext(ctx)
 	if a == nil {
 		return nil

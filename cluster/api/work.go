@@ -255,6 +255,9 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		if f := c.GetFailTask(); f.GetStuck() && !w.s.supportsAnnounce() {
 			f.Stuck = false
 		}
+		if e := c.GetFailTask().GetError(); e.GetDetails() != "" && w.s.host.Machine().Version() < fsm.VersionErrorDetails {
+			e.Details = ""
+		}
 		if r := c.GetReleaseTask(); r != nil {
 			supported := w.s.host.Machine().Version() >= fsm.VersionSilence
 			r.LeaseLost = r.LeaseLost && supported
@@ -318,6 +321,7 @@ func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Out
 		grants = fsm.EachGrant(grants)
 	}
 	slab := make([]convert.AssignmentBuffer, len(grants))
+	var outcomes convert.Outcomes
 	size := 0
 	for i := range grants {
 		g := &grants[i]
@@ -326,11 +330,13 @@ func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Out
 			w.undeliverable(g, err)
 			continue
 		}
-		msg.Assignments = append(msg.Assignments, slab[i].Fill(g, input, large))
+		a := slab[i].Fill(g, input, large)
+		a.Outcome = outcomes.Of(machine, g)
+		msg.Assignments = append(msg.Assignments, a)
 		for _, one := range g.Items {
 			size += len(one)
 		}
-		size += len(input)
+		size += len(input) + a.Outcome.SizeVT()
 		if size > messageTarget {
 			if err := send(msg); err != nil {
 				return err

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from ._convert import convert, converter
-from ._errors import Error
+from ._errors import Error, JobCanceled, JobError, JobFailed
 from ._values import Span, clip, document, millis, name, value_of
 
 _LINE_MAX = 4 << 10
@@ -97,6 +97,17 @@ class Context:
     _host: Host = field(repr=False)
     _stop: StopSignal = field(repr=False)
     _undone: int = 0  # how often the task has started clean, as after compensation
+    _outcome: Mapping[str, Any] = field(default_factory=dict, repr=False)
+
+    @property
+    def outcome(self) -> JobError | None:
+        """In a finally step or a compensation: why the job did not succeed, or None."""
+        job, state = self._outcome.get("id", self.job), self._outcome.get("state", "")
+        if not state and self.workflow.endswith(".undo"):  # the name of every compensation job
+            why = "its error is unknown: it was purged, or the node is older than 0.4"
+            return JobFailed(job, {"message": why})
+        kind = {"FAILURE": JobFailed, "CANCELED": JobCanceled}.get(state)
+        return kind(job, self._outcome.get("error", {})) if kind else None
 
     @property
     def key(self) -> str:

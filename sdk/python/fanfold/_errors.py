@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 from typing import Any
 
@@ -125,6 +126,9 @@ class JobError(Error):
         self.type = str(error.get("type", ""))
         self.message = str(error.get("message", ""))
         self.stack = str(error.get("stack", ""))
+        # The type, or if a child job has failed, that of the error which failed the child.
+        self.cause = str(error.get("cause") or self.type)
+        self.details: Any = json.loads(error.get("details") or "null")  # of a declared error
         # The compensation's state: UNDONE, STUCK, UNDOING if the wait timed out, or "" for none.
         self.undo = ""
         at = f" at step {self.step}" if self.step else ""

@@ -31,6 +31,7 @@ def context_of(
         _ClusterHost(client, m, session, emit, stop),
         stop,
         int(m.get("undone", 0)),
+        m.get("outcome", {}),
     )
 
 

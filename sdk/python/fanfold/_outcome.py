@@ -7,7 +7,7 @@ from typing import Any
 
 from ._context import Discard, Permanent, RetryAfter, Snooze
 from ._retry import type_name
-from ._values import clip
+from ._values import clip, document
 
 Outcome = dict[str, Any]
 
@@ -15,6 +15,7 @@ RELEASE: Outcome = {"release": True}
 UNSTARTED: Outcome = {"release": True, "lease_lost": False}  # the function was not called
 DIRECTIVES = (Permanent, Discard, RetryAfter, Snooze)
 
+_DETAILS_MAX = 4 << 10
 _STACK_MAX = 16 << 10
 _STACK_HEAD = 3 << 10
 
@@ -23,7 +24,8 @@ def failure(
     e: BaseException, *, timeout: bool = False, permanent: bool = False, discard: bool = False
 ) -> Outcome:
     """Describes an exception. It never raises: a failure must always count as an attempt."""
-    kind = type_name(type(e.__cause__ if isinstance(e, DIRECTIVES) and e.__cause__ else e))
+    named = e.__cause__ if isinstance(e, DIRECTIVES) and e.__cause__ else e
+    kind = type_name(type(named))
     f: dict[str, Any] = {
         "error": {
             "type": clip(kind, 255),
@@ -35,6 +37,8 @@ def failure(
         "snooze": isinstance(e, Snooze),
         "timeout": timeout,
     }
+    if details := _details(named):
+        f["error"]["details"] = details
     if isinstance(e, (RetryAfter, Snooze)):
         f["retry_after_ms"] = str(getattr(e, "after_ms", 0))  # a subclass may not have set it
     return {"failure": f}
@@ -46,6 +50,25 @@ def plain_failure(
     """A failure that the worker observed, and that has no exception."""
     error = {"type": kind, "message": clip(message, 4 << 10)}
     return {"failure": {"error": error, "timeout": timeout, "permanent": permanent}}
+
+
+def for_release_0_3(report: Outcome) -> Outcome:
+    """A report without the fields that nodes before 0.4 reject."""
+    report = {k: v for k, v in report.items() if k != "lease_lost"}
+    if "failure" in report:
+        error = {k: v for k, v in report["failure"]["error"].items() if k != "details"}
+        report["failure"] = report["failure"] | {"error": error}
+    return report
+
+
+def _details(e: BaseException) -> str:
+    """The attribute details of an exception with a fanfold_code, as JSON, if it fits."""
+    try:
+        details = getattr(e, "details", None) if hasattr(type(e), "fanfold_code") else None
+        doc = b"" if details is None else document(details, "the details")
+    except BaseException:
+        return ""
+    return doc.decode() if len(doc) <= _DETAILS_MAX else ""
 
 
 def _message(e: BaseException) -> str:

@@ -78,7 +78,10 @@ def _names(option: str, kinds: Any) -> list[str]:
 
 
 def type_name(kind: type) -> str:
-    """The name of an exception class in the attempt history."""
+    """The name of an exception class in the attempt history: its fanfold_code, if it has one."""
+    code = getattr(kind, "fanfold_code", None)
+    if isinstance(code, str) and code:
+        return code
     if kind.__module__ in ("builtins", "__main__"):
         return kind.__qualname__
     return f"{kind.__module__}.{kind.__qualname__}"

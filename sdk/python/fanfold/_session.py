@@ -8,6 +8,7 @@ import time
 from typing import Any
 
 from ._dispatcher import Dispatcher
+from ._outcome import for_release_0_3
 from ._values import base
 
 _log = logging.getLogger("fanfold")
@@ -126,9 +127,7 @@ class Session:
         if work.outbox.unsent and (m or now >= work.reports_due):
             m["reports"], logs = work.outbox.take()
             if self._release < (0, 4):
-                m["reports"] = [
-                    {k: v for k, v in r.items() if k != "lease_lost"} for r in m["reports"]
-                ]
+                m["reports"] = [for_release_0_3(r) for r in m["reports"]]
         if changed := [lane for lane in work.lanes if lane.changed and not work.draining]:
             m["prefetch"] = [{"queue": lane.queue, "slots": lane.prefetch} for lane in changed]
             self._prefetched = True

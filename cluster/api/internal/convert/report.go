@@ -100,10 +100,14 @@ func (o *reportMessages) fillItems(session uint64, results [][]byte) *fsm.Refusa
 // errorOf truncates an error to the log's limits. It keeps the beginning, which tells a reader the
 // most.
 func errorOf(e *apiv1.TaskError) *fsmpb.Error {
-	return &fsmpb.Error{
+	cut := &fsmpb.Error{
 		Type: Truncate(e.GetType(), errorTypeMax), Message: Truncate(e.GetMessage(), errorMessageMax),
 		Stack: Truncate(e.GetStack(), errorStackMax),
 	}
+	if len(e.GetDetails()) <= errorMessageMax { // a part of a document would be useless
+		cut.Details = e.GetDetails()
+	}
+	return cut
 }
 
 // ack holds the messages of one acknowledgment in one allocation.
