@@ -183,6 +183,11 @@ func (features) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrup
 	signals.In(t).WaitJudged(j, i, race, interrupted)
 }
 
+// FieldMissing is called when a condition tests a field that the result of a step lacks.
+func (features) FieldMissing(t *kernel.Tx, j *kernel.Job, i uint32, field string) {
+	tasklog.In(t).FieldMissing(j, i, field)
+}
+
 // RunEnded is called before a job that continues as new drops the data of its run.
 func (features) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
 	if j.Plan.Graph.Parental() {

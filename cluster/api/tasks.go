@@ -261,7 +261,13 @@ func listAttempts(v *fsm.View, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttempt
 	}
 	res := &apiv1.ListAttemptsResponse{Index: v.Index()}
 	for i := range all {
-		res.Attempts = append(res.Attempts, convert.Attempt(&all[i]))
+		a := convert.Attempt(&all[i])
+		if a.State == fsm.TaskSuccess.String() && all[i].Ref.Shard == 0 { // conditions test only whole steps
+			if a.Warning, err = v.Warning(all[i].Ref, all[i].Fence); err != nil {
+				return nil, err
+			}
+		}
+		res.Attempts = append(res.Attempts, a)
 	}
 	if !next.Ref.Job.IsZero() {
 		res.NextPageToken = fmt.Sprintf("%d.%d.%d", next.Ref.Step, next.Ref.Shard, next.Order)

@@ -143,6 +143,9 @@ func (d *dashboard) events(ctx context.Context, j *apiv1.JobStatus, rows []bar) 
 				if a.GetErrorMessage() != "" {
 					what += ", " + a.GetErrorMessage()
 				}
+				if a.GetWarning() != "" {
+					what += ", " + a.GetWarning()
+				}
 				all = append(all, event{a.GetEndedMs(), what, r.Name, a.GetWorker()})
 			}
 		}

@@ -50,6 +50,7 @@ type features interface {
 	StepWaits(t *Tx, j *job.Job, i uint32)
 	WaitOver(t *Tx, j *job.Job, i uint32)
 	WaitJudged(t *Tx, j *job.Job, i, race uint32, interrupted bool)
+	FieldMissing(t *Tx, j *job.Job, i uint32, field string)
 	RunEnded(t *Tx, j *job.Job) (consumed bool)
 	JobEnded(t *Tx, j *job.Job)
 	JobSettled(t *Tx, j *job.Job)
@@ -129,6 +130,10 @@ func (h featureHooks) WaitOver(_ *txn.Tx, j *job.Job, i uint32) {
 
 func (h featureHooks) WaitJudged(_ *txn.Tx, j *job.Job, i, race uint32, interrupted bool) {
 	h.m.features.WaitJudged(h.m.featureTx, j, i, race, interrupted)
+}
+
+func (h featureHooks) FieldMissing(_ *txn.Tx, j *job.Job, i uint32, field string) {
+	h.m.features.FieldMissing(h.m.featureTx, j, i, field)
 }
 
 func (h featureHooks) RunEnded(_ *txn.Tx, j *job.Job) (consumed bool) {

@@ -46,9 +46,14 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 	if tk == nil || !tk.Runs(fence) {
 		return false
 	}
-	log := t.jobLog(j)
-	log.Dropped += uint64(l.Dropped)
-	c := logChunk{ref: ref, fence: fence, attempt: tk.Attempts + 1, lines: l.Lines}
+	t.addChunk(j, logChunk{ref: ref, fence: fence, attempt: tk.Attempts + 1, lines: l.Lines}, uint64(l.Dropped))
+	return true
+}
+
+// addChunk stores a chunk unless it is empty, and counts the lines that its worker has dropped.
+func (t Tx) addChunk(j *kernel.Job, c logChunk, dropped uint64) {
+	ref, log := c.ref, t.jobLog(j)
+	log.Dropped += dropped
 	if j.Plan.Graph.Again != nil && t.Since(meta.VersionPastRuns) {
 		c.run = job.ReadRunInfo(t, j.ID).Number
 	}
@@ -74,7 +79,6 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 	}
 	t.Set(record.KeyJobLog(j.ID), log.encode())
 	t.Saw(j)
-	return true
 }
 
 // dropLogChunk evicts the oldest chunk of a task.

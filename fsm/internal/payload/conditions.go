@@ -4,6 +4,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // ConditionHolds evaluates a condition of a step. If FreezeDecisions has stored the value that the
@@ -16,7 +17,26 @@ func ConditionHolds(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
 			c = job.WithValue(c, value)
 		}
 	}
-	return c.Holds(t.SourceFor(j, t))
+	return Evaluate(t, j, c)
+}
+
+// Evaluate evaluates a condition on the job's current values, and reports a field that it finds
+// missing from a task's result. Only graphs of VersionTypedValues can say that one is.
+func Evaluate(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
+	holds, missing, err := c.Evaluate(t.SourceFor(j, t))
+	if missing == "" {
+		return holds, err
+	}
+	step := dag.NoStep // of several branches, the one that ran
+	c.Of.Sources(nil, func(source *dag.Expr, _ []string) {
+		if step == dag.NoStep && source.Op == dag.OpStep && j.Steps[source.StepID()].State == record.TaskSuccess {
+			step = source.StepID()
+		}
+	})
+	if step != dag.NoStep {
+		t.M.Hooks.FieldMissing(t, j, uint32(step), missing)
+	}
+	return holds, err
 }
 
 // FreezeDecisions stores the values that the job's conditions have tested so far. It is called

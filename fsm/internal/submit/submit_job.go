@@ -50,6 +50,8 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		// wording.
 		if from == txn.FromCluster && !t.Since(meta.VersionWording) {
 			err = cmp.Or(dag.Version4Error(c.Graph), err)
+		} else if from == txn.FromCluster && !t.Since(meta.VersionTypedValues) {
+			err = cmp.Or(dag.Version5Error(c.Graph), err)
 		}
 		return txn.Reject(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}

@@ -56,6 +56,9 @@ type hooks interface {
 	// WaitJudged is called when a race is decided, for each signal wait in its branches that has
 	// succeeded. interrupted means that the wait's branch was still running, and has lost.
 	WaitJudged(t *Tx, j *job.Job, i, race uint32, interrupted bool)
+	// FieldMissing is called when a condition tests a field that the result of step i lacks, although
+	// the result's type always writes it.
+	FieldMissing(t *Tx, j *job.Job, i uint32, field string)
 	// RunEnded is called from VersionPromptAgain on, before a job that continues as new drops the
 	// data of its run. It reports whether the run has consumed a signal.
 	RunEnded(t *Tx, j *job.Job) (consumed bool)

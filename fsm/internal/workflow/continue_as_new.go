@@ -52,7 +52,7 @@ func nextRunInput(t *txn.Tx, j *job.Job) (input job.Value, yes bool, err error) 
 		if a.When[i].Of.Lacks(skipped) {
 			return input, false, nil
 		}
-		if yes, err := a.When[i].Holds(t.SourceFor(j, t)); err != nil || !yes {
+		if yes, err := payload.Evaluate(t, j, &a.When[i]); err != nil || !yes {
 			return input, false, err
 		}
 	}
