@@ -337,7 +337,7 @@ func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Out
 			size += len(one)
 		}
 		size += len(input) + a.Outcome.SizeVT()
-		if size > messageTarget {
+		if size > w.s.messageBytes() {
 			if err := send(msg); err != nil {
 				return err
 			}
