@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -69,11 +70,16 @@ func (p diskPauser) update(ctx context.Context, e *engine.Engine, led time.Durat
 
 // rejectResult implements engine.Config.ResultIntake.
 func (n *Node) rejectResult(upload bool) *fsm.Refusal {
-	switch {
-	case !upload:
+	if !upload {
 		return n.refusalAt(lastLevel)
-	case n.replica.Machine().DiskPausedMS() != 0:
-		return n.refusalAt(resumeLevel)
 	}
-	return n.refusalAt(pauseLevel)
+	return cmp.Or(n.refusalAt(pauseLevel), n.refusalWhilePaused())
+}
+
+// refusalWhilePaused returns the reason why the disk pause goes on, or nil.
+func (n *Node) refusalWhilePaused() *fsm.Refusal {
+	if n.replica.Machine().DiskPausedMS() == 0 {
+		return nil
+	}
+	return n.refusalAt(resumeLevel)
 }

@@ -39,8 +39,31 @@ const (
 	lastLevel diskLevel = 1
 )
 
-// intakeLimits holds an intakeLimit for each diskLevel, or nil if no disk is known.
-type intakeLimits [intakeLevel + 1]*intakeLimit
+// reclaimTime is how long a node may take to return the space of deleted jobs. Each node does so at
+// its own pace, and the slowest must not be overrun when the others have room again. So for this
+// long after a majority was below its reserve, the lower levels apply to every voter.
+const reclaimTime = 2 * time.Minute
+
+// intakeLimits says when each diskLevel is reached.
+type intakeLimits struct {
+	at    [intakeLevel + 1]*intakeLimit // nil if no voter responds
+	lowAt time.Time                     // when a majority was last below its reserve
+}
+
+func (n *Node) updateIntakeLimits(servers []raft.Server) {
+	var limits intakeLimits
+	if old := n.intakeLimits.Load(); old != nil {
+		limits.lowAt = old.lowAt
+	}
+	limits.at[intakeLevel] = n.intakeLimitOf(servers, intakeLevel, false)
+	if l := limits.at[intakeLevel]; l != nil && l.written <= n.written() {
+		limits.lowAt = time.Now()
+	}
+	for level := lastLevel; level < intakeLevel; level++ {
+		limits.at[level] = n.intakeLimitOf(servers, level, time.Since(limits.lowAt) < reclaimTime)
+	}
+	n.intakeLimits.Store(&limits)
+}
 
 // intakeRetryMS is the retry delay suggested to clients. It is long because freeing space takes an
 // operator.
@@ -57,11 +80,8 @@ func (n *Node) checkIntake() {
 	if i := n.instance.Load(); i != nil {
 		servers, _ := i.members()
 		refusal = n.intakeRefusal(servers)
-		var limits intakeLimits
-		for level := lastLevel; level <= intakeLevel; level++ {
-			limits[level] = n.intakeLimitOf(servers, level)
-		}
-		n.intakeLimits.Store(&limits)
+		n.updateIntakeLimits(servers)
+		refusal = cmp.Or(refusal, n.refusalWhilePaused())
 		n.noteDiskChanged()
 	}
 	if before := n.intake.Swap(refusal); (before == nil) != (refusal == nil) {
@@ -113,9 +133,9 @@ func (n *Node) intakeRefusal(servers []raft.Server) *fsm.Refusal {
 }
 
 func lowOnSpace(level diskLevel, full []string) *fsm.Refusal {
-	what := "large results must wait"
-	if level == intakeLevel {
-		what = "new jobs are rejected"
+	what := "new jobs are rejected"
+	if level < intakeLevel {
+		what += " and large results must wait"
 	}
 	return &fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: intakeRetryMS, Message: what +
 		" because too many nodes are low on disk space (" + strings.Join(full, ", ") + "): make room on their disks, or delete finished jobs"}
@@ -123,10 +143,7 @@ func lowOnSpace(level diskLevel, full []string) *fsm.Refusal {
 
 // rejectNewJobs returns the reason to reject a submission and counts it, or returns nil.
 func (n *Node) rejectNewJobs() *fsm.Refusal {
-	r := n.intake.Load()
-	if r == nil {
-		r = n.refusalAt(intakeLevel)
-	}
+	r := cmp.Or(n.intake.Load(), n.refusalAt(intakeLevel), n.refusalWhilePaused())
 	if r != nil {
 		n.rejected.Add(1)
 	}
@@ -141,17 +158,17 @@ func (n *Node) rejectNewJobs() *fsm.Refusal {
 // commands are written, or nil.
 func (n *Node) refusalAt(level diskLevel) *fsm.Refusal {
 	limits := n.intakeLimits.Load()
-	if limits == nil || limits[level] == nil {
+	if limits == nil || limits.at[level] == nil {
 		return nil
 	}
 	written := n.written()
 	if e, leads := n.Leading(); leads {
 		written += 2 * uint64(e.QueuedBytes()) // once in the log and once in the state
 	}
-	if written < limits[level].written {
+	if written < limits.at[level].written {
 		return nil
 	}
-	return limits[level].refusal
+	return limits.at[level].refusal
 }
 
 // reserveOf is the free space below which a node has no room for new jobs. It is for the log, the
@@ -194,7 +211,8 @@ type intakeLimit struct {
 }
 
 // intakeLimitOf finds the point at which fewer than a majority of the voters are sure to have room.
-func (n *Node) intakeLimitOf(servers []raft.Server, level diskLevel) *intakeLimit {
+// With every set, it is the point at which any responding voter may have none.
+func (n *Node) intakeLimitOf(servers []raft.Server, level diskLevel, every bool) *intakeLimit {
 	type voter struct {
 		id     string
 		fullAt uint64
@@ -217,6 +235,9 @@ func (n *Node) intakeLimitOf(servers []raft.Server, level diskLevel) *intakeLimi
 	}
 	slices.SortStableFunc(responding, func(a, b voter) int { return cmp.Compare(b.fullAt, a.fullAt) })
 	losing := responding[min(voters/2, len(responding)-1):]
+	if every {
+		losing = responding[len(responding)-1:]
+	}
 	var ids []string
 	for _, v := range losing {
 		ids = append(ids, v.id)

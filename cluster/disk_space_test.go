@@ -51,6 +51,12 @@ func TestIntake_EndsBeforeTheDisksOfMostNodesAreFull(t *testing.T) {
 				disk.Store(strings.Contains(strings.Join(step.full, " "), id))
 			}
 			time.Sleep(3 * peerPollInterval)
+			if len(step.full) == 1 && leader.Status().Disk.PausedMS != 0 { // the last node gets time to return its space
+				if r := submit(fsm.JobID(ulid.Make())); r == nil {
+					t.Errorf("submissions resume while %v may still be reclaiming space", step.full)
+				}
+				time.Sleep(reclaimTime + 2*peerPollInterval)
+			}
 			if r := submit(first); r != nil {
 				t.Errorf("with full disks of %v a repeated submission is answered with %v", step.full, r)
 			}
@@ -204,7 +210,7 @@ func TestIntake_TheLimitIsWhereAMajorityLosesItsRoom(t *testing.T) {
 			one.at = time.Now()
 			n.peers.put(one)
 		}
-		if got := n.intakeLimitOf(servers, intakeLevel).written; got != c.want {
+		if got := n.intakeLimitOf(servers, intakeLevel, false).written; got != c.want {
 			t.Errorf("%s: limit at %d, want %d", c.name, got, c.want)
 		}
 	}
