@@ -87,7 +87,7 @@ func (s *server) streamCaller(r *http.Request) (c capacity.Caller, lasts bool) {
 	switch path := r.URL.Path; {
 	case path == apiv1connect.FanfoldWorkProcedure:
 		return capacity.Worker, true
-	case isLeaderStream(path), path == apiv1connect.FanfoldSubmitStreamProcedure:
+	case isLeaderStream(path):
 		return capacity.Client, true
 	case s.cfg.Pages != nil && strings.HasPrefix(path, s.cfg.PagesPath):
 		return capacity.Client, r.URL.Query().Has("live")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -193,9 +194,18 @@ type submitStream = connect.BidiStream[apiv1.SubmitJobsRequest, apiv1.SubmitJobs
 
 var _ = declare("SubmitStream", policy{roles: authz.Submit, scope: authz.PerJob})
 
-// SubmitStream handles each message like a SubmitJobs call. A follower forwards each message.
+// SubmitStream handles each message like a SubmitJobs call. A follower forwards each message. A
+// node that is short of room for streams ends the stream after one message.
 func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 	serving := ctx.Value(servingKey{}).(context.Context)
+	lasts := s.cfg.Streams.Open(capacity.Submitter)
+	if lasts {
+		defer s.cfg.Streams.Close(capacity.Submitter)
+	} else {
+		var cancel context.CancelFunc
+		serving, cancel = context.WithTimeout(serving, submitTimeout)
+		defer cancel()
+	}
 	defer stopReading(ctx, serving)()        // an idle stream must not delay a shutdown
 	if err := stream.Send(nil); err != nil { // send the header, so that the client detects a broken connection at once
 		return err
@@ -208,7 +218,7 @@ func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 		if err != nil {
 			return err
 		}
-		if err := s.answerSubmit(ctx, stream, req); err != nil {
+		if err := s.answerSubmit(ctx, stream, req); err != nil || !lasts {
 			return err
 		}
 	}

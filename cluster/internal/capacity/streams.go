@@ -7,16 +7,19 @@ type Caller int
 
 const (
 	Worker Caller = iota
-	Client
+	Client        // waits for jobs
+	// A Submitter keeps its stream only to save time, and submits without one when it is rejected.
+	Submitter
 )
 
-// Streams limits the streams and long polls. Neither kind of caller may take the last eighth:
-// otherwise clients that wait for jobs could lock out the workers that would run them.
+// Streams limits the streams and long polls. Neither workers nor clients may take the last eighth:
+// otherwise clients that wait for jobs could lock out the workers that would run them. Submitters
+// get a place only while half of them are free.
 type Streams struct {
 	limit int
 
 	mu      sync.Mutex // guards what follows
-	open    [2]int     // by Caller
+	open    [3]int     // by Caller
 	refused uint64
 }
 
@@ -27,13 +30,18 @@ func NewStreams(p Plan) *Streams { return &Streams{limit: p.Streams} }
 func (s *Streams) Open(c Caller) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open[Worker]+s.open[Client] >= s.limit || s.open[c] >= s.limit-s.limit/8 {
+	switch {
+	case c == Submitter && s.total() >= s.limit/2:
+		return false
+	case c != Submitter && (s.total() >= s.limit || s.open[c]+s.open[Submitter] >= s.limit-s.limit/8):
 		s.refused++
 		return false
 	}
 	s.open[c]++
 	return true
 }
+
+func (s *Streams) total() int { return s.open[Worker] + s.open[Client] + s.open[Submitter] }
 
 // Close ends a stream that Open has counted.
 func (s *Streams) Close(c Caller) {
@@ -46,5 +54,5 @@ func (s *Streams) Close(c Caller) {
 func (s *Streams) Usage() (open, limit, refused uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return uint64(s.open[Worker] + s.open[Client]), uint64(s.limit), s.refused
+	return uint64(s.total()), uint64(s.limit), s.refused
 }
