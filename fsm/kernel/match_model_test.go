@@ -154,9 +154,14 @@ func (d *lockstep) open(t *rapid.T) {
 	d.n++
 	s := &naiveSession{kinds: rapid.SampledFrom([][]string{{"t", "u"}, {"t", "u"}, {"t"}, {"u"}}).Draw(t, "kinds")}
 	s.queues = rapid.SampledFrom([][]string{{"a", "b"}, {"b", "a"}, {"a"}, {"b"}}).Draw(t, "queues")
+	shares := rapid.IntRange(0, 2).Draw(t, "sharing") == 0
+	if n := len(d.m.sessions); n > 0 && rapid.Bool().Draw(t, "in the pool of the last") {
+		last := d.m.sessions[n-1]
+		s.kinds, s.queues, shares = last.kinds, last.queues, last.shared > 0
+	}
 	c := fsmtest.OpenWorker(fmt.Sprint("w", d.n), 1, s.kinds...)
 	o := c.GetOpenSession()
-	if rapid.IntRange(0, 2).Draw(t, "sharing") == 0 {
+	if shares {
 		s.shared = uint64(rapid.IntRange(1, 3).Draw(t, "shared"))
 		s.strict = rapid.Bool().Draw(t, "strict")
 		o.Slots, o.Strict = uint32(s.shared), s.strict

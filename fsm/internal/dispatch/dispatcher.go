@@ -30,11 +30,11 @@ type Dispatcher struct {
 	partitions      map[uint64]*Partition
 	dirtyPartitions []*Partition // changed in this entry
 
-	sessions       map[uint64]*Session
-	nonces         map[string]uint64 // session IDs by nonce
-	sharedSessions []*Session        // sessions with shared slots, by ID
-	dirtySessions  []*Session        // changed in this entry
-	leaseCount     int               // leases of all sessions
+	sessions      map[uint64]*Session
+	nonces        map[string]uint64    // session IDs by nonce
+	dirtySessions []*Session           // changed in this entry
+	leaseCount    int                  // leases of all sessions
+	revoked       map[record.JobID]int // the number of revoked leases of each job that has any
 
 	trialHosts  []*Session // sessions reserved for trials, by ID
 	trialQueues []uint32   // queues that may have suspects waiting for a trial, ascending
@@ -88,7 +88,7 @@ func New(state *meta.State, names *Registry, work *meter.Work) Dispatcher {
 	return Dispatcher{
 		state: state, names: names, work: work, Expiries: newExpiries(), wakeups: newWakeups(),
 		pauses: make(map[pauseKey]int64), partitions: make(map[uint64]*Partition),
-		sessions: make(map[uint64]*Session), nonces: make(map[string]uint64),
+		sessions: make(map[uint64]*Session), nonces: make(map[string]uint64), revoked: make(map[record.JobID]int),
 	}
 }
 

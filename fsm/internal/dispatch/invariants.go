@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"maps"
+
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -105,10 +107,14 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 // CheckSessions checks that every session is stored and counts its slots correctly, and returns the
 // number of leases in memory. inRanges returns a new map of a session's leases in ranges, by queue.
 func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map[uint32]uint32, bad func(string, ...any)) (leases int) {
+	revoked := make(map[record.JobID]int)
 	for _, s := range d.sessions { // Order-independent: only checks.
 		used := inRanges(s)
 		for _, l := range s.leases { // Order-independent: only counts.
 			used[l.Queue]++
+			if l.Revoked {
+				revoked[l.Ref.Job]++
+			}
 		}
 		for _, n := range used { // Order-independent: only counts.
 			leases += int(n)
@@ -120,9 +126,17 @@ func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map
 				bad("session %d uses %d slots of queue %d, has %d, and says %d", s.ID, used[g.Queue], g.Queue, g.Slots, g.used)
 			}
 		}
+		for _, g := range s.pooled() {
+			if g.member.Rank() != g.rank() {
+				bad("session %d has the rank %v in queue %d, and %v in its pool", s.ID, g.rank(), g.Queue, g.member.Rank())
+			}
+		}
 		if from.Get(record.KeySession(s.ID)) == nil {
 			bad("session %d is in memory and not stored", s.ID)
 		}
+	}
+	if !maps.Equal(revoked, d.revoked) {
+		bad("the revoked leases by job are %v, and the dispatcher counts %v", revoked, d.revoked)
 	}
 	return leases
 }

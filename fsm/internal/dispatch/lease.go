@@ -104,11 +104,25 @@ func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Part
 	d.acquireLimits(q, l.Kind, name)
 }
 
+// RevokeLease voids a lease, which keeps its slot until RemoveLease.
+func (d *Dispatcher) RevokeLease(l *Lease, cause string) {
+	if !l.Revoked && !l.ended {
+		d.revoked[l.Ref.Job]++
+	}
+	l.Revoked, l.Cause = true, cause
+}
+
 // RemoveLease ends a lease, and frees its slot and its share of the concurrency limits.
 func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 	l.ended = true
 	delete(s.leases, f)
 	d.leaseCount--
+	if l.Revoked {
+		d.revoked[l.Ref.Job]--
+		if d.revoked[l.Ref.Job] == 0 {
+			delete(d.revoked, l.Ref.Job)
+		}
+	}
 	d.FreeSlot(s.Group(l.Queue))
 	q := d.names.Queues[l.Queue]
 	q.Started--
@@ -130,7 +144,7 @@ func (d *Dispatcher) MayGrantRange(q *Queue, g *SlotGroup) bool {
 func (d *Dispatcher) AddRangeLeases(g *SlotGroup, n uint32) {
 	q := d.names.Queues[g.Queue]
 	d.leaseCount += int(n)
-	g.used += n
+	g.addUsed(int(n))
 	q.Started += uint64(n)
 	q.grants += uint64(n)
 	d.names.TouchQueue(q)
@@ -140,7 +154,7 @@ func (d *Dispatcher) AddRangeLeases(g *SlotGroup, n uint32) {
 func (d *Dispatcher) RemoveRangeLeases(s *Session, queue, n uint32) {
 	q := d.names.Queues[queue]
 	d.leaseCount -= int(n)
-	s.Group(queue).used -= n
+	s.Group(queue).addUsed(-int(n))
 	q.Started -= uint64(n)
 	d.names.TouchQueue(q)
 	d.Look(q)
@@ -186,15 +200,7 @@ func (d *Dispatcher) HasLeases(job record.JobID) bool {
 }
 
 // JobsWithRevokedLeases returns the IDs of the jobs that have a revoked lease, in ascending order.
-func (d *Dispatcher) JobsWithRevokedLeases() (jobs []record.JobID) {
-	d.work.Visits += len(d.sessions)
-	for _, s := range d.sessions { // Order-independent: sorted below.
-		for _, l := range s.leases { // Order-independent: sorted below.
-			if l.Revoked {
-				jobs = append(jobs, l.Ref.Job)
-			}
-		}
-	}
-	slices.SortFunc(jobs, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
-	return slices.Compact(jobs)
+func (d *Dispatcher) JobsWithRevokedLeases() []record.JobID {
+	d.work.Visits += len(d.revoked)
+	return slices.SortedFunc(maps.Keys(d.revoked), func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
 }

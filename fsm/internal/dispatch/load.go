@@ -85,9 +85,10 @@ func (d *Dispatcher) loadSessions(from storedState) {
 		l.stored = true
 		s.leases[f] = l
 		d.leaseCount++
-		g := s.Group(l.Queue)
-		g.used++
-		s.used++
+		if l.Revoked {
+			d.revoked[l.Ref.Job]++
+		}
+		s.Group(l.Queue).addUsed(1)
 		d.countLoadedLease(l)
 	}
 }

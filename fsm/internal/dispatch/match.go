@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -74,9 +73,8 @@ func (d *Dispatcher) matchDedicated() bool {
 // matchQueue grants until no session can take the head of any lane. It returns false at the entry's
 // grant limit.
 func (d *Dispatcher) matchQueue(q *Queue) bool {
-	free := d.freeSlots(q)
-	for len(free) > 0 {
-		l, i, g := d.choose(q, free)
+	for {
+		l, i, g := d.choose(q, d.freeSlots(q))
 		if l == nil {
 			return true
 		}
@@ -84,11 +82,7 @@ func (d *Dispatcher) matchQueue(q *Queue) bool {
 			return false
 		}
 		d.granter.GrantSome(q, l, i, g)
-		if g.Free() == 0 {
-			free = slices.DeleteFunc(free, func(x *SlotGroup) bool { return x == g })
-		}
 	}
-	return true
 }
 
 // matchAcrossQueues replaces matchDedicated when limits span queues. It serves the oldest task of
@@ -153,13 +147,13 @@ func (k *Kind) hasClassIn(queue uint32) bool {
 	return found
 }
 
-// freeSlots returns the queue's dedicated slot groups that can take another lease, by session ID.
-// The slice is reused.
+// freeSlots returns the dedicated slot groups that may get the queue's next task: the first of each
+// pool, if it can take another lease. The slice is reused.
 func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
 	d.free = d.free[:0]
-	d.work.Visits += len(q.slotGroups)
-	for _, g := range q.slotGroups {
-		if g.Session.Shared == 0 && g.Free() > 0 {
+	d.work.Visits += len(q.pools)
+	for _, p := range q.pools {
+		if g, ok := p.First(); ok {
 			d.free = append(d.free, g)
 		}
 	}
@@ -172,8 +166,7 @@ func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
 func mostFree(free []*SlotGroup, kind uint32, prefetch bool) *SlotGroup {
 	var best *SlotGroup
 	for _, g := range free {
-		if g.accepts(prefetch) && g.Session.offersLane(kind) &&
-			(best == nil || cmp.Or(cmp.Compare(g.idle(), best.idle()), cmp.Compare(g.Free(), best.Free())) > 0) {
+		if g.accepts(prefetch) && g.Session.offersLane(kind) && (best == nil || g.rank().Before(best.rank())) {
 			best = g
 		}
 	}

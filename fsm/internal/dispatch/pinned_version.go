@@ -58,7 +58,13 @@ func (n *Registry) kindOfLane(lane uint32) *Kind { return n.Kinds[lane&kindMask]
 // offersLane reports whether the session runs the task kind and the version of a lane kind.
 func (s *Session) offersLane(lane uint32) bool {
 	v := lane >> KindBits
-	return (v == 0 || v == s.pinID) && s.kindIDs[lane&kindMask]
+	return (v == 0 || s.runsVersion(v)) && s.kindIDs[lane&kindMask]
+}
+
+// runsVersion reports whether id is that of the session's version.
+func (s *Session) runsVersion(id uint32) bool {
+	pins := s.names.pins
+	return int(id) < len(pins) && pins[id] != nil && pins[id].Name == s.Version && pins[id].Namespace == s.Namespace
 }
 
 func (n *Registry) addPin(b *PinnedVersion) {
@@ -108,12 +114,6 @@ func (d *Dispatcher) AddPin(namespace, version string) uint32 {
 	}
 	n.addPin(b)
 	d.epoch++
-	d.work.Visits += len(d.sessions)
-	for _, s := range d.sessions { // Order-independent: updates each session alone.
-		if s.Namespace == namespace && s.Version == version {
-			s.pinID = b.ID
-		}
-	}
 	return b.ID
 }
 
@@ -135,10 +135,4 @@ func (d *Dispatcher) Unpin(id uint32) {
 	}
 	n.pins[id] = nil
 	delete(n.pinIDs, [2]string{b.Namespace, b.Name})
-	d.work.Visits += len(d.sessions)
-	for _, s := range d.sessions { // Order-independent: updates each session alone.
-		if s.pinID == id {
-			s.pinID = 0
-		}
-	}
 }

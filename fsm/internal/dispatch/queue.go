@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/pool"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -29,16 +30,18 @@ type Queue struct {
 
 	// The remaining fields are not stored.
 
-	limits     []*Limit              // the limits of the queue and its namespace, by ID
-	classes    []*class              // by kind and priority, ascending
-	index      *classIndex           // nil while there are few classes
-	partitions map[string]*Partition // by fairness key; only those that have tasks
-	slotGroups []*SlotGroup          // of live sessions, by session ID
-	marked     bool                  // it is in Dispatcher.marked
-	parked     []*wakeup             // its throttled lanes
-	wakeMS     int64                 // during match: when a throttled class can next be served; 0: none
-	wake       *wakeup               // the wakeup that match scheduled for wakeMS
-	grants     uint64                // leases granted since the machine was opened
+	limits      []*Limit              // the limits of the queue and its namespace, by ID
+	classes     []*class              // by kind and priority, ascending
+	index       *classIndex           // nil while there are few classes
+	partitions  map[string]*Partition // by fairness key; only those that have tasks
+	slotGroups  []*SlotGroup          // of live sessions, by session ID
+	pools       pool.List[*SlotGroup] // of the sessions with dedicated slots
+	sharedPools pool.List[*SlotGroup] // of the sessions with shared slots
+	marked      bool                  // it is in Dispatcher.marked
+	parked      []*wakeup             // its throttled lanes
+	wakeMS      int64                 // during match: when a throttled class can next be served; 0: none
+	wake        *wakeup               // the wakeup that match scheduled for wakeMS
+	grants      uint64                // leases granted since the machine was opened
 }
 
 func (q *Queue) Encode() []byte {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/pool"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -45,9 +46,9 @@ type Session struct {
 	Slots   []*SlotGroup // in the order of the worker's list
 	used    uint32       // with Shared: its leases, including revoked ones
 	dirty   bool
-	listed  bool // temporary mark of freeSharedSessions
+	listed  bool // temporary mark of markedSharedPools
 	kindIDs map[uint32]bool
-	pinID   uint32 // the ID of its version while jobs are pinned to that, or 0
+	names   *Registry
 	leases  map[record.Fence]*Lease
 }
 
@@ -199,6 +200,7 @@ type SlotGroup struct {
 	Prefetch uint32
 	Pass     uint64 // the queue's virtual time in stride scheduling; the lowest is served next
 	used     uint32 // leases, including revoked ones, which still occupy the worker
+	member   pool.Member[*SlotGroup]
 }
 
 // Free returns how many more leases the slot group may get, including prefetched ones.
@@ -264,7 +266,7 @@ func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
 func (d *Dispatcher) attach(s *Session) {
 	s.kindIDs = make(map[uint32]bool, len(s.Kinds))
 	s.leases = make(map[record.Fence]*Lease)
-	s.pinID = d.names.pinIDs[[2]string{s.Namespace, s.Version}]
+	s.names = d.names
 	for _, k := range s.Kinds {
 		kd := d.names.EnsureKind(s.Namespace, k.Name)
 		kd.sessions++
@@ -275,9 +277,7 @@ func (d *Dispatcher) attach(s *Session) {
 		q.slotGroups = append(q.slotGroups, g) // stays sorted, because session IDs only grow
 		d.Look(q)
 	}
-	if s.Shared > 0 {
-		d.sharedSessions = append(d.sharedSessions, s) // stays sorted, as above
-	}
+	d.joinPools(s)
 	if s.host.reserved {
 		d.addHost(s)
 	}
@@ -294,9 +294,10 @@ func (d *Dispatcher) RemoveSession(s *Session) {
 	}
 	for _, g := range s.Slots {
 		q := d.names.Queues[g.Queue]
-		q.slotGroups = slices.DeleteFunc(q.slotGroups, func(x *SlotGroup) bool { return x == g })
+		i, _ := slices.BinarySearchFunc(q.slotGroups, s.ID, func(g *SlotGroup, id uint64) int { return cmp.Compare(g.Session.ID, id) })
+		q.slotGroups = slices.Delete(q.slotGroups, i, i+1)
 	}
-	d.sharedSessions = slices.DeleteFunc(d.sharedSessions, func(x *Session) bool { return x == s })
+	d.leavePools(s)
 	d.trialHosts = slices.DeleteFunc(d.trialHosts, func(x *Session) bool { return x == s })
 	d.epoch++
 	delete(d.sessions, s.ID)
@@ -339,11 +340,15 @@ func (d *Dispatcher) SetPrefetch(g *SlotGroup, tasks uint32) {
 	}
 }
 
-// SaveSession writes the record of a session.
-func (d *Dispatcher) SaveSession(s *Session) { d.records.Set(record.KeySession(s.ID), s.Encode()) }
+// SaveSession writes the record of a session that has changed.
+func (d *Dispatcher) SaveSession(s *Session) {
+	s.updateRanks()
+	d.records.Set(record.KeySession(s.ID), s.Encode())
+}
 
-// touchSession marks a session as dirty, so that it is written at the end of the entry.
+// touchSession is SaveSession with the write deferred to the end of the entry.
 func (d *Dispatcher) touchSession(s *Session) {
+	s.updateRanks()
 	if !s.dirty {
 		s.dirty = true
 		d.dirtySessions = append(d.dirtySessions, s)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/pool"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
@@ -11,39 +12,83 @@ import (
 // (stride scheduling), or strictly, by descending weight.
 
 // matchShared fills shared slots. Each grant goes to the session with the most free slots, and
-// among equals to the oldest. It returns false at the entry's grant limit.
+// among equals to the oldest. A session that finds no task is not asked again in this round. It
+// returns false at the entry's grant limit.
+//
+// If one session of a pool finds no task, neither do the others, until the next grant. By then,
+// those that rank before the session which got that grant count as asked.
 func (d *Dispatcher) matchShared() bool {
-	open := d.freeSharedSessions()
-	for len(open) > 0 {
-		s := open[0]
-		for _, o := range open[1:] {
-			if o.freeShared() > s.freeShared() {
-				s = o
+	pools := d.markedSharedPools()
+	if len(pools) == 0 {
+		return true
+	}
+	var next []sharedTurn
+	for asked, waiting := pool.Top, pools; d.markedQueueHasTasks(); {
+		for _, p := range waiting {
+			if g, ok := p.FirstFrom(asked); ok {
+				next = append(next, sharedTurn{p, g})
 			}
 		}
-		g, l, i := d.nextForShared(s)
-		switch {
-		case g == nil:
-		case d.granter.AtGrantLimit():
-			return false
-		default:
-			d.granter.Grant(l, i, g)
-			if s.freeShared() > 0 {
+		for waiting = waiting[:0]; ; {
+			if len(next) == 0 {
+				return true
+			}
+			d.work.Visits += len(next)
+			turn := takeFirstTurn(&next)
+			waiting = append(waiting, turn.pool)
+			g, l, i := d.nextForShared(turn.group.Session)
+			if g == nil {
 				continue
 			}
+			if d.granter.AtGrantLimit() {
+				return false
+			}
+			asked = g.rank()
+			d.granter.Grant(l, i, g)
+			break
 		}
-		open = slices.DeleteFunc(open, func(o *Session) bool { return o == s })
 	}
 	return true
+}
+
+// sharedTurn is the member of a pool that matchShared asks next.
+type sharedTurn struct {
+	pool  *pool.Pool[*SlotGroup]
+	group *SlotGroup
+}
+
+// takeFirstTurn removes and returns the turn that is first in rank.
+func takeFirstTurn(turns *[]sharedTurn) sharedTurn {
+	all, at := *turns, 0
+	for i, t := range all {
+		if t.group.member.Rank().Before(all[at].group.member.Rank()) {
+			at = i
+		}
+	}
+	first := all[at]
+	*turns = slices.Delete(all, at, at+1)
+	return first
+}
+
+func (d *Dispatcher) markedQueueHasTasks() bool {
+	return slices.ContainsFunc(d.marked, func(id uint32) bool { return d.names.Queues[id].Pending > 0 })
 }
 
 // oldestWithShared compares the given pick with the next task of each session that has a free
 // shared slot, and returns the one that is first in line. Without it, dedicated slots would use up
 // a limit that spans queues before any shared slot is considered.
 func (d *Dispatcher) oldestWithShared(best *pick) *pick {
-	for _, s := range d.freeSharedSessions() {
-		if g, l, i := d.nextForShared(s); g != nil {
-			if p := (&pick{lane: l, head: i, slots: g, rank: l.rank(i, d.names.Queues[l.queue].Ageing())}); p.before(best) {
+	var open []*SlotGroup
+	for _, p := range d.markedSharedPools() {
+		// The sessions of a pool see the same tasks, and differ only in their order of queues.
+		if first, _ := p.First(); d.seesTaskBefore(first.Session, best) {
+			open = p.AppendFree(open)
+		}
+	}
+	slices.SortFunc(open, func(x, y *SlotGroup) int { return cmp.Compare(x.Session.ID, y.Session.ID) })
+	for _, member := range open {
+		if g, l, i := d.nextForShared(member.Session); g != nil {
+			if p := d.pickOf(l, i, g); p.before(best) {
 				best = p
 			}
 		}
@@ -51,28 +96,40 @@ func (d *Dispatcher) oldestWithShared(best *pick) *pick {
 	return best
 }
 
-// freeSharedSessions returns the sessions with a free shared slot that serve a marked queue, by ID.
-// Going through all sessions instead would cost 10,000 visits per entry with 40 workers of 250
-// queues.
-func (d *Dispatcher) freeSharedSessions() []*Session {
-	if len(d.sharedSessions) == 0 {
-		return nil
-	}
-	var open []*Session
+// seesTaskBefore reports whether a session with shared slots could take a task that is ahead of
+// best.
+func (d *Dispatcher) seesTaskBefore(s *Session, best *pick) bool {
+	d.work.Visits += len(s.Slots)
+	return slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool {
+		q := d.names.Queues[g.Queue]
+		if !q.marked || q.Pending == 0 {
+			return false
+		}
+		l, i, _ := d.choose(q, []*SlotGroup{g})
+		return l != nil && d.pickOf(l, i, g).before(best)
+	})
+}
+
+func (d *Dispatcher) pickOf(l *Lane, head window.Item, g *SlotGroup) *pick {
+	return &pick{lane: l, head: head, slots: g, rank: l.rank(head, d.names.Queues[l.queue].Ageing())}
+}
+
+// markedSharedPools returns the pools with a free shared slot that serve a marked queue.
+func (d *Dispatcher) markedSharedPools() (pools []*pool.Pool[*SlotGroup]) {
 	for _, id := range d.marked {
-		d.work.Visits += 1 + len(d.names.Queues[id].slotGroups)
-		for _, g := range d.names.Queues[id].slotGroups {
-			if g.Session.freeShared() > 0 && !g.Session.listed {
+		d.work.Visits += len(d.names.Queues[id].sharedPools)
+		for _, p := range d.names.Queues[id].sharedPools {
+			if g, ok := p.First(); ok && !g.Session.listed {
 				g.Session.listed = true
-				open = append(open, g.Session)
+				pools = append(pools, p)
 			}
 		}
 	}
-	for _, s := range open {
-		s.listed = false
+	for _, p := range pools {
+		g, _ := p.First()
+		g.Session.listed = false
 	}
-	slices.SortFunc(open, func(x, y *Session) int { return cmp.Compare(x.ID, y.ID) })
-	return open
+	return pools
 }
 
 // nextForShared chooses the next queue and task for a session with shared slots. The slot group is
@@ -100,16 +157,20 @@ func (d *Dispatcher) nextForShared(s *Session) (*SlotGroup, *Lane, window.Item) 
 	return nil, nil, window.Item{}
 }
 
+// addUsed changes the number of leases of a slot group.
+func (g *SlotGroup) addUsed(n int) {
+	g.used += uint32(n)
+	if g.Session.Shared > 0 {
+		g.Session.used += uint32(n)
+	}
+	g.updateRank()
+}
+
 // useSlot takes a slot for a lease. For weighted shared slots it also advances the stride
 // scheduler.
 func (d *Dispatcher) useSlot(g *SlotGroup) {
-	g.used++
-	s := g.Session
-	if s.Shared == 0 {
-		return
-	}
-	s.used++
-	if !s.Strict {
+	g.addUsed(1)
+	if s := g.Session; s.Shared > 0 && !s.Strict {
 		s.Pass = max(g.Pass, s.Pass)
 		g.Pass = s.Pass + strideUnit/uint64(g.Slots)
 		d.touchSession(s)
@@ -118,13 +179,12 @@ func (d *Dispatcher) useSlot(g *SlotGroup) {
 
 // FreeSlot releases a slot. A shared slot may go to any of the session's queues that has a task.
 func (d *Dispatcher) FreeSlot(g *SlotGroup) {
-	g.used--
+	g.addUsed(-1)
 	s := g.Session
 	if s.Shared == 0 {
 		d.Look(d.names.Queues[g.Queue])
 		return
 	}
-	s.used--
 	d.work.Visits += len(s.Slots)
 	for _, g := range s.Slots {
 		if q := d.names.Queues[g.Queue]; q.Pending > 0 {

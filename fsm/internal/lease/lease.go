@@ -65,8 +65,7 @@ func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 // Revoke invalidates a lease and tells its worker to stop. The lease keeps its slot until Drop.
 func Revoke(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, cause, reason string) {
 	clearAttemptTimeout(t, l)
-	l.Revoked = true
-	l.Cause = cause
+	t.M.RevokeLease(l, cause)
 	t.SaveLease(s.ID, f, l)
 	t.Result.Revokes = append(t.Result.Revokes, txn.Revoke{Session: s.ID, Fence: f, Task: ref, Cause: cause, Reason: reason})
 }

@@ -1,0 +1,75 @@
+package dispatch
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/pool"
+)
+
+// Sessions that offer the same kinds and version are interchangeable, and form a pool. Each slot
+// group with dedicated slots is in a pool of its queue. A session with shared slots is represented
+// by its first slot group, in a pool of sessions that also serve the same queues.
+//
+// Invariant: every member has its current rank. Whatever changes a rank calls updateRank.
+
+// rank returns the slot group's place in the competition for a task.
+func (g *SlotGroup) rank() pool.Rank {
+	if s := g.Session; s.Shared > 0 {
+		return pool.Rank{Idle: s.freeShared(), Free: s.freeShared(), ID: s.ID}
+	}
+	return pool.Rank{Idle: g.idle(), Free: g.Free(), ID: g.Session.ID}
+}
+
+func (g *SlotGroup) updateRank() {
+	if g.Session.Shared > 0 {
+		g = g.Session.Slots[0]
+	}
+	g.member.Update(g, g.rank())
+}
+
+// pooled returns the slot groups that are members of pools.
+func (s *Session) pooled() []*SlotGroup {
+	if s.Shared > 0 {
+		return s.Slots[:1]
+	}
+	return s.Slots
+}
+
+func (s *Session) updateRanks() {
+	for _, g := range s.pooled() {
+		g.updateRank()
+	}
+}
+
+// poolLists returns the lists that contain the pool of a member.
+func (d *Dispatcher) poolLists(g *SlotGroup) (lists []*pool.List[*SlotGroup]) {
+	if g.Session.Shared == 0 {
+		return append(lists, &d.names.Queues[g.Queue].pools)
+	}
+	for _, g := range g.Session.Slots {
+		lists = append(lists, &d.names.Queues[g.Queue].sharedPools)
+	}
+	return lists
+}
+
+func (d *Dispatcher) joinPools(s *Session) {
+	var queues []uint32
+	if s.Shared > 0 {
+		for _, g := range s.Slots {
+			queues = append(queues, g.Queue)
+		}
+		slices.Sort(queues)
+	}
+	key := pool.KeyOf(s.Version, slices.Sorted(maps.Keys(s.kindIDs)), queues)
+	for _, g := range s.pooled() {
+		g.member.Join(key, d.poolLists(g)...)
+		g.updateRank()
+	}
+}
+
+func (d *Dispatcher) leavePools(s *Session) {
+	for _, g := range s.pooled() {
+		g.member.Leave(d.poolLists(g)...)
+	}
+}
