@@ -133,7 +133,8 @@ func (s *server) GetQueue(
 		})
 }
 
-// addWaits fills in how long the oldest task of each queue has waited.
+// addWaits fills in how long the oldest task of each queue has waited, and how many tasks wait for
+// isolation.
 func (s *server) addWaits(queues ...*apiv1.Queue) {
 	now, since := s.host.Status().ElapsedMS, map[[2]string]fsm.Line{}
 	for _, l := range s.host.Machine().Lines() {
@@ -141,6 +142,7 @@ func (s *server) addWaits(queues ...*apiv1.Queue) {
 	}
 	for _, q := range queues {
 		l := since[[2]string{q.GetNamespace(), q.GetName()}]
+		q.Isolated = l.Isolated
 		if l.OldestMS != 0 && now != 0 {
 			q.OldestWaitMs = max(0, now-l.OldestMS)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -26,6 +27,8 @@ type fleet struct {
 	h               *fsmtest.Harness
 	slots, prefetch int
 	old, reopen     bool
+	shared          bool
+	sessions        []uint64 // the live ones
 	runs            []fleetRun
 	started, kills  int
 }
@@ -54,29 +57,54 @@ func (f *fleet) apply(cmds ...*fsmpb.Command) *kernel.Result {
 func (f *fleet) start() uint64 {
 	f.started++
 	open := fsmtest.OpenWorker(fmt.Sprint("w", f.started), uint32(f.slots), "t")
+	if f.shared {
+		open.GetOpenSession().Slots = uint32(f.slots)
+	}
 	if !f.old {
 		isolating(open)
 	}
 	id := f.apply(open).Answers[0].Session
+	f.sessions = append(f.sessions, id)
 	f.apply(fsmtest.Prefetch(id, "default", f.prefetch))
 	return id
 }
 
 // kill crashes a worker, starts a replacement, and returns the new session.
 func (f *fleet) kill(session uint64) uint64 {
-	f.kills++
-	f.apply(fsmtest.Connected(session, false))
+	f.evict(session)
+	return f.sessions[len(f.sessions)-1]
+}
+
+// evict crashes workers at the same moment, and starts their replacements a second later.
+func (f *fleet) evict(sessions ...uint64) {
+	sessions = slices.Clone(sessions)
+	f.kills += len(sessions)
+	if f.kills > 500 {
+		f.h.T.Fatal("the workers keep crashing")
+	}
+	var cmds []*fsmpb.Command
+	for _, s := range sessions {
+		cmds = append(cmds, fsmtest.Connected(s, false))
+	}
+	f.apply(cmds...)
 	f.h.Now += 1000
-	f.runs = slices.DeleteFunc(f.runs, func(r fleetRun) bool { return r.Session == session })
-	f.apply(fsmtest.CloseWorker(session, true))
-	return f.start()
+	f.runs = slices.DeleteFunc(f.runs, func(r fleetRun) bool { return slices.Contains(sessions, r.Session) })
+	f.sessions = slices.DeleteFunc(f.sessions, func(s uint64) bool { return slices.Contains(sessions, s) })
+	for _, s := range sessions {
+		f.apply(fsmtest.CloseWorker(s, true))
+	}
+	for range sessions {
+		f.start()
+	}
 }
 
 // run simulates until all jobs have finished or the clock reaches untilMS.
 func (f *fleet) run(untilMS int64) {
 	for s := &f.h.M.State; s.JobsSucceeded+s.JobsFailed < s.JobsSubmitted; s = &f.h.M.State {
 		next, first := untilMS, -1
-		if due := f.h.Last.NextDueMS; due > 0 {
+		if f.h.Last.More {
+			next = f.h.Now
+		} else if due := f.h.Last.NextDueMS; due > 0 {
 			next = min(next, due)
 		}
 		for i, r := range f.runs {
@@ -93,8 +121,15 @@ func (f *fleet) run(untilMS int64) {
 		} else if r := f.runs[first]; r.poison {
 			f.kill(r.Session)
 		} else {
-			f.runs = slices.Delete(f.runs, first, first+1)
-			f.apply(fsmtest.Complete(r.Grant, `1`))
+			var reports []*fsmpb.Command
+			f.runs = slices.DeleteFunc(f.runs, func(o fleetRun) bool {
+				done := o.endMS == r.endMS && !o.poison
+				if done {
+					reports = append(reports, fsmtest.Complete(o.Grant, `1`))
+				}
+				return done
+			})
+			f.apply(reports...)
 		}
 	}
 }
@@ -119,7 +154,11 @@ func TestSuspects_OnlyTheCulpritDies(t *testing.T) {
 	}{
 		{"four-second neighbors", fleet{slots: 8, reopen: true}, 1, 0, beside(7, 4_000, -500), 3, 3},
 		{"hour-long neighbors", fleet{slots: 8}, 1, 0, beside(7, 3_600_000, -500), 3, 4},
-		{"a slow culprit", fleet{slots: 4}, 1, 0, beside(3, 900_000, -300_000), 3, 4},
+		{"a slow culprit", fleet{slots: 4}, 1, 0, beside(3, 900_000, -300_000), 3, 5},
+		{"a slow culprit among many", fleet{slots: 32}, 1, 0, beside(31, 36_000_000, -300_000), 3, 9},
+		{"a quick culprit among many", fleet{slots: 64, shared: true}, 1, 0, beside(63, 3_600_000, -500), 3, 6},
+		{"slow culprits on two workers", fleet{slots: 8}, 2, 0, beside(13, 36_000_000, -60_000, -70_000, -300_000), 3, 24},
+		{"nothing but culprits", fleet{slots: 6}, 1, 0, beside(6, -20_000), 6, 14},
 		{"prefetch", fleet{slots: 2, prefetch: 40}, 1, 0, slices.Concat(beside(20, 2, -1), beside(30, 2)), 3, 3},
 		{"one slot each", fleet{slots: 1}, 3, 0, beside(5, 700, -500), 3, 3},
 		{"three culprits", fleet{slots: 4}, 2, 0, slices.Concat(beside(5, 2_000, -500), beside(5, 2_000, -100, -900)), 3, 12},
@@ -146,6 +185,9 @@ func TestSuspects_OnlyTheCulpritDies(t *testing.T) {
 				t.Errorf("%d workers were killed, want %d to %d", f.kills, c.kills, c.maxKills)
 			}
 			f.h.Replay(7)
+			if c.workers > 1 {
+				f.h.CheckColdReplica()
+			}
 		})
 	}
 }
@@ -210,19 +252,26 @@ func TestSuspects_MassLossDoesNotDelayRecovery(t *testing.T) {
 	}
 }
 
-// A task suspected of a crash can be paused or canceled while it waits to run in isolation, and its
-// wait times out after a minute.
+// A task suspected of a crash can be paused or canceled while it waits to run in isolation, and runs
+// after about a minute, whichever cluster version has made it a suspect.
 func TestSuspects_WaitingForATrial(t *testing.T) {
-	f := fleet{h: atLatestVersion(t), slots: 20}
+	t.Run("version 5", func(t *testing.T) { waitForATrial(t, meta.Version5, meta.Version5, 1) })
+	t.Run("upgraded", func(t *testing.T) { waitForATrial(t, meta.Version5, meta.Version, 1) })
+	t.Run("latest", func(t *testing.T) { waitForATrial(t, meta.Version, meta.Version, 3) })
+}
+
+func waitForATrial(t *testing.T, from, to uint32, group int) {
+	f := fleet{h: fsmtest.NewHarness(t), slots: 20}
+	f.apply(kernel.FinishUpgrade(from))
 	session := f.start()
 	f.submit(oneTask(t, "t", dag.Options{Retry: dag.Retry{CrashLimit: 2}}), slices.Repeat([]int{600_000}, 20)...)
 	f.kill(session)
 	f.run(f.h.Now + 1_000)
-	if len(f.runs) != 1 {
+	if len(f.runs) != group {
 		t.Fatalf("%d suspects run at once", len(f.runs))
 	}
-	waiting := slices.DeleteFunc([]record.JobID{fsmtest.JobID("j17"), fsmtest.JobID("j18"), fsmtest.JobID("j19")},
-		func(id record.JobID) bool { return id == f.runs[0].Task.Job })
+	f.apply(kernel.FinishUpgrade(to))
+	waiting := f.waitingJobs(20)
 	pause := func(resume bool) *fsmpb.Command {
 		return &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: &fsmpb.PauseJob{Job: waiting[0][:], Resume: resume}}}
 	}
@@ -233,6 +282,16 @@ func TestSuspects_WaitingForATrial(t *testing.T) {
 		t.Errorf("%d of 19 suspects run after a minute", len(f.runs))
 	}
 	f.h.Replay(5)
+}
+
+// waitingJobs returns those of the first n jobs that are not running.
+func (f *fleet) waitingJobs(n int) (ids []record.JobID) {
+	for i := range n {
+		if id := fsmtest.JobID(fmt.Sprint("j", i)); !slices.ContainsFunc(f.runs, func(r fleetRun) bool { return r.Task.Job == id }) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 func TestFailTask_StuckHandlerKeepsItsSlot(t *testing.T) {

@@ -17,6 +17,7 @@ type Line struct {
 	Waiting, Running uint64 // tasks, including the waiting items of maps
 	Slots            uint64 // of the workers that serve the queue; shared slots count in each queue
 	Runnable         uint64 // waiting tasks that no pause or limit holds back; set only by Demand
+	Isolated         uint64 // waiting tasks that may have crashed workers, and run apart from others
 	Paused           bool
 	Begun            uint64 // leases granted since this replica was opened
 	// OldestMS is when the oldest waiting task was enqueued, in elapsed time (View.NowMS), or 0 if
@@ -44,7 +45,7 @@ func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 	for _, q := range m.Names.Queues[1:] {
 		l := Line{
 			Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Slots: q.SlotCount(),
-			Runnable: runnable(q), Paused: q.Paused, Begun: q.GrantCount(),
+			Runnable: runnable(q), Isolated: q.SuspectCount(), Paused: q.Paused, Begun: q.GrantCount(),
 		}
 		if first := q.OldestSeq(); first != 0 {
 			l.OldestMS = meta.SeqTimeMS(first)

@@ -46,7 +46,7 @@ const (
 	WhyChildren    Why = "CHILDREN"     // it is a fold node whose inputs are not complete
 	WhyRunning     Why = "RUNNING"      // it is running
 	WhyKeepLatest  Why = "KEEP_LATEST"  // another job with the same unique key has to end first
-	WhyIsolation   Why = "ISOLATION"    // it may have crashed workers, and waits to run alone on one
+	WhyIsolation   Why = "ISOLATION"    // it may have crashed workers, and waits to run apart from others
 	WhyDebounce    Why = "DEBOUNCE"     // it starts once submissions with its key have paused
 	WhyDiskFull    Why = "DISK_FULL"    // the cluster is paused until its disks have room
 )
@@ -192,8 +192,7 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 	case record.TaskPending:
 		if x.j.State != record.JobPaused { // the tasks of a paused job are not queued
 			if tk.AwaitsTrial() {
-				x.add(Reason{Why: WhyIsolation, Queue: x.sp.Opts.Queue, UntilMS: x.v.State.Shown(tk.Due), Text: fmt.Sprintf(
-					"the task has lost its worker %d times, so it waits to run in isolation from other tasks", tk.Crashes)})
+				x.isolated(ref, tk)
 			}
 			x.pending(ref)
 		}

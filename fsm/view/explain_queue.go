@@ -133,7 +133,7 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 		text := fmt.Sprintf("all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue",
 			slots, len(serving), kind, w.Queue, positionText(w))
 		text += listed("; workers with handlers that ignore their timeout: ", stuck)
-		text += listed("; workers that are isolating a task after a crash: ", hosts)
+		text += listed("; workers that are isolating tasks after a crash: ", hosts)
 		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: position, Text: text})
 	}
 	return left > 0
@@ -205,6 +205,9 @@ func (x *explainer) parallel(g *kernel.Group) {
 
 // live explains the tasks of a map or fold that have already been created.
 func (x *explainer) live(g *kernel.Group) {
+	if g.Crash > 0 && g.Live > g.Held+g.Retry && x.j.State != record.JobPaused {
+		x.isolatedItems()
+	}
 	if g.Retry > 0 {
 		x.add(Reason{Why: WhyRetry, Text: fmt.Sprintf("%d of its tasks are waiting to retry", g.Retry)})
 	}

@@ -103,7 +103,7 @@ func (v View) positionOf(j *kernel.Job, sp *kernel.StepPlan, ref record.TaskRef)
 	}
 	if b := v.Disk.Get(record.KeyTask(ref)); b != nil {
 		tk := kernel.DecodeTask(bytes.Clone(b))
-		return &queuePosition{ref, tk.State, seq, tk.Part}
+		return &queuePosition{ref, tk.State, tk.ItemSeq(seq), tk.Part}
 	}
 	if ref.Shard != 0 && ref.Shard != kernel.GroupShard {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
 	"github.com/fanfold/fanfold/fsm/internal/store"
+	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -36,7 +37,7 @@ type Dispatcher struct {
 	leaseCount    int                  // leases of all sessions
 	revoked       map[record.JobID]int // the number of revoked leases of each job that has any
 
-	trialHosts  []*Session // sessions reserved for trials, by ID
+	trialHosts  []*Session // sessions that are reserved for trials or run one, by ID
 	trialQueues []uint32   // queues that may have suspects waiting for a trial, ascending
 	trialWakeMS int64      // when matchTrials has to run again; 0: never
 
@@ -62,8 +63,8 @@ type Granter interface {
 	AtGrantLimit() bool
 	// UpcomingFence returns the fencing token that the next grant will have.
 	UpcomingFence() record.Fence
-	// TrialLengthMS returns how long the suspect at the head of a lane has to run alone.
-	TrialLengthMS(from *Lane, head window.Item) int64
+	// SuspectAt returns the trial that the suspect at the head of a lane waits for.
+	SuspectAt(from *Lane, head window.Item) trial.Suspect
 	// BeginChoice and EndChoice enclose the choice of a task, so that a panic in it is attributed
 	// to the queue.
 	BeginChoice(q *Queue)

@@ -15,6 +15,6 @@
 // restarted replica makes the same grants. After Dispatch, no waiting task could run in a free
 // slot, unless the entry reached its grant limit. The package is not safe for concurrent use.
 //
-// Within the kernel, the package imports only meta, window and meter. It must not import job, and
-// reaches jobs through Granter.
+// Within the kernel, the package imports only meta, window, meter, pool and trial. It must not
+// import job, and reaches jobs through Granter.
 package dispatch

@@ -5,43 +5,42 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A suspect is a task that may have crashed its worker (worker/crash_isolation.go), and a trial
-// runs a suspect in isolation. The trial's host is a session that is granted no other tasks. The
-// trial starts when the host is empty, or has started nothing for the length of the trial, so that
-// any of its other tasks that crashes as quickly would already have done so. The trial ends when
-// the suspect ends or has run for that length. The host then takes the next suspect, or returns to
-// ordinary work.
+// A suspect is a task that may have crashed its worker (worker/crash_isolation.go). It waits in a
+// lane of its own for a trial, whose rules are in package trial. This file chooses the hosts: any
+// empty session may become one, and busy sessions are reserved until the hosts have a slot for
+// every waiting suspect.
 
-// workersPerTrial limits concurrent trials to one for every four workers of a queue. One trial is
-// always allowed.
-const workersPerTrial = 4
+// laneTrial is the bit of a lane kind that marks tasks waiting for a trial. No session offers such
+// a lane, so ordinary matching skips it.
+const laneTrial = 1 << 31
 
-const (
+// Hosting reports whether the session takes no ordinary tasks because it is reserved for trials.
+func (s *Session) Hosting() bool { return s.host.Closed() }
 
-	// laneTrial is the bit of a lane kind that marks tasks waiting for a trial. No session offers
-	// such a lane, so ordinary matching skips it.
-	laneTrial = 1 << 31
-)
+// OnTrial reports whether an attempt belongs to the trial that the session is running.
+func (s *Session) OnTrial(f record.Fence) bool { return s.host.OnTrial(f) }
 
-// trialHost is the stored state of a session that is reserved for trials.
-type trialHost struct {
-	reserved bool
-	sinceMS  int64        // nothing has been granted to it since this time
-	trial    record.Fence // the suspect's fencing token; zero: no trial is running
-	untilMS  int64        // the end of the trial
+// Host returns the state of the session's trials.
+func (s *Session) Host() trial.Host { return s.host }
+
+// SuspectCount returns the number of tasks that wait for a trial.
+func (q *Queue) SuspectCount() (n uint64) {
+	for _, c := range q.trialClasses() {
+		n += c.suspects
+	}
+	return n
 }
 
-// Hosting reports whether the session is reserved for trials.
-func (s *Session) Hosting() bool { return s.host.reserved }
-
-// Trial returns the fencing token of the attempt that the session runs in isolation, or zero.
-func (s *Session) Trial() record.Fence { return s.host.trial }
-
-func (s *Session) onTrial() bool { return s.host.trial != record.Fence{} }
+// trialClasses returns the classes of suspects, which laneTrial sorts last.
+func (q *Queue) trialClasses() []*class {
+	i, _ := slices.BinarySearchFunc(q.classes, uint32(laneTrial), func(c *class, kind uint32) int { return cmp.Compare(c.kind, kind) })
+	return q.classes[i:]
+}
 
 // usedSlots returns how many leases the session holds.
 func (s *Session) usedSlots() (n uint32) {
@@ -51,9 +50,29 @@ func (s *Session) usedSlots() (n uint32) {
 	return n
 }
 
-// hasOneSlot reports whether the session runs one task at a time, so that a trial costs it nothing.
-func (s *Session) hasOneSlot() bool {
-	return s.Shared == 1 || s.Shared == 0 && len(s.Slots) == 1 && s.Slots[0].Slots == 1
+// hasIdleSlot reports whether a task would start at once, even if the session is resting.
+func (g *SlotGroup) hasIdleSlot() bool {
+	if s := g.Session; s.Shared > 0 {
+		return s.used < s.Shared
+	}
+	return g.idle() > 0
+}
+
+// mayHost reports whether the session could run the suspects of a class.
+func (s *Session) mayHost(c *class) bool {
+	return !s.Away && !s.Draining && s.offersLane(c.kind&^laneTrial)
+}
+
+// OpenHosts makes the hosts of a queue take all waiting suspects, and ordinary tasks beside them.
+func (d *Dispatcher) OpenHosts(queue uint32) {
+	d.work.Visits += len(d.trialHosts)
+	for _, s := range d.trialHosts {
+		if s.host.Closed() && s.Group(queue) != nil {
+			s.host.OpenNow(d.state.NowMS)
+			d.touchSession(s)
+			d.lookAtQueuesOf(s)
+		}
+	}
 }
 
 // markForTrials adds a queue to those that matchTrials examines.
@@ -72,24 +91,23 @@ func (d *Dispatcher) addHost(s *Session) {
 // matchTrials ends and starts trials. It runs before the ordinary dispatch of every entry while
 // there are hosts or suspects, and depends on the stored state alone.
 func (d *Dispatcher) matchTrials() {
+	d.work.Visits += len(d.trialHosts)
 	for _, s := range d.trialHosts {
-		// A disconnected host has probably crashed, so keep its trial as evidence.
-		if l := s.leases[s.host.trial]; !s.onTrial() || s.Away && l != nil {
-			continue
-		} else if l == nil || l.Revoked || d.state.NowMS >= s.host.untilMS {
-			s.host.trial, s.host.untilMS = record.Fence{}, 0
+		s.claimed = 0
+		if s.host.Running() && d.trialIsOver(s) {
+			s.host.EndTrial()
 			d.touchSession(s)
 		}
 	}
-	var needed []*Session
 	for _, id := range slices.Clone(d.trialQueues) {
 		q, waits := d.names.Queues[id], false
-		for _, c := range slices.Clone(q.classes) {
-			if c.kind&laneTrial == 0 {
-				continue
-			}
-			if !q.Paused {
-				needed = d.startTrials(q, c, needed)
+		for _, c := range slices.Clone(q.trialClasses()) {
+			switch {
+			case q.Paused:
+			case d.state.Version >= meta.VersionGroupTrials:
+				d.startTrials(q, c)
+			default:
+				d.startSingleTrials(q, c)
 			}
 			l, _ := d.firstSuspect(c)
 			waits = waits || l != nil
@@ -99,19 +117,49 @@ func (d *Dispatcher) matchTrials() {
 		}
 	}
 	d.trialHosts = slices.DeleteFunc(d.trialHosts, func(s *Session) bool {
-		if s.onTrial() && !s.Away {
-			d.wakeForTrials(s.host.untilMS)
+		if s.host.Running() && !s.Away {
+			d.wakeForTrials(s.host.UntilMS)
 		}
-		if s.onTrial() || slices.Contains(needed, s) {
-			return false
+		if s.claimed == 0 && s.host.Release() {
+			d.touchSession(s)
+			d.lookAtQueuesOf(s)
 		}
-		s.host = trialHost{}
-		d.touchSession(s)
-		for _, g := range s.Slots {
-			d.Look(d.names.Queues[g.Queue])
-		}
-		return true
+		return !s.host.Reserved && !s.host.Running()
 	})
+}
+
+// trialIsOver reports whether the suspects on a host have ended or have run for long enough. A
+// disconnected host has probably crashed, so it keeps its trial as evidence.
+func (d *Dispatcher) trialIsOver(s *Session) bool {
+	held, active := s.trialLeases()
+	return !(s.Away && held) && (!active || d.state.NowMS >= s.host.UntilMS)
+}
+
+// trialLeases reports whether the running trial has any lease, and whether it has one that is not
+// revoked.
+func (s *Session) trialLeases() (held, active bool) {
+	if !s.host.Isolating() {
+		// Ranges may lie between the suspects, and Session.leases has those only after a restart.
+		return s.usedSlots() > 0, s.usedSlots() > 0
+	}
+	if l := s.leases[s.host.Last()]; l != nil && !l.Revoked {
+		return true, true
+	}
+	for f, l := range s.leases { // Order-independent: tests whether any lease matches.
+		if s.host.OnTrial(f) {
+			if !l.Revoked {
+				return true, true
+			}
+			held = true
+		}
+	}
+	return held, false
+}
+
+func (d *Dispatcher) lookAtQueuesOf(s *Session) {
+	for _, g := range s.Slots {
+		d.Look(d.names.Queues[g.Queue])
+	}
 }
 
 func (d *Dispatcher) wakeForTrials(at int64) { d.trialWakeMS = meta.Earliest(d.trialWakeMS, at) }
@@ -130,77 +178,110 @@ func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head window.Item) {
 	return from, head
 }
 
-// startTrials starts the trials of one class that can start now. If the next one has to wait for
-// its host, it appends that host to needed.
-func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Session {
-	for {
-		l, head := d.firstSuspect(c)
-		if l == nil {
-			return needed
+// nextTrial is the first suspect of a class.
+type nextTrial struct {
+	trial.Suspect
+	lane     *Lane
+	head     window.Item
+	blocked  bool  // a limit holds it back
+	roomAtMS int64 // when a rate limit admits it
+}
+
+// nextSuspect returns the first suspect of a class, unless there is none for which a session should
+// be kept idle in this entry.
+func (d *Dispatcher) nextSuspect(q *Queue, c *class) (n nextTrial, ok bool) {
+	n.lane, n.head = d.firstSuspect(c)
+	if n.lane == nil {
+		return n, false
+	}
+	if d.granter.AtGrantLimit() {
+		d.grantsLeft = true
+		for _, s := range d.trialHosts {
+			s.claimed = max(s.claimed, 1)
 		}
-		if d.granter.AtGrantLimit() {
-			d.grantsLeft = true
-			return append(needed, d.trialHosts...)
-		}
-		length := d.granter.TrialLengthMS(l, head)
-		k := d.names.kindOfLane(c.kind)
-		overall, perKey := d.overallLimits(q, k), d.partitionLimits(q, k, d.partitionName(l.part.StoredID()))
-		roomAt := max(overall.until, perKey.until)
-		if roomAt > d.state.NowMS+length { // too early to idle a worker: a rate limit ends much later
-			d.wakeForTrials(roomAt - length)
-			return needed
-		}
-		g, ready := d.chooseHost(q, c.kind&^laneTrial, length)
-		if g == nil {
-			return needed
-		}
+		return n, false
+	}
+	n.Suspect = d.granter.SuspectAt(n.lane, n.head)
+	k := d.names.kindOfLane(c.kind)
+	overall, perKey := d.overallLimits(q, k), d.partitionLimits(q, k, d.partitionName(n.lane.part.StoredID()))
+	n.blocked, n.roomAtMS = overall.blocked || perKey.blocked, max(overall.until, perKey.until)
+	if n.roomAtMS > d.state.NowMS+n.LengthMS { // too early to idle a worker: a rate limit ends much later
+		d.wakeForTrials(n.roomAtMS - n.LengthMS)
+		return n, false
+	}
+	return n, true
+}
+
+// startTrials grants the suspects of a class to the sessions that accept them, and reserves hosts
+// for the rest.
+func (d *Dispatcher) startTrials(q *Queue, c *class) {
+	next, ok := d.nextSuspect(q, c)
+	for i := 0; ok && !next.blocked && i < len(q.slotGroups); {
+		d.work.Visits++
+		g := q.slotGroups[i]
 		s := g.Session
-		if !s.host.reserved {
-			s.host = trialHost{reserved: true, sinceMS: d.state.NowMS}
-			d.addHost(s)
-			d.touchSession(s)
+		// An open host also prefetches suspects, or ordinary tasks would always be ahead of them.
+		hasRoom := g.hasIdleSlot() || s.host.Open() && s.Shared == 0 && g.Free() > 0 && d.mayPrefetch(q)
+		if !hasRoom || !s.host.Accepts(next.Suspect, d.state.NowMS, s.usedSlots() == 0) || !s.mayHost(c) {
+			i++
+			continue
 		}
-		if !ready || overall.blocked || perKey.blocked {
-			if at := max(s.host.sinceMS+length, roomAt); !ready && at > d.state.NowMS {
-				d.wakeForTrials(at)
-			} else if roomAt > d.state.NowMS {
-				d.wakeForTrials(roomAt)
-			}
-			return append(needed, s)
-		}
-		s.host = trialHost{reserved: true, sinceMS: d.state.NowMS, trial: d.granter.UpcomingFence(), untilMS: d.state.NowMS + length}
+		wasOpen := s.host.Open()
+		s.host.Take(next.Suspect, d.state.NowMS, d.granter.UpcomingFence())
+		d.addHost(s)
 		d.touchSession(s)
-		d.granter.Grant(l, head, g)
+		if s.host.Open() && !wasOpen {
+			d.lookAtQueuesOf(s)
+		}
+		d.granter.Grant(next.lane, next.head, g)
+		next, ok = d.nextSuspect(q, c)
+	}
+	switch {
+	case ok && next.blocked:
+		d.reserveHosts(q, c, next, 1)
+	case ok:
+		d.reserveHosts(q, c, next, c.suspects)
 	}
 }
 
-// chooseHost picks the session for the next trial of a kind: one that is ready for it, or else one
-// that is already reserved, or else the least loaded. It returns nil if no session may host another
-// trial.
-func (d *Dispatcher) chooseHost(q *Queue, kind uint32, lengthMS int64) (host *SlotGroup, ready bool) {
-	d.work.Visits += len(q.slotGroups)
-	workers, trials := 0, 0
-	for _, g := range q.slotGroups {
-		if s := g.Session; !s.Away && !s.Draining && !s.hasOneSlot() && s.offersLane(kind) {
-			workers++
-			if s.onTrial() {
-				trials++
+// reserveHosts claims n slots for the suspects of a class: first on the hosts that are closest to
+// opening, then on the least loaded of the other sessions.
+func (d *Dispatcher) reserveHosts(q *Queue, c *class, next nextTrial, n uint64) {
+	claim := func(reserved bool, order func(*Session) int64) {
+		var groups []*SlotGroup
+		d.work.Visits += len(q.slotGroups)
+		for _, g := range q.slotGroups {
+			if g.Session.host.Reserved == reserved && g.Session.mayHost(c) {
+				groups = append(groups, g)
 			}
 		}
-	}
-	full := trials >= max(1, workers/workersPerTrial)
-	for _, g := range q.slotGroups {
-		s := g.Session
-		if s.Away || s.Draining || s.onTrial() || !s.offersLane(kind) || full && !s.hasOneSlot() {
-			continue
-		}
-		hasSlot := s.Shared == 0 && g.idle() > 0 || s.Shared > 0 && s.used < s.Shared
-		if s.usedSlots() == 0 || s.host.reserved && hasSlot && d.state.NowMS >= s.host.sinceMS+lengthMS {
-			return g, true
-		}
-		if host == nil || !host.Session.host.reserved && (s.host.reserved || s.usedSlots() < host.Session.usedSlots()) {
-			host = g
+		slices.SortStableFunc(groups, func(x, y *SlotGroup) int { return cmp.Compare(order(x.Session), order(y.Session)) })
+		for i := 0; i < len(groups) && n > 0; i++ {
+			n -= d.claimSlots(groups[i], next, n)
 		}
 	}
-	return host, false
+	claim(true, func(s *Session) int64 { return s.host.OpenAtMS() })
+	if n > 0 {
+		claim(false, func(s *Session) int64 { return int64(s.usedSlots()) })
+	}
+	if next.roomAtMS > d.state.NowMS {
+		d.wakeForTrials(next.roomAtMS)
+	}
+}
+
+// claimSlots reserves a session, and returns how many of n suspects it will have slots for.
+func (d *Dispatcher) claimSlots(g *SlotGroup, next nextTrial, n uint64) uint64 {
+	s := g.Session
+	if !s.host.Reserved {
+		s.host.Reserve(d.state.NowMS)
+		d.addHost(s)
+		d.touchSession(s)
+	}
+	if at := s.host.SinceMS + next.LengthMS; at > d.state.NowMS {
+		d.wakeForTrials(at)
+	}
+	slots := uint64(cmp.Or(s.Shared, g.Slots))
+	n = min(n, slots-min(slots, s.claimed))
+	s.claimed += n
+	return n
 }

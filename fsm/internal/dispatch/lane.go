@@ -33,6 +33,7 @@ type class struct {
 	keyed       map[uint64]*Lane // by partition ID; nil until there is one
 	byTag       ordered.Set[*Lane]
 	byPlace     ordered.Set[*Lane]
+	suspects    uint64        // with laneTrial: the number of its tasks
 	indexed     *indexedClass // nil unless its queue has a classIndex
 }
 
@@ -155,6 +156,7 @@ func (d *Dispatcher) Enqueue(l *Lane, seq uint64, ref record.TaskRef) {
 		d.reposition(l)
 	}
 	if l.kind&laneTrial != 0 {
+		l.suspects++
 		d.markForTrials(l.queue)
 	}
 }
@@ -187,6 +189,7 @@ func (d *Dispatcher) removeFromWindow(at LanePlace, ref record.TaskRef) *Lane {
 	l := d.ensureClass(d.names.Queues[at.Queue], at.Kind, at.Priority).ensureLane(d.partitions[at.Part])
 	l.window.Remove(window.Item{Major: uint64(at.Priority), Minor: at.Seq, Ref: ref})
 	l.touch()
+	l.suspects -= min(l.suspects, 1)
 	return l
 }
 

@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"bytes"
+
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -94,7 +96,7 @@ func (d *Dispatcher) loadSessions(from storedState) {
 }
 
 // loadLanes rebuilds the lanes. It reads only the first task of each, and then seeks to the next
-// lane.
+// lane. Suspects are counted as well.
 func (d *Dispatcher) loadLanes(from storedState) {
 	it := from.Iter([]byte{record.TagRunnable}, []byte{record.TagRunnable + 1})
 	defer func() { record.Must(it.Close()) }()
@@ -106,14 +108,19 @@ func (d *Dispatcher) loadLanes(from storedState) {
 		l := d.ensureClass(d.names.Queues[p.Queue], p.Kind, p.Prio).ensureLane(d.partitions[p.Part])
 		l.window.Last = window.Item{Major: uint64(p.Prio), Minor: p.Seq, Ref: ref}
 		l.window.HasMore = true
-		if p.Kind&laneTrial != 0 {
-			d.markForTrials(p.Queue)
-		}
 		l.window.Tree.ReplaceOrInsert(l.window.Last)
 		if l.part != nil {
 			l.addToTrees(l.window.Last)
 		}
-		ok = it.SeekGE(record.PrefixEnd(record.KeyLane(p.Queue, p.Kind, p.Part, p.Prio)))
+		prefix := record.KeyLane(p.Queue, p.Kind, p.Part, p.Prio)
+		if p.Kind&laneTrial == 0 {
+			ok = it.SeekGE(record.PrefixEnd(prefix))
+			continue
+		}
+		d.markForTrials(p.Queue)
+		for ; ok && bytes.HasPrefix(it.Key(), prefix); ok = it.Next() {
+			l.suspects++
+		}
 	}
 	record.Must(it.Error())
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/pool"
+	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -37,7 +38,8 @@ type Session struct {
 	Announced      bool  // the worker has sent an Announce command
 	isolate        bool  // if it is lost, its tasks become suspects
 	disconnectedMS int64 // when it disconnected; set only with isolate
-	host           trialHost
+	host           trial.Host
+	claimed        uint64 // during matchTrials: its slots that waiting suspects need
 
 	Shared uint32 // slots that all its queues share; 0 = each queue has its own
 	Strict bool   // with Shared: always serve the queue with the greatest weight first
@@ -79,7 +81,8 @@ func (s *Session) Encode() []byte {
 		e.Str(k)
 		e.Str(s.Labels[k])
 	}
-	extended := s.Announced || s.host.reserved || s.Key != 0 || s.SilentSinceMS != 0
+	silent := s.SilentSinceMS != 0 || s.host.HasGroup()
+	extended := s.Announced || s.host.Reserved || s.Key != 0 || silent
 	// Optional fields follow in the order of their introduction. Each is written only if it or a
 	// later one is set.
 	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) {
@@ -97,16 +100,19 @@ func (s *Session) Encode() []byte {
 		e.Bool(s.Announced)
 		e.Bool(s.isolate)
 		e.Int(s.disconnectedMS)
-		e.Bool(s.host.reserved)
-		e.Int(s.host.sinceMS)
-		e.Fence(s.host.trial)
-		e.Int(s.host.untilMS)
+		e.Bool(s.host.Reserved)
+		e.Int(s.host.SinceMS)
+		e.Fence(s.host.First)
+		e.Int(s.host.UntilMS)
 	}
-	if s.Key != 0 || s.SilentSinceMS != 0 {
+	if s.Key != 0 || silent {
 		e.Uint(s.Key)
 	}
-	if s.SilentSinceMS != 0 {
+	if silent {
 		e.Int(s.SilentSinceMS)
+	}
+	if s.host.HasGroup() {
+		s.host.EncodeGroup(&e)
 	}
 	return e
 }
@@ -139,13 +145,16 @@ func DecodeSession(id uint64, b []byte) *Session {
 	}
 	if len(d.B) > 0 && !d.Bad {
 		s.Announced, s.isolate, s.disconnectedMS = d.Bool(), d.Bool(), d.Int()
-		s.host = trialHost{reserved: d.Bool(), sinceMS: d.Int(), trial: d.Fence(), untilMS: d.Int()}
+		s.host = trial.Host{Reserved: d.Bool(), SinceMS: d.Int(), First: d.Fence(), UntilMS: d.Int()}
 	}
 	if len(d.B) > 0 && !d.Bad {
 		s.Key = d.Uint()
 	}
 	if len(d.B) > 0 && !d.Bad {
 		s.SilentSinceMS = d.Int()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		s.host.DecodeGroup(d)
 	}
 	d.End()
 	return s
@@ -162,7 +171,7 @@ func (s *Session) Group(queue uint32) *SlotGroup {
 }
 
 // Resting reports whether the session is excluded from ordinary grants.
-func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.reserved }
+func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.Closed() }
 
 // OffersKind reports whether the worker has registered a task kind, regardless of version.
 func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
@@ -278,7 +287,7 @@ func (d *Dispatcher) attach(s *Session) {
 		d.Look(q)
 	}
 	d.joinPools(s)
-	if s.host.reserved {
+	if s.host.Reserved || s.host.Running() {
 		d.addHost(s)
 	}
 	d.epoch++

@@ -178,7 +178,7 @@ func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s
 		if !tk.State.Ended() {
 			live++
 		}
-		progresses = c.checkTask(j, sp, r, tk, g.Seq) || progresses
+		progresses = c.checkTask(j, sp, r, tk, tk.ItemSeq(g.Seq)) || progresses
 		return true
 	})
 	if live != g.Live || held != g.Held || retry != g.Retry {

@@ -14,6 +14,7 @@ import (
 type Task struct {
 	State        record.TaskState
 	Dirty        bool
+	Trial        TrialGroup   // RETRY, PENDING: the company in its trial; 0 before meta.VersionGroupTrials
 	Attempts     uint32       // attempts that count toward the retry limit: successes and failures
 	Crashes      uint32       // attempts that lost their worker
 	Tries        uint32       // attempts of any outcome that lease.RecordAttempt has counted
@@ -40,7 +41,7 @@ func (t *Task) SetState(ref record.TaskRef, to record.TaskState) {
 		t.Part = 0
 	}
 	if to != record.TaskPending {
-		t.Suspicion = 0
+		t.Suspicion, t.Trial = 0, 0
 	}
 	t.State = to
 	t.Dirty = true
@@ -55,7 +56,7 @@ func (tk *Task) Abandon() {
 	if !tk.State.Ended() {
 		tk.State = StateAfterJobEnd(tk.State, CauseFailed)
 	}
-	tk.Suspicion = 0
+	tk.Suspicion, tk.Trial = 0, 0
 	tk.Session, tk.Speculative.Session, tk.Part, tk.Due, tk.Dirty = 0, 0, 0, 0, true
 }
 
@@ -94,7 +95,7 @@ func TaskStateOf(b []byte) record.TaskState {
 func (t *Task) encode(e *record.Encoder) {
 	e.Byte(byte(t.State))
 	e.Uint(uint64(t.Attempts))
-	e.Uint(uint64(t.Crashes) | uint64(t.Suspicion)<<32)
+	e.Uint(uint64(t.Crashes) | uint64(t.Trial)<<16 | uint64(t.Suspicion)<<32) // crashes are at most dag.MaxAttempts
 	e.Uint(t.Session)
 	e.Fence(t.Fence)
 	e.Uint(t.Seq)
@@ -113,7 +114,7 @@ func (t *Task) decode(d *record.Decoder) {
 	t.State = record.TaskState(d.Byte())
 	t.Attempts = d.U32()
 	crashes := d.Uint()
-	t.Crashes, t.Suspicion = uint32(crashes), Suspicion(crashes>>32)
+	t.Crashes, t.Trial, t.Suspicion = uint32(uint16(crashes)), TrialGroup(crashes>>16), Suspicion(crashes>>32)
 	t.Session = d.Uint()
 	t.Fence = d.Fence()
 	t.Seq = d.Uint()
@@ -170,13 +171,13 @@ func DecodeCheckpoint(b []byte) Checkpoint {
 }
 
 // Suspicion says how a task in RETRY or PENDING runs after its worker was lost, since the task may
-// have caused the crash. A trial is a run in isolation from other tasks (dispatch/isolation.go).
+// have caused the crash. A trial is a run apart from ordinary tasks (package trial).
 // The low two bits are the level, and the others are the length of the trial in milliseconds.
 type Suspicion uint32
 
 const (
 	Suspected     Suspicion = 1 // it runs as usual, and keeps its place in the queue
-	AwaitsTrial   Suspicion = 2 // it waits for a trial, up to lease.TrialWaitMS
+	AwaitsTrial   Suspicion = 2 // it waits for a trial, up to lease.TrialWaitMS; only before meta.VersionGroupTrials
 	RequiresTrial Suspicion = 3 // it runs only in a trial
 )
 
@@ -191,11 +192,34 @@ func (s Suspicion) WithTrial(ms int64) Suspicion { return s | Suspicion(min(ms, 
 // LaneBit returns the bit that puts a task into a trial lane, or 0 if it needs no trial.
 func (s Suspicion) LaneBit() uint32 { return uint32(s&2) << 30 }
 
+// TrialGroup is the most suspects that may be in a task's trial, or TrialRepeat.
+type TrialGroup uint16
+
+// TrialRepeat marks a task whose worker crashed while it was alone on trial. It runs alone again.
+const TrialRepeat TrialGroup = 1<<16 - 1
+
+// Size returns the most suspects that may be in the trial.
+func (g TrialGroup) Size() uint32 {
+	if g == 0 || g == TrialRepeat {
+		return 1
+	}
+	return uint32(g)
+}
+
 // Suspect reports whether the task is waiting to run again after its worker was lost.
 func (t *Task) Suspect() bool { return t.Suspicion != 0 }
 
 // AwaitsTrial reports whether the task's next run is to be isolated from other tasks.
 func (t *Task) AwaitsTrial() bool { return t.Suspicion.LaneBit() != 0 }
+
+// ItemSeq returns the sequence number under which a PENDING task of a map or fold is in its lane:
+// that of its group, unless it is a suspect that was sent to the back.
+func (t *Task) ItemSeq(group uint64) uint64 {
+	if t.Trial > 0 && t.Seq != 0 {
+		return t.Seq
+	}
+	return group
+}
 
 // CrashLimit returns the number of lost workers at which a task is given up.
 func (j *Job) CrashLimit(ref record.TaskRef) uint32 { return j.Plan.Steps[ref.Step].Retry.CrashLimit }

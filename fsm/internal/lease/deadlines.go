@@ -38,7 +38,7 @@ func PostponeAttemptTimeout(t *txn.Tx, s *dispatch.Session, f record.Fence, l *d
 
 const (
 	// TrialWaitMS is how long a task that may have crashed its worker waits for a trial, a run in
-	// isolation, before it runs without one. See worker/crash_isolation.go.
+	// isolation, before it runs without one. It applies only before meta.VersionGroupTrials.
 	TrialWaitMS = 60_000
 )
 

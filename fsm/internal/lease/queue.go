@@ -29,7 +29,7 @@ func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	sp := &j.Plan.Steps[ref.Step]
 	seq := tk.Seq
 	if !sp.Plain() {
-		seq = t.Group(j, ref.Step).Seq
+		seq = tk.ItemSeq(t.Group(j, ref.Step).Seq)
 	} else if seq == 0 {
 		seq = t.NextSeq()
 		tk.Seq = seq
@@ -53,11 +53,24 @@ func DequeueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	sp := &j.Plan.Steps[ref.Step]
 	seq := tk.Seq
 	if !sp.Plain() {
-		seq = t.Group(j, ref.Step).Seq
+		seq = tk.ItemSeq(t.Group(j, ref.Step).Seq)
 	}
 	dequeue(t, j, ref, seq, tk.Part, tk.Suspicion)
 	AddPending(t, j, sp, -1)
 	clearQueueTimeout(t, ref, tk)
+}
+
+// SkipTrial lets a suspect in RETRY or PENDING run among other tasks.
+func SkipTrial(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+	queued := tk.State == record.TaskPending
+	if queued {
+		DequeueTask(t, j, ref, tk)
+	}
+	tk.Suspicion, tk.Trial = job.Suspected, 0
+	t.MarkTask(j, ref, tk)
+	if queued {
+		EnqueueTask(t, j, ref, tk)
+	}
 }
 
 // EnqueueGroup puts a map or fold into its lane, where one entry stands for all of its waiting

@@ -14,7 +14,7 @@ import (
 
 // StartJob starts a delayed job now, or changes its start time. The job's timeout and its relative
 // start deadline count from the start time, and move with it. It implements sdk.Client.Start. With
-// Retries set, it calls retryNow instead.
+// Retries set, it calls liftIsolation and retryNow instead.
 //
 // Refusals: NOT_FOUND, INVALID (the time), CONFLICT (a future time for a job that has started, is
 // debounced, or has an earlier start deadline).
@@ -26,7 +26,10 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 	case j == nil:
 		return txn.UnknownJob(c.Job)
 	case c.Retries && t.Since(meta.VersionRetryNow):
-		return retryNow(t, j)
+		lifted := liftIsolation(t, j)
+		a := retryNow(t, j)
+		a.Count += lifted
+		return a
 	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:
 		return txn.Reject(refusal.CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
 	}

@@ -29,7 +29,7 @@ func eachUnfinished(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRe
 	if s := &j.Steps[step]; j.Plan.Steps[step].Plain() && !s.State.Ended() {
 		f(j.Ref(step), &s.Task, s.Seq)
 	} else if g := activeGroup(t, j, step); g != nil {
-		t.EachLive(j.ID, step, func(ref record.TaskRef, tk *job.Task) { f(ref, tk, g.Seq) })
+		t.EachLive(j.ID, step, func(ref record.TaskRef, tk *job.Task) { f(ref, tk, tk.ItemSeq(g.Seq)) })
 	}
 }
 

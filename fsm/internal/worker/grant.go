@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
@@ -46,10 +47,10 @@ func (t Granter) UpcomingFence() record.Fence {
 	return record.Fence{Index: t.Index, Pos: t.NextFencePos}
 }
 
-func (t Granter) TrialLengthMS(from *dispatch.Lane, head window.Item) int64 {
-	ms := t.Task(t.EnterGrant(from, head), head.Ref).Suspicion.TrialMS()
+func (t Granter) SuspectAt(from *dispatch.Lane, head window.Item) trial.Suspect {
+	tk := t.Task(t.EnterGrant(from, head), head.Ref)
 	t.Op.Site = txn.Site{}
-	return ms
+	return trial.Suspect{LengthMS: tk.Suspicion.TrialMS(), Size: tk.Trial.Size(), Repeat: tk.Trial == job.TrialRepeat}
 }
 
 func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []window.Item) {

@@ -68,7 +68,7 @@ func speculateItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int6
 			return
 		}
 		// The item is suspected of crashing workers, so a second attempt could crash another one.
-		if t.M.Session(tk.Session).Trial() == tk.Fence {
+		if t.M.Session(tk.Session).OnTrial(tk.Fence) {
 			return
 		}
 		due := t.M.Session(tk.Session).Lease(tk.Fence).GrantedMS + slow

@@ -70,7 +70,7 @@ func FireQueueWait(t *txn.Tx, ref record.TaskRef) {
 		return
 	}
 	if tk.Suspect() {
-		skipTrial(t, j, ref, tk)
+		lease.SkipTrial(t, j, ref, tk)
 		return
 	}
 	sp := &j.Plan.Steps[ref.Step]
