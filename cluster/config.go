@@ -174,6 +174,8 @@ type Config struct {
 	// AfterOperation and OnIncident are those of fsm.Options; for tests.
 	AfterOperation func(operation string, job fsm.JobID, workflow string)
 	OnIncident     func(fsm.Incident)
+	// NonVoters are the IDs of joining nodes that this node never promotes; for tests.
+	NonVoters []string
 	// Version is shown in the cluster's status.
 	Version string
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -96,6 +97,9 @@ func (n *Node) addVoter(ctx context.Context, i *instance, server raft.Server, kn
 	}
 	if known != nil && known.Suffrage == raft.Voter {
 		n.logger.Info("node address changed", "moved", server.ID, "from", known.Address, "to", server.Address)
+		return nil
+	}
+	if slices.Contains(n.cfg.NonVoters, string(server.ID)) {
 		return nil
 	}
 	if err := n.waitCaughtUp(ctx, i, server, index); err != nil {

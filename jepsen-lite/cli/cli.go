@@ -92,6 +92,7 @@ func runCommand(prefix []string) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.IntVar(&c.Nodes, "nodes", 3, "number of nodes")
+	f.BoolVar(&c.NonVoter, "non-voter", false, "add a node that receives the log but never becomes a voter")
 	f.IntVar(&c.Workers, "workers", 4, "number of worker processes")
 	f.IntVar(&c.Clients, "clients", 8, "number of concurrent clients")
 	f.IntVar(&c.Rate, "rate", workload.SteadyRate, "tasks per second in the steady workload")

@@ -113,6 +113,7 @@ func nodeCommand() *cobra.Command {
 	f.StringVar(&c.RaftAddress, "raft", "", "where to talk to the other nodes")
 	f.StringSliceVar(&peers, "peers", nil, "the nodes, as id=raft/api")
 	f.StringSliceVar(&c.Join, "join", nil, "API addresses of a cluster that takes the node in")
+	f.StringSliceVar(&c.NonVoters, "non-voters", nil, "IDs of nodes that this one never promotes")
 	f.StringVar(&doors, "doors", "", "address=door,... of the others")
 	f.StringVar(&vitals, "vitals", "", "file for what the process holds, twice a second")
 	f.StringVar(&acks, sandbox.AcksFlag, "", "file for the IDs of acknowledged jobs, in a sandbox")

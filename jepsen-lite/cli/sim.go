@@ -53,7 +53,7 @@ and the command to reproduce it is printed.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.Tier, "tier", sim.TierCluster, strings.Join(sim.Tiers, " or "))
+	f.StringVar(&c.Tier, "tier", sim.TierCluster, "one of "+strings.Join(sim.Tiers, ", "))
 	f.Uint64Var(&c.First, "first", 1, "first seed")
 	f.IntVar(&c.Seeds, "seeds", 100, "number of seeds")
 	f.StringVar(&keep.Ops, "ops", "", "comma-separated operations of the plan to keep, or none (default: all)")

@@ -20,6 +20,7 @@ type Cell struct {
 	LogStore string   `json:"log_store"`       // "wal" or "bolt"
 	Proxy    bool     `json:"proxy,omitempty"` // clients and workers are behind a load balancer
 	Secure   bool     `json:"secure"`          // the cluster requires certificates and tokens
+	Large    bool     `json:"large,omitempty"` // five voters and a non-voter
 }
 
 // cell returns a cell whose log store is not chosen yet.
@@ -44,6 +45,9 @@ func inBolt(c Cell) Cell {
 
 func (c Cell) String() string {
 	name := c.Workload + " × " + cmp.Or(strings.Join(c.Nemeses, ","), "nothing")
+	if c.Large {
+		name += ", five voters and a non-voter"
+	}
 	if c.Secure {
 		name += ", secure"
 	}
@@ -124,7 +128,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	case "smoke":
 		cells, left = only(smoke, workloads, append(nemeses, upgrades...))
 	case "nightly":
-		cells, left = append(nightly(workloads, nemeses, seed), upgraded(upgrades)...), lacking(nemeses)
+		cells, left = slices.Concat(nightly(workloads, nemeses, seed), upgraded(upgrades), large(nemeses, seed)), lacking(nemeses)
 	case "random":
 		cells = randomTier(workloads, nemeses, seed)
 	default:
@@ -214,6 +218,19 @@ func nightly(workloads, nemeses []string, seed uint64) (cells []Cell) {
 		if work, err := workload.Find(w); err == nil && !work.Moves {
 			cells = append(cells, cell(w))
 		}
+	}
+	return cells
+}
+
+// largeWorkloads check what replication can break: acknowledged writes, reads and snapshots.
+var largeWorkloads = []string{"submit", "register", "snapshot"}
+
+// large crosses largeWorkloads with every column, on five voters and a non-voter. Only in such a
+// cluster can a deposed leader still have followers.
+func large(nemeses []string, seed uint64) []Cell {
+	cells := nightly(largeWorkloads, nemeses, seed+1)
+	for i := range cells {
+		cells[i].Large = true
 	}
 	return cells
 }

@@ -99,6 +99,22 @@ func TestCells_NightlyCrossesAllAndIsTheSameOfTheSameSeed(t *testing.T) {
 	}
 }
 
+func TestRun_NightlyPartitionsFiveVotersAndANonVoter(t *testing.T) {
+	cells, _, err := Cells("nightly", 1)
+	at := slices.IndexFunc(cells, func(c Cell) bool { return c.Large && strings.Contains(c.String(), "partition") })
+	if err != nil || at < 0 {
+		t.Fatalf("no such cell: %v", err)
+	}
+	var got trial.Config
+	_, err = Run(t.Context(), Config{Cells: cells[at : at+1], Dir: t.TempDir(), Run: func(_ context.Context, c trial.Config) (*trial.Summary, error) {
+		got = c
+		return &trial.Summary{Dir: c.Dir}, nil
+	}})
+	if err != nil || got.Nodes != 5 || !got.NonVoter {
+		t.Errorf("the trial has %d nodes, non-voter %t: %v", got.Nodes, got.NonVoter, err)
+	}
+}
+
 func TestCells_TheTiersOfThisProgramAreNotEmpty(t *testing.T) {
 	for _, tier := range Tiers {
 		cells, _, err := Cells(tier, 1)

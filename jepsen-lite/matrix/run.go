@@ -136,6 +136,9 @@ func (c *Config) cell(ctx context.Context, r *Row, n int) {
 		t.LogStore = r.LogStore
 		t.Secure = r.Secure
 		t.Seed = r.Seed
+		if r.Large {
+			t.Nodes, t.NonVoter = 5, true
+		}
 		if len(r.Nemeses) == 0 {
 			t.Mode = trial.Quiet
 		}

@@ -29,7 +29,7 @@ type observations struct {
 
 // judge replays the log and runs all checkers.
 func judge(f observations) ([]evidence.Verdict, evidence.Submissions, *ledger.Ledger, error) {
-	replay, err := ledger.Read(context.Background(), f.logs, f.plan.Tier == TierCluster || f.plan.Seed%8 == 0)
+	replay, err := ledger.Read(context.Background(), f.logs, f.plan.Tier != TierCore || f.plan.Seed%8 == 0)
 	if err != nil {
 		return f.broken, evidence.Submissions{}, replay, err
 	}
@@ -57,7 +57,7 @@ func wrongClocks(p Plan, took time.Duration) (all []evidence.Fault) {
 	down := 0
 	for _, f := range p.Faults { // in the order of their times
 		down += downs[f.Kind]
-		if down >= p.Nodes {
+		if down >= p.voters() {
 			all = append(all, evidence.Fault{Nemesis: "blackout", Target: "all nodes", Begin: f.At, End: f.At + f.For, Effect: "by the plan"})
 			break
 		}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/engine"
@@ -28,6 +29,10 @@ var clusterFaults = []string{
 	"worker-cut",  // a worker is partitioned for a while
 	"clock-drift", // a node's wall clock runs at another rate for a while, stands still or goes back
 }
+
+// largeFaults adds a fault that needs more than three nodes: the leader is cut off together with
+// another node, which keeps accepting its entries.
+var largeFaults = append(slices.Clone(clusterFaults), "leader-split")
 
 // fault injects one fault at its planned time, and heals it later.
 func (w *world) fault(f Fault) {
@@ -64,6 +69,8 @@ func (w *world) fault(f Fault) {
 		return
 	case "partition":
 		undo = w.cut(f.Node, true, f.others(w.plan.Nodes)...)
+	case "leader-split":
+		undo = w.splitLeader(f.Peer)
 	case "one-way":
 		if f.Peer == f.Node {
 			f.Peer = (f.Node + 1) % w.plan.Nodes
@@ -167,6 +174,25 @@ func (w *world) cut(from int, both bool, to ...int) (mend func()) {
 	}
 	change(+1)
 	return func() { change(-1) }
+}
+
+// splitLeader cuts the leader and one more node off from the others.
+func (w *world) splitLeader(with int) (mend func()) {
+	leader := slices.IndexFunc(w.nodes, (*node).leads)
+	if leader < 0 {
+		return func() {}
+	}
+	if with == leader {
+		with = (with + 1) % len(w.nodes)
+	}
+	var rest []int
+	for i := range w.nodes {
+		if i != leader && i != with {
+			rest = append(rest, i)
+		}
+	}
+	first, second := w.cut(leader, true, rest...), w.cut(with, true, rest...)
+	return func() { first(); second() }
 }
 
 func (w *world) disturb(f Fault) (calm func()) {

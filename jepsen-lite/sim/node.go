@@ -103,8 +103,19 @@ func (n *node) open(p *process) (*cluster.Node, error) {
 		return nil, err
 	}
 	plan := &n.world.plan
+	peers, nonVoters := n.world.peers[:plan.voters()], []string(nil)
+	for _, peer := range n.world.peers[plan.voters():] {
+		nonVoters = append(nonVoters, peer.ID)
+	}
+	var join []string
+	if n.index >= plan.voters() {
+		for _, peer := range peers {
+			join = append(join, peer.APIAddress)
+		}
+		peers = nil
+	}
 	live, err := cluster.Open(cluster.Config{
-		NodeID: n.peer.ID, DataDir: "/data", FS: p.disk, Peers: n.world.peers,
+		NodeID: n.peer.ID, DataDir: "/data", FS: p.disk, Peers: peers, Join: join, NonVoters: nonVoters,
 		OpenLogs: func(string) (cluster.LogStores, error) { return p.log.open(p.disk) },
 		RaftTransport: func() (raft.Transport, error) {
 			return n.world.raftNet.join(n.index, cluster.ServerAddress(n.peer.RaftAddress, n.peer.APIAddress), &p.life.ended), nil

@@ -12,11 +12,13 @@ import (
 
 // Plan is the complete input of a simulation. The same seed and tier give the same plan.
 type Plan struct {
-	Tier    string `json:"tier"`
-	Seed    uint64 `json:"seed"`
-	Nodes   int    `json:"nodes"`
-	Workers int    `json:"workers"`
-	Slots   int    `json:"slots"` // of each worker
+	Tier  string `json:"tier"`
+	Seed  uint64 `json:"seed"`
+	Nodes int    `json:"nodes"`
+	// NonVoters is how many of the nodes, the last ones, join the cluster and are never promoted.
+	NonVoters int `json:"non_voters,omitempty"`
+	Workers   int `json:"workers"`
+	Slots     int `json:"slots"` // of each worker
 	// LeaseTTL is how long the cluster waits for a silent worker.
 	LeaseTTL time.Duration `json:"lease_ttl"`
 	// Threshold is the number of entries between state flushes. Trailing is the number of entries
@@ -36,6 +38,8 @@ type Plan struct {
 	// Campaign.Writes.
 	Crash *CrashAt `json:"crash,omitempty"`
 }
+
+func (p *Plan) voters() int { return p.Nodes - p.NonVoters }
 
 // Op is a client operation.
 type Op struct {
@@ -76,6 +80,9 @@ func Generate(tier string, seed uint64) (Plan, error) {
 	switch tier {
 	case TierCluster:
 		ops, faults = clusterOps, clusterFaults
+	case TierLarge:
+		ops, faults = clusterOps, largeFaults
+		p.Nodes, p.NonVoters = 6, 1
 	case TierCore:
 		ops, faults = coreOps, coreFaults
 		p.Load = 5 * time.Second

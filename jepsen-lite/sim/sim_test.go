@@ -10,6 +10,8 @@ import (
 
 func TestCluster_SeedsHold(t *testing.T) { hold(t, TierCluster, 4) }
 
+func TestLarge_SeedsHold(t *testing.T) { hold(t, TierLarge, 1) }
+
 func TestCore_SeedsHold(t *testing.T) { hold(t, TierCore, 20) }
 
 // hold runs the first seeds of a tier. FANFOLD_SIM_SEEDS sets their number, and

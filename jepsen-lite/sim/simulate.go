@@ -27,7 +27,7 @@ func simulate(t *testing.T, p Plan, logger *slog.Logger) *Result {
 		start := time.Now()
 		var err error
 		switch p.Tier {
-		case TierCluster:
+		case TierCluster, TierLarge:
 			err = simulateCluster(p, logger, r)
 		case TierCore:
 			err = simulateCore(p, r)
@@ -146,12 +146,13 @@ func digest(replay *ledger.Ledger) string {
 }
 
 // Tiers lists the names of the tiers.
-var Tiers = []string{TierCore, TierCluster}
+var Tiers = []string{TierCore, TierCluster, TierLarge}
 
 // A tier selects how much of the real system a simulation includes.
 const (
 	TierCore    = "core"    // engines and state machines over a simulated Raft
 	TierCluster = "cluster" // whole nodes, workers and clients
+	TierLarge   = "large"   // like TierCluster, with five voters and a non-voter
 )
 
 // Result is the outcome of one plan.

@@ -83,6 +83,10 @@ func (w *world) run() error {
 		w.violate("L1", "a healthy cluster makes progress", "no leader within a minute of the start")
 		return nil
 	}
+	if w.plan.NonVoters > 0 && !w.await(time.Minute, w.hasAllMembers) {
+		w.violate("L1", "a healthy cluster makes progress", "the members are not the planned voters and non-voters")
+		return nil
+	}
 	for range 2 {
 		w.clients = append(w.clients, w.client("client"))
 	}
@@ -108,6 +112,17 @@ func (w *world) run() error {
 	ops.Wait()
 	limit.Stop()
 	return w.settle()
+}
+
+// hasAllMembers reports whether the leader has the voters and non-voters of the plan.
+func (w *world) hasAllMembers() bool {
+	p := w.leader()
+	if p == nil {
+		return false
+	}
+	status := p.live.Status()
+	_, voters := status.Quorum()
+	return status.MembersIndex != 0 && len(status.Nodes) == w.plan.Nodes && voters == w.plan.voters()
 }
 
 // await polls a condition for up to limit, and reports whether it became true.

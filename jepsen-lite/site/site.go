@@ -33,6 +33,9 @@ type Config struct {
 	Dir            string
 	Nodes, Workers int
 	Spares         int // slots for nodes that join later
+	// NonVoter adds a node that stays a non-voter. No fault targets it, so both sides of a partition
+	// reach it.
+	NonVoter bool
 	// Addresses are the API and Raft address of each node in turn. Default: free ports.
 	Addresses []string
 	// Command starts a process of the run: an executable and the arguments before the sub-command.
@@ -55,17 +58,18 @@ type Config struct {
 
 // Site is a test cluster. It is not safe for concurrent use, except where a method says so.
 type Site struct {
-	Net     *netem.Network
-	Nodes   []*Node
-	Workers []*Worker
-	Spares  []*Spare
-	Formers []Former // nodes that were in Spares, and have left
-	Damaged []string // directories of the logs that KeepLog copied
-	cfg     Config
-	doors   netem.Doors // the clients' routing table
-	direct  *sdk.Client // bypasses the fault-injecting network
-	proxy   *proxy      // nil unless Config.Proxy is set
-	secrets *secrets    // nil unless Config.Secure is set
+	Net      *netem.Network
+	Nodes    []*Node
+	Workers  []*Worker
+	Spares   []*Spare
+	NonVoter *Spare   // nil unless Config.NonVoter is set
+	Formers  []Former // nodes that were in Spares, and have left
+	Damaged  []string // directories of the logs that KeepLog copied
+	cfg      Config
+	doors    netem.Doors // the clients' routing table
+	direct   *sdk.Client // bypasses the fault-injecting network
+	proxy    *proxy      // nil unless Config.Proxy is set
+	secrets  *secrets    // nil unless Config.Secure is set
 }
 
 // Node is one of the initial members. Its ID, files and addresses stay the same across restarts.
@@ -94,7 +98,7 @@ type Worker struct {
 
 // New lays out a site and starts nothing.
 func New(cfg Config) (*Site, error) {
-	ports, err := child.Ports(3*cfg.Nodes + 2*cfg.Spares)
+	ports, err := child.Ports(3*cfg.Nodes + 2*cfg.Spares + 2)
 	if err != nil {
 		return nil, err
 	}
@@ -116,6 +120,11 @@ func New(cfg Config) (*Site, error) {
 		place := "x" + strconv.Itoa(i+1)
 		at := ports[3*cfg.Nodes+2*i:]
 		s.Spares = append(s.Spares, &Spare{Place: place, API: at[0], Raft: at[1], log: filepath.Join(cfg.Dir, place+".log")})
+	}
+	if cfg.NonVoter {
+		at := ports[len(ports)-2:]
+		s.NonVoter = &Spare{Place: nonVoterPlace, API: at[0], Raft: at[1], log: filepath.Join(cfg.Dir, nonVoterPlace+".log")}
+		s.cfg.NodeArgs = append(slices.Clone(cfg.NodeArgs), "--non-voters", nonVoterPlace+".1")
 	}
 	for i := range cfg.Workers {
 		id := "w" + strconv.Itoa(i+1)
@@ -159,7 +168,7 @@ func (s *Site) doorsOf(host string) (netem.Doors, error) {
 			return nil, err
 		}
 	}
-	for _, p := range s.Spares {
+	for _, p := range s.slots() {
 		if err := open(p.Place, p.API, p.Raft); err != nil {
 			return nil, err
 		}
@@ -264,6 +273,9 @@ func (s *Site) Start(ctx context.Context) error {
 		return err
 	}
 	if err := s.secrets.requireTokens(ctx, s.direct); err != nil {
+		return err
+	}
+	if err := s.startNonVoter(ctx); err != nil {
 		return err
 	}
 	for _, w := range s.Workers {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // Spare is a slot for nodes that join and leave the cluster. Each node in it gets a new ID and data
@@ -53,7 +55,7 @@ func (s *Site) Join(p *Spare) error {
 	return err
 }
 
-// Leave stops a node that has been removed from the cluster, and adds it to s.Formers for the
+// Leave stops the node in a slot, usually after its removal, and adds it to s.Formers for the
 // checkers. applied is a lower bound on its applied index.
 func (s *Site) Leave(ctx context.Context, p *Spare, applied uint64) error {
 	var err error
@@ -69,9 +71,41 @@ func (s *Site) Leave(ctx context.Context, p *Spare, applied uint64) error {
 	return err
 }
 
+const nonVoterPlace = "nv"
+
+// slots returns the spares and the non-voter.
+func (s *Site) slots() []*Spare {
+	if s.NonVoter == nil {
+		return s.Spares
+	}
+	return append(slices.Clone(s.Spares), s.NonVoter)
+}
+
+// startNonVoter starts the non-voter, if the site has one, and waits until it is a member.
+func (s *Site) startNonVoter(ctx context.Context) error {
+	p := s.NonVoter
+	if p == nil {
+		return nil
+	}
+	if err := s.Join(p); err != nil {
+		return err
+	}
+	joined := child.Poll(ctx, func() bool {
+		st, err := s.Status(ctx, p.Node())
+		return err == nil && slices.ContainsFunc(st.GetNodes(), func(n *apiv1.Node) bool { return n.GetId() == p.ID && !n.GetVoter() })
+	})
+	if !joined {
+		return fmt.Errorf("node %s has not joined as a non-voter: see %s", p.ID, p.log)
+	}
+	return nil
+}
+
+// Node describes the slot's current node, for calls to it.
+func (p *Spare) Node() *Node { return &Node{ID: p.ID, API: p.API, Raft: p.Raft, Process: p.Process} }
+
 // closeSpares kills the nodes that are still running in spare slots.
 func (s *Site) closeSpares() {
-	for _, p := range s.Spares {
+	for _, p := range s.slots() {
 		if p.Process != nil && p.Process.Running() {
 			p.Process.Kill()
 		}

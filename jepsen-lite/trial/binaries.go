@@ -58,6 +58,8 @@ func (t *trial) chooseOlder(ctx context.Context) error {
 		return nil
 	case len(from) > 1:
 		return errors.New("a cluster begins with one older program: name one upgrade")
+	case t.NonVoter:
+		return fmt.Errorf("the nodes of commit %s promote every node: leave out --non-voter", from[0])
 	case t.Secure:
 		return fmt.Errorf("the nodes of commit %s know no certificates: leave out what needs them", from[0])
 	case t.breakable:

@@ -31,6 +31,9 @@ func (c *Config) again() string {
 	if c.LogStore != "wal" {
 		words = append(words, "--log-store", c.LogStore)
 	}
+	if c.NonVoter {
+		words = append(words, "--non-voter")
+	}
 	if c.Proxy {
 		words = append(words, "--proxy")
 	}

@@ -30,6 +30,7 @@ import (
 // Config configures a trial. Zero values select the defaults.
 type Config struct {
 	Nodes, Workers int           // default 3 and 4
+	NonVoter       bool          // add a node that stays a non-voter
 	Clients        int           // default 8
 	Rate           int           // tasks per second in the steady workload; default 5,000
 	Workload       string        // default "submit"
@@ -141,7 +142,7 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 // nodes, and stops the cluster.
 func (t *trial) load(ctx context.Context) (err error) {
 	t.site, err = site.New(site.Config{
-		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, Command: t.Command,
+		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, NonVoter: t.NonVoter, Command: t.Command,
 		NodeCommand: t.nodeCommand, OlderCommand: t.older, OlderWorkers: t.older != nil && !t.work.OwnOnly,
 		Breakable: t.breakable, Secure: t.Secure, Proxy: t.Proxy,
 		NodeArgs: t.nodeArgs(), WorkerArgs: []string{"--workload", t.Workload, "--dir", t.Dir},
@@ -303,6 +304,11 @@ func (t *trial) finish(ctx context.Context) error {
 	}
 	stopping, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
+	if p := t.site.NonVoter; p != nil {
+		if err := t.site.Leave(stopping, p, t.evidence.FinalIndex); err != nil {
+			t.evidence.Exits = append(t.evidence.Exits, err.Error())
+		}
+	}
 	if err := t.site.StopNodes(stopping); err != nil {
 		t.evidence.Exits = append(t.evidence.Exits, err.Error())
 	}
@@ -336,7 +342,11 @@ func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 	}
 	all = true
 	t.evidence.Final, t.evidence.FinalIndex = map[string]string{}, index
-	for _, n := range t.site.Nodes {
+	nodes := t.site.Nodes
+	if p := t.site.NonVoter; p != nil {
+		nodes = append(slices.Clone(nodes), p.Node())
+	}
+	for _, n := range nodes {
 		hash, err := t.hash(ctx, n, index)
 		if err != nil && t.gone(n) {
 			continue
