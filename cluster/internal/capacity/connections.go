@@ -6,7 +6,9 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -97,9 +99,17 @@ type listener struct {
 	limit   *Connections
 	closed  chan struct{}
 	closing sync.Once
+	calls   atomic.Uint64 // of Accept
 }
 
+// acceptsPerRound is how many connections a listener accepts before it lets the other goroutines
+// run. After a failover, thousands arrive at once, and Raft's goroutines would queue behind them all.
+const acceptsPerRound = 16
+
 func (l *listener) Accept() (net.Conn, error) {
+	if l.calls.Add(1)%acceptsPerRound == 0 {
+		runtime.Gosched()
+	}
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
