@@ -158,7 +158,8 @@ func (a *attached) settle(r *request, err error) {
 	sess.renewals = nil
 }
 
-// markAway stops grants to a session, and stores its silence.
+// markAway stops grants to a session, and stores its silence. That of a disconnected session counts
+// from the end of its stream, which lets a reader of the log tell the two states apart.
 func (e *Engine) markAway(sess *session) {
 	if e.cfg.Machine.Version() < fsm.VersionConnected {
 		return
@@ -166,7 +167,9 @@ func (e *Engine) markAway(sess *session) {
 	c := &fsmpb.SetConnected{Session: sess.id}
 	if e.storesSilence() {
 		sess.stored.Store(true)
-		c.SilentMs = sess.silence(e.mono()).Milliseconds()
+		if sess.reconnectBy == 0 {
+			c.SilentMs = sess.silence(e.mono()).Milliseconds()
+		}
 	}
 	sess.away = true
 	sess.changes++

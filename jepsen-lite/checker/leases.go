@@ -92,26 +92,39 @@ func leases(all []event) []evidence.Verdict {
 // expiries checks, by the leader's clock, that no session expires early. A new leader has not seen
 // earlier heartbeats, so the TTL counts from the later of the session's start and the term's start.
 // The time of Raft's first entry stands for the latter, because it precedes all that the leader
-// does.
+// does. Earlier terms count too, up to their last entry, if the session ended each of them detached.
 //
 // A session that disconnected from the current leader gets only a short grace period, which the
 // tests of sdk/sdktest check.
 func expiries(entries []ledger.Entry) evidence.Verdict {
 	v := evidence.Verdict{
 		ID:   "A5",
-		Rule: "no session is closed as lost before its time to live is over, counted from its begin and from that of the leader's term",
+		Rule: "no session is closed as lost before its time to live is over, counting only time under a leader",
 	}
 	type session struct {
 		opened time.Time
 		ttl    time.Duration
 		away   uint64 // term in which it disconnected; 0 if connected
+
+		detached bool
+		earlier  time.Duration // the most silence that earlier terms can have seen
 	}
 	sessions := map[uint64]session{}
 	var term uint64
-	var began time.Time
+	var began, last time.Time
+	inTerm := func(s session, now time.Time) time.Duration { return min(now.Sub(began), now.Sub(s.opened)) }
 	for _, entry := range entries {
 		if entry.Term != term {
+			for id, s := range sessions {
+				if s.detached {
+					s.earlier += max(0, inTerm(s, last))
+					sessions[id] = s
+				}
+			}
 			term, began = entry.Term, entry.AppendedAt
+		}
+		if !entry.AppendedAt.IsZero() {
+			last = entry.AppendedAt
 		}
 		if entry.Result == nil || entry.AppendedAt.IsZero() || began.IsZero() {
 			continue
@@ -125,11 +138,18 @@ func expiries(entries []ledger.Entry) evidence.Verdict {
 				}
 			case *fsmpb.Command_SetConnected:
 				if s, ok := sessions[k.SetConnected.Session]; ok {
-					s.away = term
+					s.detached = !k.SetConnected.Connected
 					if k.SetConnected.Connected {
-						s.away = 0
+						s.away, s.earlier = 0, 0
+					} else if k.SetConnected.SilentMs == 0 { // otherwise it has only missed a heartbeat
+						s.away = term
 					}
 					sessions[k.SetConnected.Session] = s
+				}
+			case *fsmpb.Command_DetachSessions:
+				for id, s := range sessions {
+					s.detached = true
+					sessions[id] = s
 				}
 			case *fsmpb.Command_CloseSession:
 				s, ok := sessions[k.CloseSession.Session]
@@ -137,13 +157,9 @@ func expiries(entries []ledger.Entry) evidence.Verdict {
 					continue
 				}
 				v.Count++
-				since := began
-				if s.opened.After(since) {
-					since = s.opened
-				}
-				if had := entry.AppendedAt.Sub(since); had < s.ttl {
-					v.Violate(fmt.Sprintf("index %d: session %d is closed as lost after %v of term %d; its time to live is %v",
-						entry.Index, k.CloseSession.Session, had.Round(time.Millisecond), term, s.ttl))
+				if had := inTerm(s, entry.AppendedAt); s.earlier+had < s.ttl {
+					v.Violate(fmt.Sprintf("index %d: session %d is closed as lost after %v of term %d and %v of earlier ones; its time to live is %v",
+						entry.Index, k.CloseSession.Session, had.Round(time.Millisecond), term, s.earlier.Round(time.Millisecond), s.ttl))
 				}
 			}
 		}

@@ -206,6 +206,32 @@ func TestExpiries_ASessionHasItsWholeTimeToLiveInEveryTerm(t *testing.T) {
 	}
 }
 
+func TestExpiries_SilenceCountsOnlyUnderALeader(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		silent           bool          // the first leader noticed the silence
+		lastEntry, close time.Duration // the second term begins after 60 s
+		held             bool
+	}{
+		{"in time", true, 2 * time.Second, 61 * time.Second, true},
+		{"early", true, 2 * time.Second, 60900 * time.Millisecond, false},
+		{"attached until the outage", false, 2 * time.Second, 61 * time.Second, false},
+	} {
+		f := &forged{}
+		f.entry(&fsmpb.Command{Kind: &fsmpb.Command_OpenSession{OpenSession: &fsmpb.OpenSession{TtlMs: 3000}}}, fsm.Answer{Session: 7}, fsm.Result{})
+		set := &fsmpb.SetConnected{Session: 7, Connected: !c.silent, SilentMs: 1600}
+		f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SetConnected{SetConnected: set}}, fsm.Answer{}, fsm.Result{})
+		f.entry(&fsmpb.Command{Kind: &fsmpb.Command_DetachSessions{}}, fsm.Answer{}, fsm.Result{})
+		f.closeSession(7, true)
+		for i, after := range []time.Duration{0, c.lastEntry, time.Minute, c.close} {
+			f.entries[i].Term, f.entries[i].AppendedAt = uint64(1+i/2), time.Unix(1000, 0).Add(after)
+		}
+		if v := expiries(f.entries); v.Held() != c.held {
+			t.Errorf("%s: %+v", c.name, v)
+		}
+	}
+}
+
 // A disconnected session may expire early, but only under the leader that saw it disconnect, and
 // only until it reconnects.
 func TestExpiries_WhoseConnectionHasEndedHasAMoment(t *testing.T) {
