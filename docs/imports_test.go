@@ -48,6 +48,7 @@ var kernelOrder = [][]string{
 	{"fsm/internal/meta"},
 	{"fsm/internal/window"},
 	{"fsm/internal/meter"},
+	{"fsm/internal/pool", "fsm/internal/trial"},
 	{"fsm/internal/dispatch", "fsm/internal/job"},
 	{"fsm/internal/txn"},
 	{"fsm/internal/payload"},

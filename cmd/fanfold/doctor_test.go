@@ -40,6 +40,17 @@ func TestDoctor_ComparesDiskUseWithStoredJobs(t *testing.T) {
 	}
 }
 
+func TestDoctor_NamesQueuesThatIsolateTasks(t *testing.T) {
+	queues := []*apiv1.Queue{{Name: "mail", Namespace: "default", Pending: 9}, {Name: "video", Namespace: "media", Pending: 9, Isolated: 4}}
+	if found := clustercmd.CheckIsolation(queues[:1]); len(found) > 0 {
+		t.Errorf("without isolated tasks: %v", found)
+	}
+	found := clustercmd.CheckIsolation(queues)
+	if len(found) != 1 || found[0].Result != clustercmd.Warn || !strings.HasSuffix(found[0].Says, "in queue video in namespace media (4 waiting)") {
+		t.Errorf("with isolated tasks: %v", found)
+	}
+}
+
 func TestDoctor_ReportsRecentIncidents(t *testing.T) {
 	now := time.Date(2026, 3, 9, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) int64 { return now.Add(-d).UnixMilli() }

@@ -120,8 +120,9 @@ func CheckIncidents(s *apiv1.ClusterStatusResponse) (all []Finding) {
 // maxNamed limits the queues or workers that one finding lists.
 const maxNamed = 10
 
-// checkQueues reports queues that have waiting tasks and no worker, and workers with stuck
-// handlers. It reads the node's own state, so that it does not wait for a leader.
+// checkQueues reports queues that have waiting tasks and no worker, tasks that wait for isolation,
+// and workers with stuck handlers. It reads the node's own state, so that it does not wait for a
+// leader.
 func checkQueues(ctx context.Context, client *apiclient.Client) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -132,6 +133,7 @@ func checkQueues(ctx context.Context, client *apiclient.Client) []Finding {
 		return nil // the node checks report the cause, or the token has no read access
 	}
 	var unserved, stuck []string
+	var allQueues []*apiv1.Queue
 	for _, namespace := range namespaces.GetNamespaces() {
 		name := namespace.GetName()
 		queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues,
@@ -146,6 +148,7 @@ func checkQueues(ctx context.Context, client *apiclient.Client) []Finding {
 				"see fanfold queue list"}}
 		}
 		unserved = append(unserved, unservedQueues(queues.GetQueues(), workers.GetWorkers())...)
+		allQueues = append(allQueues, queues.GetQueues()...)
 		for _, w := range workers.GetWorkers() {
 			if w.GetStuck() > 0 {
 				stuck = append(stuck, fmt.Sprintf("%q (%d slots)", w.GetName(), w.GetStuck()))
@@ -161,7 +164,30 @@ func checkQueues(ctx context.Context, client *apiclient.Client) []Finding {
 		all = append(all, Finding{"workers", Warn, "handlers that have timed out still hold slots on " + firstNamed(stuck),
 			"make the handlers return when their context ends, and restart the workers"})
 	}
-	return all
+	return append(all, CheckIsolation(allQueues)...)
+}
+
+// CheckIsolation reports the queues in which tasks wait because they may have crashed workers.
+func CheckIsolation(queues []*apiv1.Queue) []Finding {
+	var names []string
+	for _, q := range queues {
+		if q.GetIsolated() > 0 {
+			names = append(names, describeQueue(q, q.GetIsolated()))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []Finding{{"isolation", Warn, "tasks have lost their workers repeatedly, and wait to run in isolation in " + firstNamed(names),
+		"look for crashes in the workers' logs; if the workers were evicted, wait, or run fanfold job retry-now on a waiting job"}}
+}
+
+func describeQueue(q *apiv1.Queue, waiting uint64) string {
+	name := q.GetName()
+	if q.GetNamespace() != "default" {
+		name += " in namespace " + q.GetNamespace()
+	}
+	return fmt.Sprintf("queue %s (%d waiting)", name, waiting)
 }
 
 // unservedQueues describes the queues of one namespace whose waiting tasks no worker would take.
@@ -176,11 +202,7 @@ func unservedQueues(queues []*apiv1.Queue, workers []*apiv1.Worker) (names []str
 		if q.GetPending() == 0 || q.GetPaused() || served[q.GetName()] {
 			continue
 		}
-		name := q.GetName()
-		if q.GetNamespace() != "default" {
-			name += " in namespace " + q.GetNamespace()
-		}
-		names = append(names, fmt.Sprintf("queue %s (%d waiting)", name, q.GetPending()))
+		names = append(names, describeQueue(q, q.GetPending()))
 	}
 	return names
 }
