@@ -98,6 +98,9 @@ func (h *handler) report(ctx context.Context, q *reportRequest) (*reportResponse
 // parseOutcome decodes one report. With an error, it still returns the lease if that is valid.
 func parseOutcome(doc json.RawMessage) (o outcome, err error) {
 	if err := unmarshalStrict(doc, &o); err != nil {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok { // its own text names Go types
+			err = fmt.Errorf("%s cannot be a JSON %s; /openapi.json has its type", cmp.Or(wrong.Field, "a report"), wrong.Value)
+		}
 		var only struct{ Lease *lease }
 		if json.Unmarshal(doc, &only) != nil {
 			return outcome{}, err

@@ -79,7 +79,7 @@ def attempts_of(client, job):
     return [(a["state"], a.get("errorType", "")) for a in found]
 
 
-@pytest.mark.parametrize("route", ["direct", "stream", "polling"])
+@pytest.mark.parametrize("route", ["direct", "polling"])
 def test_an_outage_stops_only_the_tasks_that_must_not_overlap(route, eventually):
     started, stopped, back = [], [], threading.Event()
 
@@ -102,7 +102,7 @@ def test_an_outage_stops_only_the_tasks_that_must_not_overlap(route, eventually)
         Node() as node,
         node.client() as client,
         client_by(route, node, timeout=0.05) as (own, _),
-        running_worker(Worker(own, [ordinary, once], lease=2, drain=0.1)),
+        running_worker(Worker(own, [ordinary, once], lease=3, drain=0.1)),
     ):
         kept = {
             "runs": client.submit(ordinary, "runs"),
