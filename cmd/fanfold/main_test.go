@@ -107,6 +107,7 @@ func scriptParams(dir string) testscript.Params {
 			"stop":    scriptStop,
 			"save":    scriptSave,
 			"words":   scriptWords,
+			"edits":   scriptEdits,
 			"workers": scriptWorkers,
 
 			"receiver":   scriptReceiver,

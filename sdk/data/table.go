@@ -252,7 +252,7 @@ func (p *program) table(made []reduceOutput) Stored {
 		for _, rows := range r.Part.Rows {
 			t.Rows += rows
 		}
-		if size > 0 {
+		if size > 0 || p.stream != nil { // a streaming job's files are numbered by partition
 			t.Parts = append(t.Parts, r.Part)
 		}
 	}

@@ -2,26 +2,21 @@ package filemap
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"os"
-	"path/filepath"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
 // resultCache stores the command's output for each input, so that unchanged inputs do not run
 // again. A nil resultCache caches nothing.
 type resultCache struct {
-	store   data.Store
-	shelf   *data.Shelf
-	command template
-	in      *inputs
+	store  data.Store
+	shelf  *data.Shelf
+	runner *runner
 }
 
 // cacheEntry holds the name of a cached output in the data store, and the hash of its content.
@@ -30,74 +25,39 @@ type cacheEntry struct {
 	Sum  string `json:"sum"`
 }
 
-func openCache(ctx context.Context, reuse data.Reuse, command template, in *inputs) (*resultCache, error) {
+func openCache(ctx context.Context, reuse data.Reuse, r *runner) (*resultCache, error) {
 	address, err := data.Address()
 	if err != nil {
 		return nil, err
 	}
-	c := &resultCache{command: command, in: in}
+	c := &resultCache{runner: r}
 	if c.store, err = data.Open(address); err != nil {
 		return nil, err
 	}
-	reuse.Version = command.version()
+	reuse.Version = r.shared.Start.Sum()
 	c.shelf, err = data.OpenShelf(ctx, c.store, "map", reuse)
 	return c, err
 }
 
-// version returns a hash of the programs and files that the command names, so that editing a script
-// invalidates cached results.
-func (t template) version() string {
-	sum := sha256.New()
-	for _, path := range exectask.NamedFiles(t.args...) {
-		if hashFile(sum, path) == nil { // unreadable files are skipped
-			fmt.Fprintf(sum, "%q", path)
-		}
+// key returns the cache key of an input whose command names the files in read. It returns "" if the
+// result cannot be cached.
+func (c *resultCache) key(in *input, read resume.Snapshot) string {
+	if c == nil || !read.Complete() || !c.runner.shared.Start.Complete() {
+		return ""
 	}
-	return hex.EncodeToString(sum.Sum(nil))
-}
-
-func hashFile(sum hash.Hash, path string) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return err
+	key := fmt.Sprintf("%q %t %s", c.runner.fixedArgs(in), in.target != "", read.Sum())
+	if c.runner.in.bucket {
+		key += in.listed
 	}
-	_, err = io.Copy(sum, file)
-	return errors.Join(err, file.Close())
-}
-
-// key returns the cache key of an input: a hash of the whole command and the content of the input's
-// files. It returns "" for a directory, which is not cached.
-func (c *resultCache) key(in *input) (string, error) {
-	if c == nil {
-		return "", nil
-	}
-	sum := sha256.New()
-	// The error can be ignored: the command fails for such an input, so nothing is cached under its
-	// key.
-	args, _ := c.command.fill(binding{values: in.values, out: "{out}" + filepath.Ext(in.target), number: in.number})
-	fmt.Fprintf(sum, "%q %t ", args, in.target != "")
-	if c.in.bucket {
-		fmt.Fprint(sum, in.listed)
-	}
-	for _, path := range in.values {
-		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			return "", nil
-		} else if err == nil && info.Mode().IsRegular() {
-			fmt.Fprintf(sum, "%d ", info.Size())
-			if err := hashFile(sum, path); err != nil {
-				return "", err
-			}
-		}
-	}
-	return hex.EncodeToString(sum.Sum(nil)), nil
+	return key
 }
 
 // takeCached completes an input with a cached result, if there is one.
 func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
-	result := &record{Stamps: r.in.stamps(in)}
-	key, err := r.cache.key(in)
-	if key == "" || err != nil {
-		return false, err
+	result := &record{Stamps: r.in.stamps(in), Read: r.watch(in).Start}
+	key := r.cache.key(in, result.Read)
+	if key == "" {
+		return false, nil
 	}
 	var entry cacheEntry
 	if found, err := r.cache.shelf.Get(ctx, key, &entry); !found || err != nil {
@@ -121,14 +81,10 @@ func (c *resultCache) copy(ctx context.Context, entry cacheEntry, to io.Writer) 
 	return size, sum == entry.Sum, errors.Join(err, from.Close())
 }
 
-// put caches the output that is in file. before is the input's cache key from before the command
-// ran.
-func (c *resultCache) put(ctx context.Context, in *input, before, file string) error {
-	if c == nil || before == "" {
+// put caches the output that is in file, unless key is "".
+func (c *resultCache) put(ctx context.Context, key, file string) error {
+	if key == "" {
 		return nil
-	}
-	if after, err := c.key(in); err != nil || after != before {
-		return nil // the input changed while the command ran
 	}
 	if info, err := os.Stat(file); !inBucket(file) && (err != nil || !info.Mode().IsRegular()) {
 		return nil // a missing file is reported elsewhere, and directories are not cached
@@ -138,7 +94,7 @@ func (c *resultCache) put(ctx context.Context, in *input, before, file string) e
 		return err
 	}
 	defer from.Close()
-	entry := cacheEntry{File: c.shelf.File(before)}
+	entry := cacheEntry{File: c.shelf.File(key)}
 	to, err := c.store.Create(ctx, entry.File)
 	if err != nil {
 		return err
@@ -150,5 +106,5 @@ func (c *resultCache) put(ctx context.Context, in *input, before, file string) e
 	if err := to.Commit(false); err != nil {
 		return err
 	}
-	return c.shelf.Put(ctx, before, entry)
+	return c.shelf.Put(ctx, key, entry)
 }

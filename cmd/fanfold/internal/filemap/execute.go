@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -42,6 +43,10 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	defer slots.release(b.slot)
 	end.Started = time.Now()
 	args, err := t.fill(b)
+	var prepared []string
+	if err == nil {
+		prepared, err = shell.Prepare("", args)
+	}
 	if err != nil {
 		end.Code = notStarted
 		end.Final = true
@@ -54,8 +59,8 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 		limited, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	cmd := exec.CommandContext(limited, args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), "FANFOLD_KEY="+sdk.Key(ctx))
+	cmd := exec.CommandContext(limited, prepared[0], prepared[1:]...)
+	cmd.Env = slices.Concat(os.Environ(), b.env, []string{"FANFOLD_KEY=" + sdk.Key(ctx)})
 	cmd.WaitDelay = killAfter
 	var stderr excerpt
 	cmd.Stdout, cmd.Stderr = out, &stderr

@@ -58,6 +58,7 @@ type Config struct {
 	CopySlow bool        // speculative execution: run slow items twice near the end
 	Reuse    *data.Reuse // result cache settings; nil disables the cache
 	Remote   bool        // run the commands on workers that allow them
+	Env      []string    // NAME=VALUE, added to the commands' environment
 
 	// Cluster is the address of the cluster that runs the job. If it is "", Connect starts an
 	// embedded node with its data in dir.
@@ -95,8 +96,12 @@ func Run(ctx context.Context, c Config) (err error) {
 	if r.journal, err = openJournal(note.path+".run", c.Fresh); err != nil {
 		return err
 	}
+	r.shared = r.watchShared()
 	if err = r.check(ctx); err == nil {
 		err = r.connectAndRun(ctx, note)
+		if observed := r.finishObserving(); err == nil {
+			err = observed
+		}
 	}
 	if err == nil { // there is nothing left to resume
 		if err = os.Remove(note.path); errors.Is(err, fs.ErrNotExist) {
@@ -157,7 +162,7 @@ func (r *runner) connectAndRun(ctx context.Context, n note) (err error) {
 		defer func() { err = errors.Join(err, r.log.close()) }()
 	}
 	if r.Reuse != nil {
-		if r.cache, err = openCache(ctx, *r.Reuse, r.command, r.in); err != nil {
+		if r.cache, err = openCache(ctx, *r.Reuse, r); err != nil {
 			return err
 		}
 	}

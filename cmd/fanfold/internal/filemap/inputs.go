@@ -128,11 +128,21 @@ func (all *inputs) stamps(in *input) []string {
 	return stamps
 }
 
-// changed reports whether one of the input's files differs from its recorded stamp. A deleted file
+// changed reports whether one of the input's files differs from its stamp. A deleted file
 // does not count as changed, because running the command again could only fail.
 func (all *inputs) changed(in *input, recorded []string) bool {
 	for i, now := range all.stamps(in) {
 		if i < len(recorded) && now != "" && now != recorded[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// deleted reports whether one of the input's files existed and is gone.
+func (all *inputs) deleted(in *input, recorded []string) bool {
+	for i, now := range all.stamps(in) {
+		if i < len(recorded) && now == "" && recorded[i] != "" {
 			return true
 		}
 	}

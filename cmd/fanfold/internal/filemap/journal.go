@@ -13,22 +13,29 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 )
 
 // record describes an input that has succeeded. The job stores only the fact of success; the record
 // lets a resumed run check that the result is still valid, and print it again.
 type record struct {
-	Key     string   `json:"key"`
-	Stamps  []string `json:"stamps,omitempty"`
-	Target  string   `json:"target,omitempty"`
-	Size    int64    `json:"size,omitempty"`    // of Target
-	Stdout  string   `json:"stdout,omitempty"`  // file in the journal's directory; "" if not kept
-	Printed int64    `json:"printed,omitempty"` // size of Stdout, or -1 if unknown
+	Key string `json:"key"`
+	// Stamps has one for each value, taken after the command.
+	Stamps []string `json:"stamps,omitempty"`
+	// Read has the versions of the files that only this input's command names. It is nil in a record
+	// of release 0.3, which only Stamps can check.
+	Read resume.Snapshot `json:"read"`
+	// InPlace means that the command has changed or removed its input, and Edited that the input
+	// changed meanwhile for a reason that is unknown. Read has the later version.
+	Edited  bool   `json:"edited,omitempty"`
+	InPlace bool   `json:"in_place,omitempty"`
+	Target  string `json:"target,omitempty"`
+	Size    int64  `json:"size,omitempty"`    // of Target
+	Stdout  string `json:"stdout,omitempty"`  // file in the journal's directory; "" if not kept
+	Printed int64  `json:"printed,omitempty"` // size of Stdout, or -1 if unknown
 
 	shown bool // the output has been written to the file that standard output is redirected to
+	stale bool // something that the whole command line depends on has changed since
 }
 
 // event is a line of the journal. One field is set.
@@ -37,6 +44,12 @@ type event struct {
 	Opened  *position `json:"opened,omitempty"`  // a run starts with this standard output
 	Shown   *position `json:"shown,omitempty"`   // an input's output was written to the Opened file
 	Dropped *string   `json:"dropped,omitempty"` // the key of an input whose output is no longer kept
+	// Shared has the versions of what all commands depend on, at the start of a run. If Stale is
+	// also set, they invalidate the earlier records.
+	Shared *resume.Snapshot `json:"shared,omitempty"`
+	Stale  bool             `json:"stale,omitempty"`
+	// Written are the names of files that changed while a command ran.
+	Written []string `json:"written,omitempty"`
 	// Numbered are the keys of the files that get the next values of {#}.
 	Numbered []string `json:"numbered,omitempty"`
 	// Inherited is the ID of a job that was started by a release that kept no journal. The job's
@@ -63,17 +76,16 @@ type journal struct {
 	numbers   map[string]int
 	stdout    position
 	inherited string
+	shared    resume.Snapshot // nil before the first run, and after one of release 0.3
+	outputs   resume.Outputs
 }
 
 func openJournal(dir string, fresh bool) (*journal, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	lock, err := resume.Lock(dir)
+	if err != nil {
 		return nil, err
 	}
-	lock, err := vfs.Default.Lock(filepath.Join(dir, "lock"))
-	if err != nil {
-		return nil, exit.With(exit.Conflict, "wait for it to finish", fmt.Errorf("the same command line is already running (lock %s: %w)", dir, err))
-	}
-	j := &journal{dir: dir, lock: lock, records: map[string]*record{}, numbers: map[string]int{}}
+	j := &journal{dir: dir, lock: lock, records: map[string]*record{}, numbers: map[string]int{}, outputs: resume.Outputs{}}
 	if fresh {
 		_ = os.Truncate(j.path("journal"), 0) // not removed: a job without a journal counts as inherited
 		kept, _ := os.ReadDir(dir)
@@ -131,7 +143,13 @@ func (j *journal) apply(e event) {
 		j.records[*e.Dropped].Stdout = ""
 	case e.Inherited != "":
 		j.inherited = e.Inherited
+	case e.Shared != nil:
+		j.shared = *e.Shared
+		for _, r := range j.records {
+			r.stale = r.stale || e.Stale
+		}
 	}
+	j.outputs.Add(e.Written)
 	for _, key := range e.Numbered {
 		j.numbers[key] = len(j.numbers) + 1
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -194,6 +195,10 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 	// Unless the job ended early, every pending input has failed, even if no report arrived.
 	complete := !m.halted && m.Need == (Amount{}) && m.inherited == nil
 	pending, failed := m.in.pending(), 0
+	unreported := "see fanfold job tasks " + last.GetId()
+	if cause := last.GetError().GetMessage(); cause != "" {
+		unreported += "; the job's error is: " + output.OneLine(cause)
+	}
 	for _, in := range pending {
 		if in.err == nil && !complete {
 			continue
@@ -203,9 +208,9 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 			continue
 		}
 		if in.err != nil {
-			fmt.Fprintf(m.Err, "failed: %s: %v\n", in, in.err)
+			fmt.Fprintf(m.Err, "failed: %s: %s\n", output.OneLine(in.String()), output.OneLine(in.err.Error()))
 		} else {
-			fmt.Fprintf(m.Err, "failed: %s: see fanfold job tasks %s\n", in, last.GetId())
+			fmt.Fprintf(m.Err, "failed: %s: %s\n", output.OneLine(in.String()), unreported)
 		}
 	}
 	if failed > maxListed {

@@ -2,6 +2,7 @@ package filemap
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -29,7 +30,7 @@ type printer struct {
 func (r *runner) replay() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := r.journal.append(event{Opened: &r.stdout}); err != nil {
+	if err := errors.Join(r.recordShared(), r.journal.append(event{Opened: &r.stdout})); err != nil {
 		return err
 	}
 	if len(r.in.numbered) > 0 {

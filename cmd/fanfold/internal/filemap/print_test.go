@@ -26,6 +26,7 @@ func TestReplay_WarnsAboutOutputThatWasTooLargeToKeep(t *testing.T) {
 		must(err)
 		r.journal, err = openJournal(dir, false)
 		must(err)
+		r.shared = r.watchShared()
 		must(r.check(t.Context()))
 		must(r.replay())
 		for _, in := range r.in.pending() {

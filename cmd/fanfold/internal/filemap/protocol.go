@@ -37,6 +37,11 @@ type commandSpec struct {
 	Lines   bool          `json:"lines,omitempty"` // the inputs are not files
 	Columns int           `json:"columns,omitempty"`
 	Timeout time.Duration `json:"timeout,omitempty"`
+	// Variables are named by the command and set on the submitting machine.
+	Variables []string `json:"variables,omitempty"`
+	Env       []string `json:"env,omitempty"`
+	// WithEnv has the arguments if Env is set, which a worker of release 0.3 would ignore.
+	WithEnv []string `json:"with_env,omitempty"`
 }
 
 func (r *runner) commandSpec() commandSpec {
@@ -47,7 +52,10 @@ func (r *runner) commandSpec() commandSpec {
 	for _, in := range r.in.list {
 		newer = newer || in.key != encodeName(in.values[0])
 	}
-	if newer {
+	o.Variables, o.Env = r.shared.Names.SetVariables(), r.Env
+	if len(o.Env) > 0 {
+		o.Args, o.WithEnv = nil, o.Args
+	} else if newer {
 		o.Args, o.Command = nil, o.Args
 	}
 	return o
@@ -58,7 +66,7 @@ type parcel struct {
 	N      int      `json:"n"`
 	Name   string   `json:"name"`             // the input's key
 	Values []string `json:"values,omitempty"` // if they differ from the key
-	Stamp  string   `json:"stamp,omitempty"`  // of the file that was uploaded
+	Stamp  string   `json:"stamp,omitempty"`  // the versions of what the command names
 	Made   string   `json:"made,omitempty"`   // name of the output file; "" means standard output
 }
 

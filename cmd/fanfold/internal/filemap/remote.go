@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -36,10 +36,10 @@ type remoteExecutor struct {
 	address string
 	command []byte
 
-	cacheKeys map[*input]string // each input's cache key at the time of its upload
-	outdated  map[*input]bool   // the job has an older version of these files
-	cancel    context.CancelFunc
-	working   sync.WaitGroup
+	read     map[*input]resume.Snapshot // the versions that the job's commands run with
+	outdated map[*input]bool            // the job has an older version of these files
+	cancel   context.CancelFunc
+	working  sync.WaitGroup
 }
 
 func newRemoteExecutor(client *sdk.Client, r *runner) (*remoteExecutor, error) {
@@ -47,7 +47,7 @@ func newRemoteExecutor(client *sdk.Client, r *runner) (*remoteExecutor, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &remoteExecutor{client: client, runner: r, address: address, cacheKeys: map[*input]string{}, outdated: map[*input]bool{}}
+	e := &remoteExecutor{client: client, runner: r, address: address, read: map[*input]resume.Snapshot{}, outdated: map[*input]bool{}}
 	if e.store, err = data.Open(address); err != nil {
 		return nil, exit.With(exit.Usage, "", err)
 	}
@@ -62,12 +62,13 @@ func newRemoteExecutor(client *sdk.Client, r *runner) (*remoteExecutor, error) {
 
 func (e *remoteExecutor) submit(ctx context.Context, id string, list []*input, options []sdk.EachOption) error {
 	clear(e.outdated)
+	clear(e.read)
 	if err := e.stageInputs(ctx, id, list); err != nil {
 		return err
 	}
 	parcels := make([]parcel, len(list))
 	for i, in := range list {
-		p := parcel{N: in.number, Name: in.key, Stamp: in.listed}
+		p := parcel{N: in.number, Name: in.key, Stamp: e.stamp(in)}
 		if in.key != encodeName(in.values[0]) {
 			for _, value := range in.values {
 				p.Values = append(p.Values, encodeName(value))
@@ -89,37 +90,48 @@ func (e *remoteExecutor) submit(ctx context.Context, id string, list []*input, o
 	return err
 }
 
-// stageInputs uploads the input files that are missing or outdated in the data store.
+// stamp identifies the present versions of all that an input's result depends on.
+func (e *remoteExecutor) stamp(in *input) string {
+	if e.read[in] == nil {
+		e.read[in] = e.runner.watch(in).Start
+	}
+	stamp := e.runner.shared.Start.Sum() + e.read[in].Sum()
+	if e.runner.in.bucket {
+		stamp += in.listed
+	}
+	return stamp
+}
+
+// stageInputs uploads the input files that are missing in the data store.
 func (e *remoteExecutor) stageInputs(ctx context.Context, id string, list []*input) error {
 	if !e.runner.in.files {
 		return nil
 	}
-	there := map[string]data.Entry{}
+	there := map[string]bool{}
 	for f, err := range e.store.List(ctx, jobPrefix(id)+"in/") {
 		if err != nil {
 			return err
 		}
-		there[f.Name] = f
+		there[f.Name] = true
 	}
 	var mu sync.Mutex
 	sent := uint64(0)
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(maxUploads)
 	for _, in := range list {
+		e.stamp(in)
+		read := e.read[in]
 		all.Go(func() error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			key, err := e.runner.cache.key(in)
-			if err == nil {
-				err = e.put(ctx, in.values[0], inputFile(id, in.key), there)
-			}
-			if err != nil {
-				return fmt.Errorf("upload %s to the data store: %w", in, err)
+			if name := inputFile(id, in.key); !there[name] {
+				if err := e.put(ctx, in, name, read); err != nil {
+					return fmt.Errorf("upload %s to the data store: %w", in, err)
+				}
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			e.cacheKeys[in] = key
 			sent++
 			if sent%100 == 0 || sent == uint64(len(list)) {
 				e.runner.display.Show(progress.Bar{Label: "send", State: "STARTED", Done: sent, Total: uint64(len(list))})
@@ -130,17 +142,13 @@ func (e *remoteExecutor) stageInputs(ctx context.Context, id string, list []*inp
 	return all.Wait()
 }
 
-func (e *remoteExecutor) put(ctx context.Context, path, name string, there map[string]data.Entry) error {
-	file, err := openFile(ctx, path)
+// put uploads an input, and fails unless its files still have the versions in read.
+func (e *remoteExecutor) put(ctx context.Context, in *input, name string, read resume.Snapshot) error {
+	file, err := openFile(ctx, in.values[0])
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if info, err := os.Stat(path); err == nil {
-		if old, ok := there[name]; ok && old.Size == info.Size() && old.Changed.After(info.ModTime()) {
-			return nil
-		}
-	}
 	to, err := e.store.Create(ctx, name)
 	if err != nil {
 		return err
@@ -148,6 +156,9 @@ func (e *remoteExecutor) put(ctx context.Context, path, name string, there map[s
 	defer to.Abort()
 	if _, err := io.Copy(to, file); err != nil {
 		return err
+	}
+	if changed := read.Changed(e.runner.watch(in).Start); changed != nil {
+		return fmt.Errorf("%s changed meanwhile: run the same command line again", resume.List(changed))
 	}
 	return to.Commit(true)
 }
@@ -159,7 +170,8 @@ func (e *remoteExecutor) reopen(ctx context.Context, id string, doc []byte) (key
 	}
 	for _, p := range parcels {
 		keys = append(keys, p.Name)
-		if in := e.runner.in.byKey[p.Name]; in != nil && p.Stamp != "" && p.Stamp != in.listed {
+		// The stamp of release 0.3 is the input's own.
+		if in := e.runner.in.byKey[p.Name]; in != nil && e.stamp(in) != p.Stamp && p.Stamp != in.listed {
 			e.outdated[in] = true
 		}
 	}
@@ -249,13 +261,16 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 	if in == nil || e.outdated[in] || e.runner.succeeded(in) {
 		return nil, nil
 	}
+	if err := e.runner.verifyShared(); err != nil { // the workers may see the same files
+		return nil, err
+	}
 	e.runner.log.add(r.N, r.End, r.Args)
 	e.runner.diagnose(in, r.End.Stderr)
 	if r.Error != "" {
 		e.runner.fail(in, r.End, r.Printed, errors.New(r.Error))
 		return nil, nil
 	}
-	result := &record{}
+	result := &record{Read: e.read[in]}
 	if e.runner.in.files {
 		result.Stamps = []string{in.listed}
 	}
@@ -274,8 +289,8 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 			_, err = stdout.WriteString(r.Printed)
 		}
 	}
-	if key := e.cacheKeys[in]; key != "" && err == nil {
-		err = e.runner.cache.put(ctx, in, key, output)
+	if err == nil {
+		err = e.runner.cache.put(ctx, e.runner.cache.key(in, result.Read), output)
 	}
 	if err != nil {
 		if stdout != nil {

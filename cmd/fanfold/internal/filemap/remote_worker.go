@@ -8,7 +8,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -23,7 +25,7 @@ func Commands() sdk.Registrable {
 func serve(ctx context.Context, p parcel) (done, error) {
 	var o commandSpec
 	headers := sdk.Headers(ctx)
-	if err := json.Unmarshal([]byte(headers[commandHeader]), &o); err != nil || len(o.Args)+len(o.Command) == 0 {
+	if err := json.Unmarshal([]byte(headers[commandHeader]), &o); err != nil || len(o.Args)+len(o.Command)+len(o.WithEnv) == 0 {
 		return done{}, sdk.Permanent(errors.New("the job contains no command: submit it with `fanfold map --remote`"))
 	}
 	store, err := data.Open(headers[storeHeader])
@@ -39,7 +41,11 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	if err != nil {
 		return done{}, err
 	}
-	t := parseTemplate(append(o.Args, o.Command...), o.Shell, o.Columns)
+	if err := shell.CheckVariables(o.Variables, o.Env); err != nil {
+		return done{}, sdk.Permanent(err)
+	}
+	b.env = o.Env
+	t := parseTemplate(slices.Concat(o.Args, o.Command, o.WithEnv), o.Shell, o.Columns)
 	stdout := b.out
 	if stdout == "" || t.writesOut() {
 		stdout = filepath.Join(dir, "stdout")

@@ -6,16 +6,26 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// check marks an input as done if the journal has its result, its files are unchanged, and its
-// output still exists.
+// check marks an input as done if the journal has its result, its dependencies are unchanged,
+// and its output still exists.
 func (r *runner) check(ctx context.Context) error {
 	if err := r.finalizeInputs(ctx, r.journal.records); err != nil {
 		return err
 	}
 	r.keepNumbers()
+	if !r.Remote {
+		for _, problem := range r.shared.Names.CheckScripts() {
+			fmt.Fprintln(r.Err, "warning:", problem)
+		}
+	}
+	shared, err := r.checkShared()
+	if err != nil {
+		return err
+	}
 	if len(r.journal.records) == 0 {
 		return checkOverwrites(r.in)
 	}
@@ -23,27 +33,32 @@ func (r *runner) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changed, lost := 0, 0
+	changed, lost, kept, editsInputs := 0, 0, 0, r.editsInputs()
 	for _, in := range r.in.list {
 		done := r.journal.records[in.key]
 		if done == nil {
 			continue
 		}
 		switch size, exists := sizeOf(in.target); {
-		case r.in.changed(in, done.Stamps):
+		case r.outdated(in, done, editsInputs):
 			changed++
 		case in.target != "" && (!exists || size != done.Size), !r.journal.hasStdout(done):
 			lost++
 		default:
 			in.done = done
+			kept++
 		}
 	}
-	if changed > 0 {
+	if shared != nil {
+		fmt.Fprintf(r.Err, "%s changed since the last run, so %d inputs that succeeded will run again\n", resume.List(shared), changed)
+	} else if changed > 0 {
 		fmt.Fprintf(r.Err, "%d inputs have changed since they succeeded and will run again\n", changed)
 	}
 	if lost > 0 {
 		fmt.Fprintf(r.Err, "%d outputs are missing or incomplete and will be recomputed\n", lost)
 	}
+	fmt.Fprintf(r.Err, "keeping the results of %d of %d inputs\n", kept, len(r.in.list))
+	r.nothingChanged = kept > 0 && changed == 0 && shared == nil
 	return checkOverwrites(r.in)
 }
 
@@ -104,6 +119,9 @@ func (m *mapping) resume(ctx context.Context) (id string, err error) {
 	}
 	if state == sdk.Failure && open > 0 {
 		fmt.Fprintf(m.Err, "retrying %d failed inputs of job %s\n", min(open, left), id)
+		if m.nothingChanged {
+			fmt.Fprintln(m.Err, resume.Unseen)
+		}
 	} else if count > 0 {
 		fmt.Fprintf(m.Err, "resuming job %s: %d left\n", id, count)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -25,11 +26,15 @@ type runner struct {
 	cache   *resultCache           // nil without --reuse
 	job     atomic.Pointer[string] // ID of the job whose items this process runs
 	abort   context.CancelCauseFunc
+	shared  *resume.Watch
+	// nothingChanged means that results are kept, and that none of their dependencies has changed.
+	nothingChanged bool
 
 	mu      sync.Mutex
 	journal *journal
 	printer
 	halter
+	observer
 }
 
 // done is the result of an item.
@@ -93,10 +98,7 @@ func (r *runner) attempt(ctx context.Context, in *input) (end exitStatus, stdout
 	if err != nil {
 		return end, "", err
 	}
-	cacheKey, err := r.cache.key(in)
-	if err != nil {
-		return end, "", err
-	}
+	watch := r.watch(in)
 	var out, printed *os.File // printed is set if out is destined for this process's standard output
 	if b.out != "" && !r.command.writesOut() {
 		out, err = os.Create(b.out)
@@ -110,14 +112,17 @@ func (r *runner) attempt(ctx context.Context, in *input) (end exitStatus, stdout
 	args, end := execute(ctx, r.command, b, r.Timeout, out)
 	r.log.add(in.number, end, args)
 	r.diagnose(in, end.Stderr)
-	if err := end.taskError(ctx); err != nil {
+	result := &record{}
+	steady, err := r.observe(in, watch, end.Printed > 0, result)
+	if err := cmp.Or(err, end.taskError(ctx)); err != nil {
 		defer discard(out)
 		return end, excerptOf(out, end.Printed), err
 	}
-	if err := r.cache.put(ctx, in, cacheKey, cmp.Or(b.out, out.Name())); err != nil {
-		sdk.Log(ctx).Warn("could not cache the result", "error", err.Error())
+	if steady {
+		if err := r.cache.put(ctx, r.cache.key(in, result.Read), cmp.Or(b.out, out.Name())); err != nil {
+			sdk.Log(ctx).Warn("could not cache the result", "error", err.Error())
+		}
 	}
-	result := &record{}
 	if printed == nil {
 		err = out.Close()
 	}
@@ -128,9 +133,6 @@ func (r *runner) attempt(ctx context.Context, in *input) (end exitStatus, stdout
 		discard(out)
 		return end, "", err
 	}
-	// Take the stamps after the command, so that a command that edits its input in place does not
-	// run again on resume.
-	result.Stamps = r.in.stamps(in)
 	return end, "", r.succeed(in, result, printed)
 }
 

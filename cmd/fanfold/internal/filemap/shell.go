@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 )
 
 // site is the syntactic context of a placeholder in a shell script. It decides how a value must be
@@ -41,9 +43,7 @@ func (f *frame) endWord() {
 var (
 	variableAtEnd = regexp.MustCompile(`\$\w+$`)
 	plainValue    = regexp.MustCompile(`^[-_.+/a-zA-Z0-9]+$`)
-	scriptOption  = regexp.MustCompile(`^-[a-zA-Z]*c[a-zA-Z]*$`)
 	doubleQuoted  = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
-	shells        = []string{"sh", "bash", "dash", "ash", "ksh", "zsh"}
 )
 
 // siteAfter returns the context of a placeholder, given the text of the script that precedes it.
@@ -108,7 +108,7 @@ func siteAfter(script string) site {
 	s.wordStart = len(f.word) == 0
 	s.opaque = s.opaque || f.arithmetic
 	s.afterName = f.quote != '\'' && variableAtEnd.MatchString(script)
-	if isScript(f.words) && !(s.wordStart && f.quote == 0) || f.quote != 0 && slices.ContainsFunc(f.words, reparses) {
+	if shell.IsScript(f.words) && !(s.wordStart && f.quote == 0) || f.quote != 0 && slices.ContainsFunc(f.words, reparses) {
 		inner := siteAfter(string(f.word))
 		s.inner, s.wordStart = &inner, inner.wordStart
 	}
@@ -118,22 +118,6 @@ func siteAfter(script string) site {
 // reparses reports whether a command passes its arguments to a shell.
 func reparses(command string) bool {
 	return slices.Contains([]string{"ssh", "eval", "su"}, filepath.Base(command))
-}
-
-// isScript reports whether the argument that follows words is the script of `sh -c`.
-func isScript(words []string) bool {
-	found := false
-	for i := len(words) - 1; i >= 0; i-- {
-		switch word := words[i]; {
-		case slices.Contains(shells, filepath.Base(word)):
-			return found
-		case strings.HasPrefix(word, "-"):
-			found = found || scriptOption.MatchString(word)
-		case i == 0 || !strings.HasPrefix(words[i-1], "-") || !strings.HasSuffix(words[i-1], "o"):
-			return false // neither an option nor the value in -o pipefail
-		}
-	}
-	return false
 }
 
 // write returns the text that makes the shell read value at this site. bind stores a value in a

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
@@ -151,7 +154,8 @@ func (c *Config) readLines(path string) (lines []string, err error) {
 		defer file.Close()
 		from = file
 	}
-	scanner := bufio.NewScanner(from)
+	// PowerShell writes UTF-16, and other Windows programs a byte order mark.
+	scanner := bufio.NewScanner(transform.NewReader(from, unicode.BOMOverride(transform.Nop)))
 	scanner.Buffer(nil, maxLine)
 	if delimiter := []byte(cmp.Or(c.Delimiter, "\n")); string(delimiter) != "\n" {
 		scanner.Split(func(data []byte, atEOF bool) (int, []byte, error) {
@@ -165,9 +169,6 @@ func (c *Config) readLines(path string) (lines []string, err error) {
 	}
 	for scanner.Scan() {
 		lines = append(lines, scanner.Text())
-	}
-	if len(lines) > 0 {
-		lines[0] = strings.TrimPrefix(lines[0], "\uFEFF") // the byte order mark of Windows programs
 	}
 	if errors.Is(scanner.Err(), bufio.ErrTooLong) {
 		return nil, fmt.Errorf("line %d of the input is longer than %d KiB (if NUL bytes separate the inputs, add -0)", len(lines)+1, maxLine>>10)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 )
 
 // template is a command with placeholders: those of GNU parallel, {in} and {out}.
@@ -37,6 +39,7 @@ type binding struct {
 	values       []string
 	out          string
 	number, slot int
+	env          []string // additional variables on a remote worker
 }
 
 var placeholderSyntax = regexp.MustCompile(`\{(?:(in|out|#|%)|(-?[1-9][0-9]*)?(|\.|/|//|/\.))\}`)
@@ -44,7 +47,7 @@ var placeholderSyntax = regexp.MustCompile(`\{(?:(in|out|#|%)|(-?[1-9][0-9]*)?(|
 // newTemplate parses a command. A single argument that contains whitespace is a shell line. A
 // command without a placeholder for the input gets the input as its last argument.
 func newTemplate(args []string, columns int) template {
-	t := parseTemplate(args, len(args) == 1 && strings.ContainsAny(args[0], " \t\n"), columns)
+	t := parseTemplate(args, len(args) == 1 && shell.IsLine(args[0]), columns)
 	switch {
 	case t.has(placeholder.isInput):
 		return t
@@ -54,11 +57,11 @@ func newTemplate(args []string, columns int) template {
 	return parseTemplate(append(slices.Clone(args), "{}"), false, columns)
 }
 
-func parseTemplate(args []string, shell bool, columns int) template {
-	t := template{args: args, shell: shell, columns: columns}
+func parseTemplate(args []string, line bool, columns int) template {
+	t := template{args: args, shell: line, columns: columns}
 	for i, arg := range args {
 		// In `sh -c {}` the input is meant to be the script.
-		script := shell || isScript(args[:i]) && placeholderSyntax.FindString(arg) != arg
+		script := line || shell.IsScript(args[:i]) && placeholderSyntax.FindString(arg) != arg
 		t.parsed = append(t.parsed, parseArgument(arg, script, columns))
 	}
 	return t

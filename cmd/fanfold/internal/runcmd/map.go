@@ -13,9 +13,12 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/data"
 )
+
+const envUsage = "variable for the commands, also with --remote: NAME=VALUE, or NAME for its value here (repeatable)"
 
 // mapCmd runs a command in parallel over files or lines.
 func mapCmd(a *cli.App) *cobra.Command {
@@ -23,6 +26,7 @@ func mapCmd(a *cli.App) *cobra.Command {
 	var reuse data.Reuse
 	var parallel parallelFlags
 	var useCache bool
+	var env []string
 	var reuseSize, need string
 	cmd := &cobra.Command{
 		Use:   "map [--input PATTERN | --lines FILE] [--output DIR] -- COMMAND [ARGUMENT]... [::: VALUE... | :::: FILE...]...",
@@ -88,6 +92,9 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 			if err != nil {
 				return err
 			}
+			if c.Env, err = shell.Export(env); err != nil {
+				return exit.With(exit.Usage, "", err)
+			}
 			c.In, c.Out, c.Err = a.In, a.Out, a.Err
 			c.Cluster, c.Connect = selectCluster(a, config)
 			if c.Remote && !c.DryRun {
@@ -120,6 +127,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
 	flags.BoolVar(&c.Remote, "remote", false,
 		"run the commands on workers started with fanfold worker exec --allow-commands")
+	flags.StringArrayVar(&env, "env", nil, envUsage)
 	flags.BoolVar(&useCache, "reuse", false, "cache results, and reuse those of the same command and input")
 	userinput.PositiveDurationVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing",
 		"how long a cached result is kept after its last use")

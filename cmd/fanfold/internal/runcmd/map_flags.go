@@ -198,7 +198,7 @@ var unsupportedParallelOptions = map[string]string{
 		"--extensionreplace --basenamereplace --dirnamereplace " +
 		"--seqreplace --slotreplace": "use the placeholders and separators in `fanfold map --help`",
 	"-u --ungroup --line-buffer --lb -E --eof --delay --shuf --load --memfree --nice " +
-		"--workdir --wd --env --tmpdir --tagstring --trim --csv --semaphore -v -t --verbose": "",
+		"--workdir --wd --tmpdir --tagstring --trim --csv --semaphore -v -t --verbose": "",
 }
 
 // mapFlagError names the options of GNU parallel that are not supported.

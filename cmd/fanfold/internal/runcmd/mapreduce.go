@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
@@ -22,7 +23,8 @@ const minSplitSize = 1000
 
 func mapReduceCmd(a *cli.App) *cobra.Command {
 	c := streaming.Config{RemoteQueue: filemap.CommandQueue}
-	var splitSize string
+	var splitSize, separator, timeout string
+	var env []string
 	cmd := &cobra.Command{
 		Use:   "mapreduce --input PATTERN [--mapper COMMAND] [--reducer COMMAND] [--output DIR]",
 		Short: "Run a map-reduce of commands over files, in parallel and resumably",
@@ -34,9 +36,10 @@ partition, which has all lines of its keys. A command that contains spaces is ru
 The built-in reducer count prints each key with its number of lines, and sum with the sum of the
 numbers that follow it. A line reporter:counter:GROUP,NAME,AMOUNT on stderr adds to a counter.
 
-Only successful attempts count. After Ctrl-C, a crash or a failure, the same command line resumes,
-unless an input or a script has changed. Progress is stored in an embedded node until the work is
-complete, or in the cluster selected by --address, --context or the environment.`,
+Only successful attempts count. After Ctrl-C, a crash or a failure, the same command line resumes.
+It repeats the phases whose inputs, scripts or variables have changed. Progress is stored in an
+embedded node until the work is complete, or in the cluster selected by --address, --context or the
+environment.`,
 		Example: cli.Examples(
 			"fanfold mapreduce --input 'logs/**/*.gz' --mapper 'cut -f 3' --reducer count",
 			"fanfold mapreduce --input logs --mapper ./parse.py --reducer 'uniq -c' --output counts",
@@ -46,8 +49,10 @@ complete, or in the cluster selected by --address, --context or the environment.
 				return nil
 			}
 			hint := "quote patterns and commands, as in --input '*.log' --reducer 'uniq -c'"
-			if cmd.Flags().Changed("numeric") && strings.Trim(args[0], "0123456789,") == "" {
-				hint = "use --numeric=" + args[0]
+			for _, name := range []string{"descending", "numeric"} {
+				if cmd.Flags().Changed(name) && strings.Trim(args[0], "0123456789,") == "" {
+					hint = "use --" + name + "=" + args[0]
+				}
 			}
 			return exit.With(exit.Usage, hint, fmt.Errorf("unexpected argument %q", args[0]))
 		},
@@ -55,6 +60,9 @@ complete, or in the cluster selected by --address, --context or the environment.
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkMapReduce(cmd, &c, splitSize); err != nil {
 				return err
+			}
+			if err := parseMapReduceOptions(cmd, &c, separator, timeout, env); err != nil {
+				return exit.With(exit.Usage, "", err)
 			}
 			config, err := a.ClientConfig()
 			if err != nil {
@@ -87,12 +95,19 @@ complete, or in the cluster selected by --address, --context or the environment.
 	userinput.CountVar(flags, &c.Spec.Partitions, "partitions", 1, "use fanfold map for a job without a reduce phase",
 		"number of partitions, which are reduced in parallel, up to 256")
 	userinput.CountVar(flags, &c.Spec.KeyFields, "key-fields", 1, "a key has at least one field",
-		"number of tab-separated fields that form the key")
+		"number of fields that form the key")
+	flags.StringVar(&separator, "separator", "", "character between fields (default: a tab)")
 	flags.IntSliceVar(&c.Spec.Numeric, "numeric", nil,
 		"order these fields as numbers, as in --numeric=2,3 (field 1 if no value is given)")
 	flags.Lookup("numeric").NoOptDefVal = "1"
+	flags.IntSliceVar(&c.Spec.Descending, "descending", nil,
+		"order these fields from high to low, as in --descending=2 (field 1 if no value is given)")
+	flags.Lookup("descending").NoOptDefVal = "1"
+	flags.StringVar(&c.Compress, "compress", "", "compress the files in --output: gzip or zstd")
+	flags.StringVar(&timeout, "timeout", "", "fail an attempt if one process runs longer than this: seconds, or a duration such as 5m")
+	flags.StringArrayVar(&env, "env", nil, envUsage)
 	flags.StringArrayVar(&c.Files, "file", nil,
-		"script or data file that the commands need; --remote ships it to the workers (repeatable)")
+		"file or directory that the commands need; --remote ships it to the workers (repeatable)")
 	flags.IntVar(&c.SkipLines, "skip-lines", 0, "number of header lines to drop from each input file")
 	flags.StringVar(&splitSize, "split-size", "",
 		"amount of input per map task, such as 64MB (default: by the size of the input)")
@@ -138,4 +153,27 @@ func checkMapReduce(cmd *cobra.Command, c *streaming.Config, splitSize string) e
 		c.SplitBytes = int64(size)
 	}
 	return nil
+}
+
+func parseMapReduceOptions(cmd *cobra.Command, c *streaming.Config, separator, timeout string, env []string) (err error) {
+	separator = strings.ReplaceAll(separator, `\t`, "\t")
+	if len(separator) == 1 {
+		c.Spec.Separator = separator[0]
+	} else if cmd.Flags().Changed("separator") {
+		return fmt.Errorf("invalid --separator %.40q: expected one ASCII character", separator)
+	}
+	if cmd.Flags().Changed("timeout") {
+		if c.Spec.Timeout, err = parseTimeout(timeout); err != nil {
+			return fmt.Errorf("invalid --timeout %.40q: %w", timeout, err)
+		}
+	}
+	if cmd.Flags().Changed("compress") {
+		if c.Compress != "gzip" && c.Compress != "zstd" {
+			return fmt.Errorf("invalid --compress %.40q: use gzip or zstd", c.Compress)
+		} else if c.Output == "" {
+			return fmt.Errorf("--compress requires --output; pipe standard output to %s instead", c.Compress)
+		}
+	}
+	c.Spec.Env, err = shell.Export(env)
+	return err
 }

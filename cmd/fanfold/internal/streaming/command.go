@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"regexp"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +20,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -27,6 +30,7 @@ const (
 	snoozeDelay     = 10 * time.Second // delay after the exit code exectask.Again
 	maxLogLine      = 4 << 10
 	commandNotFound = 127 // the shell's exit code for "command not found"
+	reportLine      = "reporter:"
 	counterLine     = "reporter:counter:"
 	statusLine      = "reporter:status:"
 )
@@ -36,39 +40,55 @@ type runner struct {
 	env      []string
 	dir      func(context.Context) (string, error) // returns the working directory; nil means the current one
 	showLine func(line string)                     // shows a line of standard error; may be nil
-	running  *sync.WaitGroup
+	warn     func(text string)                     // shows a warning; may be nil
+	// ended, if set, is called after each process. An error fails its task.
+	ended   func() error
+	running *sync.WaitGroup
 }
 
 // filter returns a data.Filter that runs command, or nil if command is "". role prefixes its
 // errors.
-func (r *runner) filter(role, command string) data.Filter {
+func (r *runner) filter(s *Spec, role, command string) data.Filter {
 	if command == "" {
 		return nil
+	}
+	if shell.IsLine(command) {
+		command = shell.Instrument(command)
 	}
 	return func(ctx context.Context, in io.Reader, out io.Writer) error {
 		r.running.Add(1)
 		defer r.running.Done()
-		if err := r.run(ctx, command, in, out); err != nil {
+		if s.Timeout > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("timed out after %v", s.Timeout))
+			defer cancel()
+		}
+		err := r.run(ctx, shell.Args(command), slices.Concat(s.Env, environment(ctx, s, role)), in, &plainText{to: out})
+		if r.ended != nil {
+			err = cmp.Or(r.ended(), err)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", role, err)
 		}
 		return nil
 	}
 }
 
-func (r *runner) run(task context.Context, command string, in io.Reader, out io.Writer) (err error) {
+func (r *runner) run(task context.Context, args, env []string, in io.Reader, out io.Writer) (err error) {
 	ctx, cancel := context.WithCancel(task)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, command)
-	if exectask.IsShellLine(command) {
-		cmd = exec.CommandContext(ctx, "sh", "-c", command)
-	}
+	dir := ""
 	if r.dir != nil {
-		if cmd.Dir, err = r.dir(ctx); err != nil {
+		if dir, err = r.dir(ctx); err != nil {
 			return err
 		}
 	}
-	cmd.Env, cmd.WaitDelay = slices.Concat(r.env, environment(ctx)), killAfter
-	logged := stderrReader{showLine: r.showLine}
+	if args, err = shell.Prepare(dir, args); err != nil {
+		return sdk.Permanent(err)
+	}
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = dir, slices.Concat(r.env, env), killAfter
+	logged := stderrReader{showLine: r.showLine, warn: r.warn}
 	var copyErr error
 	startErr, err := withPipes(ctx, cmd, in, func(stdout io.Reader) {
 		_, copyErr = io.CopyBuffer(out, stdout, make([]byte, pipeSize/4))
@@ -86,32 +106,44 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 		}
 		return err
 	}
-	return exitError(command, cmd.ProcessState, logged.last)
+	return exitError(cmd.ProcessState, logged.last)
 }
 
-// environment returns the task's environment variables, including those that Hadoop Streaming
-// scripts read.
-func environment(ctx context.Context) []string {
-	env := []string{"FANFOLD_KEY=" + sdk.Key(ctx), "mapreduce_task_partition=" + strconv.FormatUint(sdk.Info(ctx).Shard, 10)}
-	if file := data.InputFile(ctx); file.Path != "" {
-		env = append(env, "mapreduce_map_input_file="+file.Path, "map_input_file="+file.Path)
+// compressedStart matches the first bytes of gzip, zstd, xz and bzip2, as text in Latin-1.
+var compressedStart = regexp.MustCompile(`^(\x1f\x8b\x08|\x28\xb5\x2f\xfd|\xfd7zXZ\x00|BZh[1-9](1AY&SY|\x17rE8P))`)
+
+// plainText rejects a compressed stream, which would be damaged by being treated as lines.
+type plainText struct {
+	to   io.Writer
+	head []rune
+}
+
+func (p *plainText) Write(b []byte) (int, error) {
+	const longest = 10
+	if len(p.head) < longest {
+		for _, c := range b[:min(len(b), longest)] {
+			p.head = append(p.head, rune(c))
+		}
+		if compressedStart.MatchString(string(p.head)) {
+			return 0, sdk.Permanent(errors.New("the command prints compressed data instead of lines: use --compress to compress the output"))
+		}
 	}
-	return env
+	return p.to.Write(b)
 }
 
 // exitError returns the task's error for a command that has exited, or nil for success. stderr is
 // the last line that the command logged.
-func exitError(command string, end *os.ProcessState, stderr string) error {
+func exitError(end *os.ProcessState, stderr string) error {
 	code, err := end.ExitCode(), errors.New(end.String())
 	if stderr != "" {
 		err = fmt.Errorf("%s (%w)", stderr, err)
 	}
-	switch {
-	case code == 0, code == 1 && stderr == "" && endsInGrep(command):
+	switch code {
+	case 0:
 		return nil
-	case code == exectask.Again:
+	case exectask.Again:
 		return sdk.Snooze(snoozeDelay)
-	case code == exectask.Never, code == commandNotFound:
+	case exectask.Never, commandNotFound:
 		return sdk.Permanent(err)
 	}
 	return err
@@ -139,6 +171,9 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 	enlarge(ends[1])
 	enlarge(ends[2])
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = ends[0], ends[3], ends[5]
+	if runtime.GOOS != "windows" {
+		cmd.ExtraFiles = append(make([]*os.File, shell.ReportFD-3), ends[5])
+	}
 	outputs := [2]*outputPipe{{pipe: ends[2]}, {pipe: ends[4]}}
 	var copying sync.WaitGroup
 	copying.Go(func() {
@@ -200,8 +235,8 @@ func (o *outputPipe) Read(to []byte) (int, error) {
 
 // stderrReader reads a command's standard error, which carries counter updates and log lines.
 type stderrReader struct {
-	showLine func(string)
-	last     string // the last log line that was not a status line
+	showLine, warn func(string)
+	last           string // the last log line that was not a status line
 }
 
 func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
@@ -212,8 +247,15 @@ func (d *stderrReader) read(ctx context.Context, stderr io.Reader) {
 			return
 		}
 		line := strings.ToValidUTF8(string(text), "\uFFFD")
-		if name, n, ok := parseCounter(line); ok {
+		report := line[max(0, strings.LastIndex(line, reportLine)):] // it may follow a progress bar
+		if name, n, ok := parseCounter(report); ok && (report == line || strings.HasSuffix(line, "\r"+report)) {
 			data.Count(ctx, name, n)
+		} else if program, code, ok := shell.FailedStage(report); ok {
+			warning := fmt.Sprintf("warning: %s exited with %d within a pipeline, so output may be missing", program, code)
+			sdk.Log(ctx).Warn(warning)
+			if d.warn != nil {
+				d.warn(warning)
+			}
 		} else if strings.TrimSpace(line) != "" {
 			sdk.Log(ctx).Info(line)
 			if strings.HasPrefix(line, statusLine) {

@@ -3,7 +3,10 @@ package streaming
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"slices"
+	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -23,7 +26,7 @@ func (s *session) follow(ctx context.Context) error {
 	})
 	defer stop()
 	var last *sdk.JobStatus
-	for status, err := range s.client.Watch(ctx, s.job) {
+	for status, err := range s.client.Watch(ctx, s.checkpoint.Job) {
 		if err != nil {
 			return err
 		}
@@ -42,7 +45,7 @@ func (s *session) stepResult(ctx context.Context, step *apiv1.StepStatus) ([]byt
 	if step.GetKind() == "map" {
 		read = s.client.ReadPartial
 	}
-	err := read(ctx, s.job, step.GetName(), &doc)
+	err := read(ctx, s.checkpoint.Job, step.GetName(), &doc)
 	return doc.Bytes(), err
 }
 
@@ -55,4 +58,37 @@ func (s *session) tasks(ctx context.Context, request *apiv1.ListTasksRequest) (t
 		return err
 	})
 	return tasks, err
+}
+
+// maxRemoteLines is how many lines of the workers' standard error are shown.
+const maxRemoteLines = 100
+
+// showRemoteErrors shows what remote commands print to standard error from the given time until the
+// job has finished. Warnings are shown once each, and beyond the limit.
+func (s *session) showRemoteErrors(ctx context.Context, since time.Time) {
+	shown := 0
+	for entry, err := range s.client.Logs(ctx, s.checkpoint.Job, sdk.LogFilter{Follow: true}) {
+		switch step, line := entry.GetStep(), entry.GetLine(); {
+		case err != nil: // the log is only an aid, and the token may not allow reading it
+		case step != "map" && step != "reduce", strings.HasPrefix(line.GetText(), statusLine), line.GetTimeMs() < since.UnixMilli():
+		case slog.Level(line.GetLevel()) >= slog.LevelWarn:
+			s.warnOnce(line.GetText())
+		case shown < maxRemoteLines:
+			s.display.Note(line.GetText())
+			shown++
+		case shown == maxRemoteLines:
+			s.display.Note("more is in `fanfold job logs " + s.checkpoint.Job + "`")
+			shown++
+		}
+	}
+}
+
+// warnOnce shows a warning, unless it is a repetition or there have been too many.
+func (s *session) warnOnce(text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.warnings) < maxRemoteLines && !slices.Contains(s.warnings, text) {
+		s.warnings = append(s.warnings, text)
+		s.display.Note(text)
+	}
 }

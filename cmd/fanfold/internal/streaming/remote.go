@@ -1,6 +1,7 @@
 package streaming
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,51 +9,24 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// With --remote, the Spec travels in a job header. Shipped files are stored with the job's other
-// files in the data store, and are deleted with them.
-
 const (
-	specHeader = "mapreduce"
-	maxSpec    = 6 << 10 // a job's headers are limited to 8 KiB in total
+	// With --remote, the Spec travels in a job header; see Spec.header.
+	specHeader         = "mapreduce"
+	extendedSpecHeader = "mapreduce-2"
+	// maxManifest limits the names of maxShipped files.
+	maxManifest = 64 << 20
+	maxSpec     = 6 << 10 // a job's headers are limited to 8 KiB in total
 	// MapTask is the task that workers must offer for --remote.
 	MapTask = workflowName + ".map"
 )
-
-func shippedName(job string, n int) string { return fmt.Sprintf("jobs/%s/files/%d", job, n) }
-
-// ship uploads the files that a job's commands need to the data store.
-func ship(ctx context.Context, address, job string, paths []string) error {
-	store, err := data.Open(address)
-	for n := 0; n < len(paths) && err == nil; n++ {
-		if err = upload(ctx, store, shippedName(job, n), paths[n]); err != nil {
-			err = fmt.Errorf("upload %s to the data store: %w", paths[n], err)
-		}
-	}
-	return err
-}
-
-func upload(ctx context.Context, store data.Store, name, path string) error {
-	from, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer from.Close()
-	to, err := store.Create(ctx, name)
-	if err != nil {
-		return err
-	}
-	defer to.Abort()
-	if _, err := io.Copy(to, from); err != nil {
-		return err
-	}
-	return to.Commit(true)
-}
 
 // Commands returns the tasks that run the commands of `fanfold mapreduce --remote` from queue. On a
 // worker that registers them, anyone who may submit jobs can run any command as the worker's user.
@@ -61,8 +35,12 @@ func Commands(queue string) (tasks sdk.Registrable, wait func()) {
 	running := new(sync.WaitGroup)
 	return newWorkflow(queue, 3, func(ctx context.Context) (data.Pipeline, error) {
 		var spec Spec
-		if err := json.Unmarshal([]byte(sdk.Headers(ctx)[specHeader]), &spec); err != nil {
+		headers := sdk.Headers(ctx)
+		if err := json.Unmarshal([]byte(cmp.Or(headers[extendedSpecHeader], headers[specHeader])), &spec); err != nil {
 			return data.Pipeline{}, sdk.Permanent(errors.New("the job contains no commands: submit it with `fanfold mapreduce --remote`"))
+		}
+		if err := shell.CheckVariables(spec.Variables, spec.Env); err != nil {
+			return data.Pipeline{}, sdk.Permanent(err)
 		}
 		dir := workDir{spec: &spec}
 		pipeline := spec.pipeline(&runner{env: os.Environ(), dir: dir.prepare, running: running})
@@ -75,26 +53,53 @@ func Commands(queue string) (tasks sdk.Registrable, wait func()) {
 // it.
 type workDir struct {
 	spec *Spec
-	path string
+	root string
 }
 
 func (d *workDir) prepare(ctx context.Context) (_ string, err error) {
-	if d.path != "" {
-		return d.path, nil
+	// The commands run below the root, so that a name such as ../run.sh stays within it.
+	inner := strings.Repeat("work/", min(max(d.spec.Depth, 0), maxDepth))
+	if d.root != "" {
+		return filepath.Join(d.root, inner), nil
 	}
-	if d.path, err = os.MkdirTemp("", "fanfold-mapreduce-"); err != nil {
+	if d.root, err = os.MkdirTemp("", "fanfold-mapreduce-"); err != nil {
 		return "", err
 	}
-	for n, name := range d.spec.Files {
-		if !filepath.IsLocal(name) {
+	unreachable := func(name string, err error) error {
+		return fmt.Errorf("worker %s cannot get %s from data store %s: set %s on all workers and for `fanfold mapreduce` "+
+			"to a directory or bucket that they share: %w", sdk.Info(ctx).Worker, name, d.spec.Store, data.AddressVariable, err)
+	}
+	names, err := d.names(ctx)
+	if err != nil {
+		return "", unreachable("the names of the shipped files", err)
+	}
+	for n, name := range names {
+		path := filepath.Join(inner, name)
+		if filepath.IsAbs(name) || !filepath.IsLocal(path) {
 			return "", sdk.Permanent(fmt.Errorf("the shipped file %q is outside the working directory", name))
 		}
-		if err := d.download(ctx, shippedName(sdk.Info(ctx).Job, n), filepath.Join(d.path, name)); err != nil {
-			return "", fmt.Errorf("worker %s cannot get %s from data store %s: set %s on all workers and for `fanfold mapreduce` "+
-				"to a directory or bucket that they share: %w", sdk.Info(ctx).Worker, name, d.spec.Store, data.AddressVariable, err)
+		if err := d.download(ctx, shippedName(sdk.Info(ctx).Job, n), filepath.Join(d.root, path)); err != nil {
+			return "", unreachable(name, err)
 		}
 	}
-	return d.path, nil
+	return filepath.Join(d.root, inner), os.MkdirAll(filepath.Join(d.root, inner), 0o700)
+}
+
+func (d *workDir) names(ctx context.Context) (names []string, err error) {
+	if !d.spec.Manifest {
+		return d.spec.Files, nil
+	}
+	store, err := data.Open(d.spec.Store)
+	if err != nil {
+		return nil, err
+	}
+	from, err := store.Read(ctx, manifestName(sdk.Info(ctx).Job), 0, -1)
+	if err != nil {
+		return nil, err
+	}
+	defer from.Close()
+	err = json.NewDecoder(io.LimitReader(from, maxManifest)).Decode(&names)
+	return names, err
 }
 
 func (d *workDir) download(ctx context.Context, name, path string) error {
@@ -119,7 +124,7 @@ func (d *workDir) download(ctx context.Context, name, path string) error {
 }
 
 func (d *workDir) remove() {
-	if d.path != "" {
-		_ = os.RemoveAll(d.path)
+	if d.root != "" {
+		_ = os.RemoveAll(d.root)
 	}
 }

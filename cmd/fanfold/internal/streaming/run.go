@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -24,7 +27,8 @@ type Config struct {
 	Spec       Spec
 	Inputs     []string // file patterns
 	Output     string   // directory or bucket; "" writes to Out
-	Files      []string // files that the commands need
+	Compress   string   // "gzip", "zstd" or ""
+	Files      []string // files and directories that the commands need
 	SplitBytes int64    // 0 derives it from the input size
 	SkipLines  int      // lines to skip at the start of each file
 	Parallel   int      // concurrent tasks; ignored if Remote is set
@@ -43,18 +47,23 @@ type Config struct {
 }
 
 // localQueue is the queue for jobs whose commands run in the submitting process. Each job is pinned
-// to its own ID as a worker version, so that no other process receives its tasks.
+// to the ID of its origin as a worker version, so that no other process receives its tasks.
 const localQueue = "mapreduce"
 
 // session is one run of a command line.
 type session struct {
 	Config
-	state    state
+	dependencies
+	files    shipment // with Remote
+	state    *state
 	client   *sdk.Client
 	display  *progress.Display
 	runner   runner
 	workflow *sdk.Workflow[data.Source[string], table]
-	job      string
+
+	mu         sync.Mutex // guards checkpoint.Outputs and warnings while the job runs
+	checkpoint checkpoint
+	warnings   []string
 }
 
 // Run runs the job, or resumes an earlier job of the same command line, and writes its result.
@@ -62,17 +71,21 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err := c.check(ctx); err != nil {
 		return err
 	}
-	fingerprint, err := c.fingerprint(ctx)
-	if err != nil {
+	s := &session{Config: c, dependencies: c.watch(), display: progress.New(output.Behind(c.Err))}
+	if err := s.prepare(ctx); err != nil {
 		return err
 	}
-	s := &session{Config: c, display: progress.New(output.Behind(c.Err))}
-	s.runner = runner{env: os.Environ(), showLine: s.display.Note, running: new(sync.WaitGroup)}
 	if s.state, err = c.openState(); err != nil {
 		return err
 	}
+	defer func() { err = errors.Join(err, s.state.close(err == nil)) }()
+	if err := s.removeMarker(ctx); err != nil {
+		return accessError(ctx, fmt.Errorf("--output: %w", err))
+	}
+	s.runner = runner{env: os.Environ(), showLine: s.display.Note, warn: s.warnOnce, running: new(sync.WaitGroup)}
+	s.runner.ended = func() error { return s.observe(false) }
 	// Keep the data store beside the embedded node, so that both are deleted together.
-	if c.Cluster == "" && os.Getenv(data.AddressVariable) == "" {
+	if c.Cluster == "" && s.checkpoint.Store == "" {
 		if err := os.Setenv(data.AddressVariable, s.state.path("store")); err != nil {
 			return err
 		}
@@ -82,38 +95,67 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	s.client = client
-	err = s.run(ctx, fingerprint)
+	err = s.run(ctx)
 	if ctx.Err() != nil && err != nil {
 		fmt.Fprintln(c.Err, "stopped; run the same command line to resume")
 	}
 	if err = errors.Join(err, stop()); err != nil {
 		return err
 	}
-	return errors.Join(s.removeFiles(ctx, s.job), os.RemoveAll(string(s.state)))
+	return s.removeFiles(ctx, s.checkpoint)
 }
 
-func (s *session) run(ctx context.Context, fingerprint string) error {
+// prepare records the present versions in the checkpoint, and selects the files to ship.
+func (s *session) prepare(ctx context.Context) (err error) {
+	s.checkpoint = checkpoint{Store: os.Getenv(data.AddressVariable), Map: s.mapping.Start, Reducer: s.Spec.Reducer, Reduce: s.reducing.Start}
+	if s.checkpoint.Inputs, err = s.inputVersion(ctx); err != nil {
+		return err
+	}
+	for _, problem := range s.all.Names.CheckScripts() {
+		fmt.Fprintln(s.Err, "warning:", problem)
+	}
+	if s.Remote {
+		s.files, err = s.selectFiles(s.all)
+		s.checkpoint.Remote = resume.KeyOf(append(s.files.names(), s.Spec.encode())...).Name()
+	}
+	return err
+}
+
+// removeMarker removes the _SUCCESS of an earlier run, which would outlast a failure of this one.
+func (s *session) removeMarker(ctx context.Context) error {
+	if _, err := os.Stat(s.Output); s.Output == "" || err != nil && !strings.Contains(s.Output, "://") {
+		return nil
+	}
+	store, err := data.Open(s.Output)
+	if err != nil {
+		return err
+	}
+	return store.Remove(ctx, "_SUCCESS")
+}
+
+func (s *session) run(ctx context.Context) error {
 	queue := localQueue
 	if s.Remote {
 		queue = s.RemoteQueue
 	}
 	s.workflow = newWorkflow(queue, s.Attempts, s.pipeline)
-	resumed, err := s.resume(ctx, fingerprint)
+	since := time.Now() // the log of a resumed job also has the errors that the user has fixed
+	resumed, err := s.resume(ctx)
 	if err == nil && !resumed {
-		err = s.submit(ctx, fingerprint)
+		since, err = time.Time{}, s.submit(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	if s.Remote {
-		err = s.follow(ctx)
+		err = s.followRemote(ctx, since)
 	} else {
 		err = s.work(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	result, err := s.workflow.Attach(s.client, s.job).Await(ctx)
+	result, err := s.workflow.Attach(s.client, s.checkpoint.Job).Await(ctx)
 	if err != nil {
 		return err
 	}
@@ -123,68 +165,17 @@ func (s *session) run(ctx context.Context, fingerprint string) error {
 // pipeline returns the pipeline of this command line, and rejects tasks of other jobs. It never
 // takes commands from the job, because other users may submit jobs to the queue.
 func (s *session) pipeline(ctx context.Context) (data.Pipeline, error) {
-	if sdk.Info(ctx).Job != s.job {
+	if sdk.Info(ctx).Job != s.checkpoint.Job {
 		return data.Pipeline{}, sdk.Permanent(errors.New("this worker runs only the job of its own `fanfold mapreduce`"))
 	}
 	return s.Spec.pipeline(&s.runner), nil
 }
 
-// resume continues the job of an earlier run and returns true, or discards the job if its results
-// are out of date.
-func (s *session) resume(ctx context.Context, fingerprint string) (bool, error) {
-	id, planned, err := s.state.job()
-	if id == "" {
-		return false, err
-	}
-	status, err := s.client.Status(ctx, id)
-	if errors.Is(err, sdk.ErrNotFound) {
-		return false, s.removeFiles(ctx, id)
-	} else if err != nil {
-		return false, err
-	}
-	state := sdk.State(status.GetState())
-	switch {
-	case s.Fresh, state == sdk.Canceled:
-	case planned != fingerprint:
-		fmt.Fprintln(s.Err, "an input or script has changed since the last run: starting over")
-	case state == sdk.Failure:
-		s.job = id
-		fmt.Fprintf(s.Err, "retrying the failed tasks of job %s\n", id)
-		return true, s.client.Retry(ctx, id)
-	default:
-		s.job = id
-		fmt.Fprintf(s.Err, "resuming job %s\n", id)
-		return true, nil
-	}
-	if !state.Ended() {
-		if err := s.client.Cancel(ctx, id, "its command line has started over"); err != nil && !errors.Is(err, sdk.ErrConflict) {
-			return false, err
-		}
-	}
-	return false, s.removeFiles(ctx, id)
-}
-
-// removeFiles deletes the files of a job on an embedded node. In a cluster, the workers delete
-// them.
-func (s *session) removeFiles(ctx context.Context, job string) error {
-	if s.Cluster != "" {
-		return nil
-	}
-	address, err := data.Address()
-	if err != nil {
+func (s *session) submit(ctx context.Context) error {
+	job := sdk.NewJobID()
+	s.checkpoint.Job, s.checkpoint.Origin, s.checkpoint.Outputs = job, job, resume.Outputs{}
+	if err := s.state.save(s.checkpoint); err != nil {
 		return err
-	}
-	store, err := data.Open(address)
-	if err != nil {
-		return err
-	}
-	return store.Remove(ctx, "jobs/"+job+"/")
-}
-
-func (s *session) submit(ctx context.Context, fingerprint string) error {
-	s.job = sdk.NewJobID()
-	if err := s.state.setJob(ctx, s.job, fingerprint); err != nil {
-		return fmt.Errorf("save the job ID for resuming: %w", err)
 	}
 	source := data.Source[string]{SplitBytes: s.SplitBytes}
 	for _, pattern := range s.Inputs {
@@ -193,25 +184,41 @@ func (s *session) submit(ctx context.Context, fingerprint string) error {
 	if s.SkipLines > 0 {
 		source = source.With(data.ReadOptions{SkipLines: s.SkipLines})
 	}
-	place := sdk.OnVersion(s.job)
+	place := sdk.OnVersion(job)
 	if s.Remote {
-		if err := ship(ctx, s.Spec.Store, s.job, s.Files); err != nil {
+		var err error
+		if source, err = source.Listed(ctx); err != nil {
+			return accessError(ctx, err)
+		}
+		if err := s.ship(ctx, job); err != nil {
 			return err
 		}
-		place = sdk.Header(specHeader, s.Spec.encode())
+		place = sdk.Header(s.Spec.header(), s.Spec.encode())
 	}
-	if _, err := s.workflow.Submit(ctx, s.client, source, sdk.JobID(s.job), place); err != nil {
+	if _, err := s.workflow.Submit(ctx, s.client, source, sdk.JobID(job), place); err != nil {
 		return err
 	}
 	if s.Submitted != nil {
-		s.Submitted(s.job)
+		s.Submitted(job)
 	}
 	return nil
 }
 
+// followRemote follows the job, and shows the standard error of its commands.
+func (s *session) followRemote(ctx context.Context, since time.Time) error {
+	showing, stop := context.WithCancel(ctx)
+	defer stop()
+	var shown sync.WaitGroup
+	shown.Go(func() { s.showRemoteErrors(showing, since) })
+	err := s.follow(ctx)
+	defer time.AfterFunc(killAfter, stop).Stop() // the log ends with the job, unless following that failed
+	shown.Wait()
+	return err
+}
+
 // work follows the job while a worker in this process runs its tasks.
 func (s *session) work(ctx context.Context) error {
-	config := sdk.WorkerConfig{Queues: map[string]int{localQueue: s.Parallel}, Version: s.job, Prefetch: sdk.NoPrefetch,
+	config := sdk.WorkerConfig{Queues: map[string]int{localQueue: s.Parallel}, Version: s.checkpoint.Origin, Prefetch: sdk.NoPrefetch,
 		DrainTimeout: time.Second, Logger: slog.New(slog.DiscardHandler)}
 	if s.Cluster == "" {
 		config.LeaseTTL = 5 * time.Second // a resumed run waits this long for the tasks of a killed one
@@ -232,6 +239,12 @@ func (s *session) work(ctx context.Context) error {
 		err = workErr
 	}
 	s.runner.running.Wait()
+	// The results are valid even if a script has changed since the last process ended.
+	if s.observe(true) == nil {
+		if warning := s.all.Doubtful(s.checkpoint.Outputs); warning != "" {
+			fmt.Fprintln(s.Err, warning)
+		}
+	}
 	return err
 }
 
@@ -241,13 +254,13 @@ func failure(job *sdk.JobStatus) error {
 		return exit.With(exit.JobCanceled, "", fmt.Errorf("job %s was canceled: %s", job.GetId(), job.GetCancelReason()))
 	}
 	return exit.With(exit.JobFailed, "fix the cause and run the same command line to resume, or add --fresh to start over",
-		fmt.Errorf("%s failed: %s", job.GetError().GetStep(), job.GetError().GetMessage()))
+		fmt.Errorf("%s failed: %s", job.GetError().GetStep(), output.OneLine(job.GetError().GetMessage())))
 }
 
 // deliver writes the result and the counters. If that fails, the next run writes all of it again.
 func (s *session) deliver(ctx context.Context, result table) (err error) {
 	if s.Output != "" {
-		_, err = result.Write(ctx, s.Output, data.AsLines)
+		_, err = result.Write(ctx, s.Output, data.AsLines+map[string]data.Layout{"gzip": ".gz", "zstd": ".zst"}[s.Compress])
 	} else {
 		// A reader such as head may close the pipe early. Catch SIGPIPE, because the job is
 		// complete and must still be cleaned up.
@@ -256,7 +269,10 @@ func (s *session) deliver(ctx context.Context, result table) (err error) {
 			return nil
 		}
 	}
-	if err != nil && ctx.Err() == nil {
+	if errors.Is(err, fs.ErrNotExist) && s.Remote {
+		return exit.With(exit.Failure, "set "+data.AddressVariable+" on all workers and here to a directory or bucket that they share, "+
+			"and run the same command line", errors.Join(err, s.forget()))
+	} else if err != nil && ctx.Err() == nil {
 		return exit.With(exit.Failure, "run the same command line to write the result again, or add --fresh to start over", err)
 	} else if err != nil {
 		return context.Cause(ctx)
@@ -264,6 +280,9 @@ func (s *session) deliver(ctx context.Context, result table) (err error) {
 	c := result.Counters
 	fmt.Fprintf(s.Err, "files read: %d (%s); lines read: %d, emitted: %d, written: %d (%s)\n", c.FilesRead, output.Bytes(c.BytesRead),
 		c.RecordsRead, c.RecordsEmitted, c.RecordsWritten, output.Bytes(c.BytesWritten))
+	if c.RecordsSkipped > 0 {
+		fmt.Fprintf(s.Err, "empty lines that sum skipped: %d\n", c.RecordsSkipped)
+	}
 	for _, counter := range c.List() {
 		if counter.User {
 			fmt.Fprintf(s.Err, "counter %s: %d\n", output.OneLine(counter.Name), counter.Value)

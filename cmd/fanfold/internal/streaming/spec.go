@@ -6,12 +6,12 @@ package streaming
 
 import (
 	"context"
-	"path/filepath"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -33,6 +33,19 @@ type Spec struct {
 	// relative to the commands' working directory.
 	Store string   `json:"store,omitempty"`
 	Files []string `json:"files,omitempty"`
+	// Variables are named by the commands and set on the submitting machine.
+	Variables []string `json:"variables,omitempty"`
+
+	// See header for the remaining fields.
+
+	Descending []int         `json:"descending,omitempty"`
+	Separator  byte          `json:"separator,omitempty"`
+	Timeout    time.Duration `json:"timeout,omitempty"` // of each process
+	Env        []string      `json:"env,omitempty"`     // NAME=VALUE
+	// Depth is how many levels above the working directory Files reach.
+	Depth int `json:"depth,omitempty"`
+	// Manifest means that Files is too long for a header, and is stored with the files.
+	Manifest bool `json:"manifest,omitempty"`
 }
 
 type table = data.Table[struct{}, string]
@@ -50,10 +63,11 @@ func (s *Spec) pipeline(r *runner) data.Pipeline {
 		if isBuiltin(command) {
 			return data.Stage{Builtin: command}
 		}
-		return data.Stage{Filter: r.filter(role, command)}
+		return data.Stage{Filter: r.filter(s, role, command)}
 	}
-	return data.Pipeline{Mapper: r.filter("mapper", s.Mapper), Combiner: stage("combiner", s.Combiner), Reducer: stage("reducer", s.Reducer),
-		Partitions: s.Partitions, KeyFields: s.KeyFields, Numeric: s.Numeric, CombineFiles: s.CombineFiles}
+	return data.Pipeline{Mapper: r.filter(s, "mapper", s.Mapper), Combiner: stage("combiner", s.Combiner), Reducer: stage("reducer", s.Reducer),
+		Partitions: s.Partitions, KeyFields: s.KeyFields, Numeric: s.Numeric, CombineFiles: s.CombineFiles,
+		Descending: s.Descending, Separator: s.Separator}
 }
 
 // commands returns the commands that start a process, omitting empty and built-in ones.
@@ -62,17 +76,29 @@ func (s *Spec) commands() []string {
 	return slices.DeleteFunc(all, func(command string) bool { return command == "" })
 }
 
-// endsInGrep reports whether the last program in a command is grep or a variant. Its exit code 1
-// means that no line matched, which is normal for one split of an input.
-func endsInGrep(command string) bool {
-	all := exectask.SimpleCommands(command)
-	if len(all) == 0 {
-		return false
-	}
-	for _, word := range all[len(all)-1] {
-		if !strings.Contains(word, "=") { // skip variable assignments, as in LC_ALL=C grep
-			return slices.Contains([]string{"grep", "egrep", "fgrep", "rg"}, filepath.Base(word))
+// argsOf returns the arguments of the processes that commands start.
+func argsOf(commands ...string) (all [][]string) {
+	for _, command := range commands {
+		if command != "" && !isBuiltin(command) {
+			all = append(all, shell.Args(command))
 		}
 	}
-	return false
+	return all
+}
+
+// header returns the name of the job header that carries the Spec. A Spec with fields that a worker
+// of release 0.3 would ignore has another name, so that such a worker rejects the job.
+func (s *Spec) header() string {
+	if len(s.Descending)+len(s.Env)+s.Depth > 0 || s.Separator != 0 || s.Timeout > 0 || s.Manifest {
+		return extendedSpecHeader
+	}
+	return specHeader
+}
+
+func (s *Spec) encode() string {
+	var doc strings.Builder
+	encoder := json.NewEncoder(&doc)
+	encoder.SetEscapeHTML(false) // keep it readable in `job show`
+	_ = encoder.Encode(s)        // cannot fail: Spec holds only plain values
+	return strings.TrimSpace(doc.String())
 }

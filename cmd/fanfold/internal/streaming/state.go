@@ -1,83 +1,121 @@
 package streaming
 
 import (
-	"context"
-	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
-	"github.com/oklog/ulid/v2"
-
-	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 )
 
-// state is the directory that lets the same command line resume. It holds the job's ID with the
-// fingerprint of its inputs and, without a cluster, the embedded node and the data store.
-type state string
+// state is the directory that lets a command line resume. It holds a checkpoint and, without a
+// cluster, the embedded node and the data store.
+type state struct {
+	dir   string
+	own   string // the directory of the whole command line; it differs from dir if that is shared
+	locks []io.Closer
+}
+
+// checkpoint names the job of a command line, and what its results were computed from.
+type checkpoint struct {
+	Job string `json:"job"`
+	// Origin is the job that ran the map phase. It differs from Job after the reducer has changed.
+	Origin string `json:"origin"`
+	Store  string `json:"store"` // the value of FANFOLD_DATA
+	Inputs string `json:"inputs"`
+	// Remote is a hash of the Spec and the names of the shipped files, which a job cannot change.
+	Remote  string          `json:"remote,omitempty"`
+	Map     resume.Snapshot `json:"map"`
+	Reducer string          `json:"reducer"`
+	Reduce  resume.Snapshot `json:"reduce"`
+	Outputs resume.Outputs  `json:"outputs"`
+}
 
 // keepState is how long an unfinished job can be resumed. Its files may be as large as its input.
 const keepState = 7 * 24 * time.Hour
 
-// openState creates or opens the state directory of this command line, which is keyed by everything
-// that determines the results. It also deletes expired state.
-func (c *Config) openState() (state, error) {
+// openState locks the state of this command line. Command lines that differ only in their reducer's
+// command share a directory unless they run at the same time, so that correcting that command
+// keeps the results of the map phase. It also deletes expired state.
+func (c *Config) openState() (*state, error) {
 	cwd, err := os.Getwd()
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	root, err := os.UserCacheDir()
+	root, err := resume.Root("fanfold-mapreduce", keepState)
 	if err != nil {
-		return "", fmt.Errorf("find the directory for the job's progress: %w", err)
+		return nil, err
 	}
-	root = filepath.Join(root, "fanfold-mapreduce")
-	entries, _ := os.ReadDir(root)
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > keepState {
-			_ = os.RemoveAll(filepath.Join(root, e.Name()))
+	spec := c.Spec
+	spec.Env, spec.Timeout = nil, 0
+	dirOf := func(spec Spec) string {
+		parts := fmt.Sprintf("%#v", []any{c.Cluster, c.Remote, cwd, c.Inputs, c.Output, spec, c.Files, c.SplitBytes, c.SkipLines})
+		return filepath.Join(root, resume.KeyOf(parts).Name())
+	}
+	own := dirOf(spec)
+	lock, err := resume.Lock(own)
+	if err != nil {
+		return nil, err
+	}
+	s := &state{dir: own, own: own, locks: []io.Closer{lock}}
+	// A built-in reducer also changes what the map phase writes.
+	if _, err := os.Stat(s.path("checkpoint")); err != nil && !isBuiltin(spec.Reducer) {
+		spec.Reducer = "\x00"
+		if lock, err := resume.Lock(dirOf(spec)); err == nil {
+			s.dir, s.locks = dirOf(spec), append(s.locks, lock)
 		}
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "%#v", []any{c.Cluster, c.Remote, cwd, c.Inputs, c.Output, c.Spec, c.Files, c.SplitBytes, c.SkipLines}))
-	dir := filepath.Join(root, fmt.Sprintf("%x", key[:12]))
-	return state(dir), os.MkdirAll(dir, 0o700)
+	return s, nil
 }
 
-func (s state) path(name string) string { return filepath.Join(string(s), name) }
+// close releases the state, and deletes it if there is nothing to resume.
+func (s *state) close(finished bool) (err error) {
+	if finished {
+		_ = os.Remove(s.path("checkpoint")) // first, so that no other process resumes what is being deleted
+	}
+	for _, lock := range s.locks {
+		err = errors.Join(err, lock.Close())
+	}
+	if finished {
+		err = errors.Join(err, os.RemoveAll(s.dir), os.RemoveAll(s.own))
+	}
+	return err
+}
+
+func (s *state) path(name string) string { return filepath.Join(s.dir, name) }
 
 // touch protects the state of a running job from expiry.
-func (s state) touch() { _ = os.Chtimes(string(s), time.Time{}, time.Now()) }
-
-// job returns the stored job ID and fingerprint. The ID is empty if there is no job.
-func (s state) job() (id, fingerprint string, err error) {
-	text, err := os.ReadFile(s.path("job"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", "", err
-	}
-	id, fingerprint, _ = strings.Cut(string(text), " ")
-	if _, err := ulid.ParseStrict(id); err != nil {
-		return "", "", nil
-	}
-	return id, fingerprint, nil
+func (s *state) touch() {
+	_ = os.Chtimes(s.dir, time.Time{}, time.Now())
+	_ = os.Chtimes(s.own, time.Time{}, time.Now())
 }
 
-// setJob stores the job ID and fingerprint durably. It is called before the job is submitted, so
-// that a crash cannot leave a job unrecorded.
-func (s state) setJob(ctx context.Context, id, fingerprint string) error {
-	dir, err := data.Open(string(s)) // for its atomic, durable writes
+// load returns the checkpoint, which has no Job if there is none or if it is damaged.
+func (s *state) load() (c checkpoint, err error) {
+	doc, err := os.ReadFile(s.path("checkpoint"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return c, err
+	}
+	if json.Unmarshal(doc, &c) != nil || c.Outputs == nil {
+		return checkpoint{Outputs: resume.Outputs{}}, nil
+	}
+	return c, nil
+}
+
+// save stores the checkpoint durably. It is called before a job is created, so that a crash cannot
+// leave a job unrecorded.
+func (s *state) save(c checkpoint) error {
+	doc, err := json.Marshal(c)
+	if err == nil {
+		err = resume.WriteFile(s.path("checkpoint"), doc)
+	}
 	if err != nil {
-		return err
+		return fmt.Errorf("save the job's progress for resuming: %w", err)
 	}
-	file, err := dir.Create(ctx, "job")
-	if err != nil {
-		return err
-	}
-	defer file.Abort()
-	if _, err := fmt.Fprint(file, id, " ", fingerprint); err != nil {
-		return err
-	}
-	return file.Commit(true)
+	return nil
 }

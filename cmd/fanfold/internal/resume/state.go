@@ -1,0 +1,81 @@
+// Package resume decides when `fanfold map` and `fanfold mapreduce` may keep the results of an
+// earlier run. A [Watch] tracks the files and variables that a command names, as a [Snapshot] of
+// their versions. The functions of this file manage the local state of a command line.
+package resume
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+)
+
+// Key identifies a command line.
+type Key [sha256.Size]byte
+
+// KeyOf returns the key of the command line that parts describe.
+func KeyOf(parts ...string) Key { return sha256.Sum256([]byte(strings.Join(parts, "\x00"))) }
+
+// Name returns the key as a file name.
+func (k Key) Name() string { return hex.EncodeToString(k[:12]) }
+
+// Root creates and returns a directory of the user's cache. It deletes the entries in it that have
+// not been modified for longer than keep.
+func Root(name string, keep time.Duration) (string, error) {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return "", fmt.Errorf("find the directory for the job's progress: %w", err)
+	}
+	dir = filepath.Join(dir, name)
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > keep {
+			_ = os.RemoveAll(filepath.Join(dir, e.Name()))
+		}
+	}
+	return dir, os.MkdirAll(dir, 0o700)
+}
+
+// ErrRunning is the error of Lock if another process holds the lock.
+var ErrRunning = errors.New("the same command line is already running")
+
+// Lock creates the state directory of a command line, and locks it against other processes.
+func Lock(dir string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := vfs.Default.Lock(filepath.Join(dir, "lock"))
+	if _, unopened := errors.AsType[*os.PathError](err); err != nil && !unopened {
+		return nil, exit.With(exit.Conflict, "wait for it to finish", fmt.Errorf("%w (lock %s: %w)", ErrRunning, dir, err))
+	}
+	return lock, err
+}
+
+// WriteFile replaces a file atomically, and syncs it.
+func WriteFile(path string, content []byte) error {
+	file, err := os.CreateTemp(filepath.Dir(path), ".new-*")
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(content)
+	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
+		err = os.Rename(file.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return nil
+}
+
+// Unseen is the notice for a failed run that is resumed although nothing visible has changed.
+const Unseen = "no file or variable that the command names has changed: " +
+	"if you have fixed something else that affects the kept results, such as an imported module, add --fresh"

@@ -1,0 +1,148 @@
+package shell
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func inScratch(t *testing.T, files map[string]string) {
+	t.Helper()
+	dir := t.TempDir()
+	t.Chdir(dir)
+	t.Setenv("HOME", dir)
+	for name, text := range files {
+		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(name, []byte(text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestAnalyze_FindsAFileHoweverItIsSpelled(t *testing.T) {
+	inScratch(t, map[string]string{"lib/a.py": ""})
+	t.Setenv("NAME", "a")
+	for line, want := range map[string]Use{
+		"python3 -u lib/a.py|cat":                       Script,
+		`python "$HOME/lib/$NAME.py"`:                   Script,
+		"python ~/lib/a.py":                             Script,
+		"LC_ALL=C env A=b ./lib/a.py 1":                 Program,
+		"awk -f lib/a.py":                               Script,
+		"awk -flib/a.py":                                Quoted,
+		"sed --file=lib/a.py":                           Quoted,
+		`awk 'BEGIN { getline x < "lib/a.py" }'`:        Quoted,
+		`awk '{ print > "lib/a.py" }'`:                  Redirect,
+		"cd lib && python a.py":                         Script,
+		"cd ~; cd lib; python3 -m a":                    Module,
+		"PYTHONPATH=lib python3 -m a":                   Module,
+		`bash -o pipefail -c 'python "lib/a.py" | cat'`: Script,
+		"cat lib/*.py":                                  Operand,
+		`f=lib/a; echo "$(cat "$f".py)"`:                Operand,
+		"for f in l?b/*; do cat $f; done":               Operand,
+		"sort < lib/a.py":                               Operand,
+		"[ -e lib/a.py ]":                               Tested,
+		"cat 2>&1 >> lib/a.py":                          Redirect | Append,
+		"sed 'unclosed lib/a.py":                        Quoted,
+		"python a.py":                                   0,
+	} {
+		var got Use
+		for path, use := range Analyze(Args(line)).Paths {
+			if path == filepath.Join("lib", "a.py") || path == filepath.Join(os.Getenv("HOME"), "lib", "a.py") {
+				got |= use
+			}
+		}
+		if got != want {
+			t.Errorf("%s: the use is %07b, want %07b", line, got, want)
+		}
+	}
+	if got := Analyze(Args(`sed "s/$/ $TAG ${B:-c}/" | awk '{ print $1, ENVIRON["C"] }'`)).Variables; !slices.Equal(got, []string{"B", "C", "TAG"}) {
+		t.Errorf("the variables are %q", got)
+	}
+	for line, want := range map[string]bool{"cat a | grep b > c": true, "sed s/a/b/ c": true, "sed -i s/a/b/ c": false, "sh a": false, "cat $(./a)": false} {
+		if got := Analyze(Args(line)).ReadOnly; got != want {
+			t.Errorf("%s: ReadOnly is %v", line, got)
+		}
+	}
+}
+
+// The instrumented line must print what the shell prints for the original.
+func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("needs bash")
+	}
+	inScratch(t, nil)
+	t.Setenv("WORD", "it's")
+	run := func(line string) (stdout, stderr string, code int) {
+		var out, said bytes.Buffer
+		cmd := exec.Command("sh", "-c", fmt.Sprintf("exec %d>&2; %s", ReportFD, line))
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("a\nit's\n"), &out, &said
+		if err := cmd.Run(); cmd.ProcessState == nil {
+			t.Fatal(err)
+		}
+		return out.String(), said.String(), cmd.ProcessState.ExitCode()
+	}
+	for _, c := range []struct {
+		line   string
+		code   int
+		failed string
+	}{
+		{"grep a", 0, ""},
+		{"LC_ALL=C grep x 2>&1 # comment", 0, ""},
+		{"2>/dev/null grep x missing;", 2, ""},
+		{"true && grep x", 0, ""},
+		{"test -f words && grep -f words", 1, ""},
+		{"grep -q x && cat", 1, ""},
+		{"grep x; echo $?", 0, ""},
+		{"! grep a", 1, ""},
+		{"if grep -q x; then echo yes; else (grep y); fi", 0, ""},
+		{"{ echo warning >&2; cat; } | grep x", 0, ""},
+		{`bash -o pipefail -c "cat | grep x"`, 0, ""},
+		{`bash -o pipefail -c "grep -v \"$WORD\" | grep x | cut -f1"`, 0, ""},
+		{`bash -o pipefail -c 'cat | grep -F "it'"'"'s" | awk "{ print \$1 }"'`, 0, ""},
+		{`bash -o pipefail -c "false | grep x"`, 1, "false"},
+		{"sh -c 'exit 3' | cut -f1", 0, "sh"},
+		{"cat | false | cat && true", 0, "false"},
+		{"{ false | cat; } 2>&1", 0, "false"},
+		{"yes | head -1", 0, ""},
+		{"cat <<E | grep x\nx\nE", 0, ""},
+	} {
+		want, _, _ := run(c.line)
+		got, stderr, code := run(Instrument(c.line))
+		failed := ""
+		for line := range strings.Lines(stderr) {
+			if program, _, ok := FailedStage(strings.TrimSpace(line)); ok {
+				failed += program
+			}
+		}
+		if got != want || code != c.code || failed != c.failed {
+			t.Errorf("%s\n\tbecame %s\n\tand printed %q (want %q), exited with %d, and said %q", c.line, Instrument(c.line), got, want, code, stderr)
+		}
+	}
+}
+
+func TestPrepare_StartsScriptsAsAShellDoes(t *testing.T) {
+	if _, err := exec.LookPath("sh"); err != nil {
+		t.Skip("needs sh")
+	}
+	inScratch(t, map[string]string{"plain": "echo $1\n", "dos": "#!/bin/sh\r\necho $1\r\n", "dos.sh": "echo\r\n", "dos.py": "print()\r\n"})
+	args, err := Prepare("", []string{"./plain", "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command(args[0], args[1:]...).Output(); err != nil || string(out) != "a\n" {
+		t.Errorf("%q printed %q, %v", args, out, err)
+	}
+	if _, err := Prepare("", []string{"./dos"}); err == nil || !strings.Contains(err.Error(), "CRLF") {
+		t.Errorf("a script with CRLF: %v", err)
+	}
+	if problems := Analyze(Args("./dos | sh dos.sh | python3 dos.py | ./plain")).CheckScripts(); len(problems) != 2 {
+		t.Errorf("the problems are %q", problems)
+	}
+}
