@@ -83,6 +83,10 @@ type RedriveConfig struct {
 	Discard bool
 	// Reason is free text of at most 1,024 bytes.
 	Reason string
+	// TopLevel retries the top-level job of each selected child job instead of the child, once
+	// however many of its children are selected. The children of a saga can be retried only that
+	// way. It cannot be combined with Discard.
+	TopLevel bool
 }
 
 // StartRedrive replays the dead-letter queue: it retries or discards the selected jobs, oldest
@@ -96,7 +100,7 @@ func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string
 	}
 	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.StartRedrive(ctx, connect.NewRequest(&apiv1.StartRedriveRequest{Id: id, Namespace: c.cfg.Namespace, Filter: cfg.Filter.proto(),
-			Jobs: uint32(cfg.Jobs), PeriodMs: milliseconds(cfg.Period), Discard: cfg.Discard, Reason: cfg.Reason}))
+			Jobs: uint32(cfg.Jobs), PeriodMs: milliseconds(cfg.Period), Discard: cfg.Discard, Reason: cfg.Reason, TopLevel: cfg.TopLevel}))
 		return err
 	})
 	if err != nil {

@@ -79,6 +79,11 @@ type JobError struct {
 	// Undo is the state of the job's compensation: UNDONE, STUCK, or UNDOING if the wait ended
 	// first. It is empty if there was nothing to compensate.
 	Undo string
+	// FinallyOnly reports that the compensation had only finally steps to run.
+	FinallyOnly bool
+	// EarlierRunsKept reports that the job or a child job has continued as new ([Again]). The effects
+	// of those runs are final, and the compensation leaves them out.
+	EarlierRunsKept bool
 	// Cause is set if a child job has failed: it is the Type of the error that failed the child, at
 	// any depth. It requires cluster version 6.
 	Cause string
@@ -109,11 +114,20 @@ func (e *JobError) Error() string {
 	if e.Message != "" {
 		fmt.Fprintf(&b, ": %s", e.Message)
 	}
-	switch e.Undo {
-	case "UNDONE":
+	switch {
+	case e.Undo == "UNDONE" && e.FinallyOnly:
+		b.WriteString("; its finally steps have run")
+	case e.Undo == "UNDONE" && e.EarlierRunsKept:
+		b.WriteString("; it was compensated in part")
+	case e.Undo == "UNDONE":
 		b.WriteString("; its steps were compensated")
-	case "STUCK":
+	case e.Undo == "STUCK" && e.FinallyOnly:
+		b.WriteString("; a finally step FAILED")
+	case e.Undo == "STUCK":
 		b.WriteString("; its compensation FAILED")
+	}
+	if e.EarlierRunsKept {
+		b.WriteString("; the effects of runs that had continued as new remain")
 	}
 	return b.String()
 }

@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,7 +59,9 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 	if err := jobError(id, State(r.State), r.Error); err != nil {
 		var failed *JobError
 		if errors.As(err, &failed) {
-			failed.Undo = c.awaitUndo(ctx, id, r.Undo)
+			var u *apiv1.UndoStatus
+			failed.Undo, u = c.awaitUndo(ctx, id, r.Undo)
+			failed.FinallyOnly, failed.EarlierRunsKept = u.GetFinallyOnly(), u.GetKeepsEarlierRuns()
 		}
 		return nil, err
 	}
@@ -72,24 +75,24 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 	return data, nil
 }
 
-// awaitUndo waits for the compensation of a job and returns its outcome. One compensation job can
-// follow another: first for the losers of a race, then for the rest.
-func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) string {
+// awaitUndo waits for the compensation of a job and returns its outcome and its last known status.
+// One compensation job can follow another: first for the losers of a race, then for the rest.
+func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) (string, *apiv1.UndoStatus) {
 	for u.GetState() == "UNDOING" {
 		by, err := c.awaits.await(ctx, u.GetId())
 		if err != nil || by.Refused != nil {
 			break
 		}
 		if State(by.State) != Success {
-			return "STUCK"
+			return "STUCK", u
 		}
 		job, err := c.Status(ctx, id)
 		if err != nil || job.GetUndo() == nil || job.GetUndo().GetId() == u.GetId() {
-			return "UNDONE"
+			return "UNDONE", cmp.Or(job.GetUndo(), u)
 		}
 		u = job.GetUndo()
 	}
-	return u.GetState()
+	return u.GetState(), u
 }
 
 // awaiter multiplexes all Await calls of a client over one stream. When the stream breaks, it opens

@@ -141,16 +141,19 @@ type Attempt = apiv1.Attempt
 type AttemptFilter struct {
 	Step  string
 	Shard *uint64 // within Step: one item of an Each or one node of a Fold
+	// EarlierRuns adds the attempts of the last 50 runs that have continued as new ([Again]).
+	// Attempt.Run tells them apart.
+	EarlierRuns bool
 }
 
-// Attempts yields a job's attempt history, ordered by step, shard and time. For each task the
+// Attempts yields a job's attempt history, ordered by run, step, shard and time. For each task the
 // cluster keeps the first attempt, the last 31 unsuccessful ones and the successful one. A running
 // attempt has no end time.
 func (c *Client) Attempts(ctx context.Context, id string, f AttemptFilter) iter.Seq2[*Attempt, error] {
 	return pages(ctx, c, "attempts of job "+id,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*Attempt, string, error) {
 			res, err := api.ListAttempts(ctx, connect.NewRequest(&apiv1.ListAttemptsRequest{
-				Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard, PageToken: token}))
+				Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard, EarlierRuns: f.EarlierRuns, PageToken: token}))
 			if err != nil {
 				return nil, "", err
 			}

@@ -114,8 +114,13 @@ func (s *server) StartRedrive(
 			if err != nil {
 				return nil, err
 			}
+			if q.GetTopLevel() {
+				if err := s.requireVersion(fsm.VersionFamilyRetry, "a redrive of top-level jobs"+needsUpgrade); err != nil {
+					return nil, err
+				}
+			}
 			existing, index, err := eng.StartRedrive(ctx, &fsmpb.StartRedrive{Id: id[:], Namespace: ns, Filter: filter,
-				Jobs: q.GetJobs(), PeriodMs: q.GetPeriodMs(), Discard: q.GetDiscard(), Reason: q.GetReason()})
+				Jobs: q.GetJobs(), PeriodMs: q.GetPeriodMs(), Discard: q.GetDiscard(), Reason: q.GetReason(), TopLevel: q.GetTopLevel()})
 			return &apiv1.StartRedriveResponse{Id: id.String(), Existing: existing, Index: index}, err
 		})
 }
@@ -162,7 +167,7 @@ func listRedrives(v *fsm.View, q *apiv1.ListRedrivesRequest) (*apiv1.ListRedrive
 		res.Redrives = append(res.Redrives,
 			&apiv1.Redrive{Id: r.ID.String(), State: r.State.String(), Filter: convert.DeadFilter(r.Start.GetFilter()),
 				Jobs: r.Start.GetJobs(), PeriodMs: r.Start.GetPeriodMs(), Discard: r.Start.GetDiscard(), Reason: r.Start.GetReason(),
-				StartedMs: r.StartedMS, EndedMs: r.EndedMS, Done: r.Done, Refused: r.Refused, Refusal: r.Refusal})
+				StartedMs: r.StartedMS, EndedMs: r.EndedMS, Done: r.Done, Refused: r.Refused, Refusal: r.Refusal, TopLevel: r.Start.GetTopLevel()})
 	}
 	return res, nil
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -254,7 +255,8 @@ func (s *server) ListLimits(
 			if err != nil {
 				return nil, err
 			}
-			all, err := v.Limits(namespace)
+			status := s.host.Status()
+			all, err := v.LimitsAt(namespace, cmp.Or(status.WallMS, status.ClockMS))
 			if err != nil {
 				return nil, err
 			}

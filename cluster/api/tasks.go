@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"strconv"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -255,7 +257,7 @@ func listAttempts(v *fsm.View, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttempt
 			return nil, convert.Refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
 		}
 	}
-	all, next, err := v.Attempts(id, fsm.AttemptFilter{Step: q.GetStep(), Shard: q.Shard}, after, size)
+	all, next, err := v.Attempts(id, fsm.AttemptFilter{Step: q.GetStep(), Shard: q.Shard, EarlierRuns: q.GetEarlierRuns()}, after, size)
 	if err != nil {
 		return nil, err
 	}
@@ -271,12 +273,20 @@ func listAttempts(v *fsm.View, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttempt
 	}
 	if !next.Ref.Job.IsZero() {
 		res.NextPageToken = fmt.Sprintf("%d.%d.%d", next.Ref.Step, next.Ref.Shard, next.Order)
+		if q.GetEarlierRuns() {
+			res.NextPageToken += fmt.Sprintf("r%d", next.Run)
+		}
 	}
 	return res, nil
 }
 
 func attemptToken(token string) (after fsm.AttemptToken, err error) {
+	token, run, hasRun := strings.Cut(token, "r")
 	_, err = fmt.Sscanf(token, "%d.%d.%d", &after.Ref.Step, &after.Ref.Shard, &after.Order)
+	after.Run = math.MaxUint64 // the current run
+	if hasRun && err == nil {
+		after.Run, err = strconv.ParseUint(run, 10, 64)
+	}
 	return after, err
 }
 
@@ -354,7 +364,7 @@ func listLogs(v *fsm.View, q *apiv1.ListLogsRequest) (*apiv1.ListLogsResponse, e
 	res := &apiv1.ListLogsResponse{Next: p.Next, More: p.More, Ended: p.Ended, Dropped: p.Dropped, Index: v.Index()}
 	for i := range p.Lines {
 		l := &p.Lines[i]
-		res.Entries = append(res.Entries, &apiv1.TaskLogEntry{Step: l.Step, Shard: l.Shard, Attempt: l.Attempt,
+		res.Entries = append(res.Entries, &apiv1.TaskLogEntry{Step: l.Step, Shard: l.Shard, Attempt: l.Attempt, Run: l.Run,
 			Line: &apiv1.LogLine{TimeMs: l.TimeMS, Level: l.Level, Text: l.Text}})
 	}
 	return res, nil

@@ -76,6 +76,9 @@ var actions = map[string]action{
 	"dead.retry": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
 		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason}
 	}),
+	"dead.retry-top-level": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
+		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason, TopLevel: true}
+	}),
 	"dead.discard": on(apiv1connect.FanfoldHandler.StartRedrive, func(ns, name string) *apiv1.StartRedriveRequest {
 		return &apiv1.StartRedriveRequest{Namespace: ns, Filter: &apiv1.DeadFilter{Fingerprint: name}, Reason: actionReason, Discard: true}
 	}),

@@ -18,8 +18,12 @@ func TestGolden_Records(t *testing.T) {
 			Workflow: "w", Queue: "q", ErrorType: "e", Fingerprint: 4, SinceMs: 5, UntilMs: 6,
 		}}, state: RedriveRunning, startedMS: 1, endedMS: 2, dueMS: 3, cursorMS: 4, cursorJob: id, done: 5, refused: 6, refusal: "no"}
 	rd.raw, _ = proto.MarshalOptions{Deterministic: true}.Marshal(rd.start)
+	second := *rd
+	second.pass, second.secondMS, second.secondJob = passScheduled, 7, id
 	golden.Test(t, []golden.Record{
 		{Name: "dead job", Encode: dj.encode, Decode: func(b []byte) any { return decodeDead(dj.key(), b) }, Want: dj},
 		{Name: "redrive", Encode: rd.encode, Decode: func(b []byte) any { return string(decodeRedrive(rd.id, b).encode()) }, Want: string(rd.encode())},
+		{Name: "redrive (second pass)", Encode: second.encode,
+			Decode: func(b []byte) any { return string(decodeRedrive(rd.id, b).encode()) }, Want: string(second.encode())},
 	})
 }

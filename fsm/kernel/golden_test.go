@@ -77,6 +77,8 @@ func TestGolden_Records(t *testing.T) {
 		StepHistory: job.StepHistory{Marks: job.MarkTaken | job.MarkCompensated, Epoch: 3, DelayDue: 300}}}
 	early := *g
 	early.EarlyEnd = job.EarlyEnd{Fatal: 3, Skipped: true}
+	family := job.Family{Retried: 300, Top: id}
+	past := []job.PastAttempt{{Step: 1, Shard: 300, Try: 2, Attempt: job.Attempt{Run: job.Run{Number: 2, Worker: "w"}, Fence: f, Why: job.EndTimeout}}}
 	golden.Test(t, []golden.Record{
 		{Name: "task", Encode: func() []byte { return job.EncodeTask(tk) }, Decode: func(b []byte) any { return job.DecodeTask(b) }, Want: tk},
 		{Name: "job", Encode: j.Encode, Decode: func(b []byte) any { return job.DecodeJob(id, b) }, Want: j},
@@ -124,5 +126,7 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "block (history)", Encode: func() []byte { return job.EncodeBlock(retried) },
 			Decode: func(b []byte) any { x := make([]job.Step, 1); job.DecodeBlock(b, x); return x }, Want: retried},
 		{Name: "group (stopped)", Encode: early.Encode, Decode: func(b []byte) any { return job.DecodeGroup(b) }, Want: &early},
+		{Name: "family", Encode: family.Encode, Decode: func(b []byte) any { return job.DecodeFamily(b) }, Want: family},
+		{Name: "past run", Encode: func() []byte { return job.EncodePastRun(past) }, Decode: func(b []byte) any { return job.DecodePastRun(b) }, Want: past},
 	})
 }

@@ -100,3 +100,33 @@ func TestRace_ACanceledTaskHearsWhy(t *testing.T) {
 		t.Error(s)
 	}
 }
+
+// The branch x is skipped by the result of gx. The branch y1, y2 is skipped or taken by that of gy.
+func TestRace_DoesNotDependOnTheOrderOfSkippedBranches(t *testing.T) {
+	g := fsmtest.Build(t, "quorum", func(b *dag.Builder) {
+		branch := func(name string) dag.Expr {
+			gate := b.Task("g"+name[:1], dag.Step{Task: "t", Input: dag.Input()})
+			return b.Task(name, dag.Step{Task: "never", Input: dag.Input(), When: []dag.Condition{{Of: gate, Is: []dag.Raw{dag.Raw("true")}}}})
+		}
+		some := b.Some("some", []dag.Expr{branch("x"), b.Task("y2", dag.Step{Task: "never", Input: branch("y1")})}, dag.Options{Need: 2})
+		b.Output(some)
+	})
+	for taken, want := range map[string]record.JobState{"false": record.JobSuccess, "true": record.JobFailure} {
+		for _, order := range [][]string{{"gx", "gy"}, {"gy", "gx"}} {
+			h := fsmtest.NewHarness(t)
+			h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 2, "t"))
+			grants := map[string]kernel.Grant{}
+			for _, g := range h.Apply(fsmtest.Submit("a", g, `1`)).Grants {
+				grants[g.Step] = g
+			}
+			for _, step := range order {
+				h.Apply(fsmtest.Complete(grants[step], map[string]string{"gx": "false", "gy": taken}[step]))
+			}
+			h.Now++
+			h.Apply()
+			if j := h.Job(fsmtest.JobID("a")); j.State != want || want == record.JobFailure && j.Error.Err.Type != "fanfold.TooFew" {
+				t.Errorf("y taken: %s, order %v: the job is %s with %+v, want %s", taken, order, j.State, j.Error, want)
+			}
+		}
+	}
+}

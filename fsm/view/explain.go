@@ -175,6 +175,9 @@ func (x *explainer) jobEnded() {
 		case u.State == kernel.UndoStuck:
 			text = "its compensation FAILED: " + u.Why + "; resume it with `fanfold job retry " + u.By.String() + "`"
 		}
+		if r, held := x.v.compensationHeld(u.By); held && u.State == kernel.UndoRuns {
+			text = "job " + u.By.String() + " will compensate it; " + r.Text
+		}
 		x.add(Reason{Why: WhyJobEnded, Text: text, Job: u.By})
 	}
 }
@@ -258,6 +261,12 @@ func (x *explainer) lastError(ref record.TaskRef) string {
 
 // blocked lists the dependencies that are not done.
 func (x *explainer) blocked() {
+	if len(x.j.Opts.UndoOf) > 0 {
+		if r, held := x.v.compensationHeld(x.j.ID); held {
+			x.add(r)
+			return
+		}
+	}
 	var names, texts []string
 	for _, d := range x.j.Plan.Graph.Dependencies(dag.StepID(x.step)) {
 		if s := x.j.Steps[d].State; !kernel.Done(s) {

@@ -60,7 +60,11 @@ func (v View) awaitedStop(compensated record.JobID) (r Reason, waits bool) {
 
 // compensationHeld returns the reason why a compensation job has not started, if it waits for a
 // worker.
-func (v View) compensationHeld(by *kernel.Job) (r Reason, held bool) {
+func (v View) compensationHeld(id record.JobID) (r Reason, held bool) {
+	by := kernel.ReadJob(v.Disk, id)
+	if by == nil {
+		return r, false
+	}
 	of, ok := record.JobIDOf(by.Opts.UndoOf)
 	if !ok || by.State.Ended() {
 		return r, false

@@ -172,3 +172,29 @@ func TestWorker_QueuesShareSlots(t *testing.T) {
 		}
 	})
 }
+
+func TestLimits_AWindowEmptiesWhileTheClusterIsIdle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		task := sdk.NewTask("ping", func(_ context.Context, n int) (int, error) { return n, nil })
+		c.StartWorker(sdk.WorkerConfig{}, task)
+		limit := sdk.Limit{Scope: sdk.LimitTask, Name: "ping", Kind: sdk.LimitWindow, N: 1, Period: 2 * time.Second}
+		if err := c.Client().SetLimit(t.Context(), limit); err != nil {
+			t.Fatal(err)
+		}
+		job, err := task.Submit(t.Context(), c.Client(), 1)
+		if err == nil {
+			_, err = job.Await(t.Context())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, full := range []bool{true, false} {
+			all, err := c.Client().Limits(t.Context())
+			if err != nil || all[0].Full != full || (all[0].Held > 0) != full {
+				t.Errorf("limits %v, %v; want full: %v", all, err, full)
+			}
+			time.Sleep(3 * time.Second)
+		}
+	})
+}

@@ -31,15 +31,20 @@ func (f Family) Encode() []byte {
 	return e
 }
 
-// ReadFamily returns a job's Family, which is zero if none is stored.
-func ReadFamily(r Reader, id record.JobID) (f Family) {
-	if b := r.Get(KeyFamily(id)); b != nil {
-		d := record.NewDecoder("family", b)
-		f.Retried = d.Uint()
-		copy(f.Top[:], d.Raw(len(f.Top)))
-		d.End()
-	}
+func DecodeFamily(b []byte) (f Family) {
+	d := record.NewDecoder("family", b)
+	f.Retried = d.Uint()
+	copy(f.Top[:], d.Raw(len(f.Top)))
+	d.End()
 	return f
+}
+
+// ReadFamily returns a job's Family, which is zero if none is stored.
+func ReadFamily(r Reader, id record.JobID) Family {
+	if b := r.Get(KeyFamily(id)); b != nil {
+		return DecodeFamily(b)
+	}
+	return Family{}
 }
 
 // Derived reports whether j is a child job or a compensation job.

@@ -69,6 +69,9 @@ func (g *generator) report(l *lease) action {
 	if g.IntN(100) < 32 {
 		verb := pick(g, "die", "die", "die", "die", "die", "die", "fail", "fail", "timeout", "silent", "discard",
 			"snooze", "release", "lose", "save", "tell", "log", "ok-items")
+		if verb == "timeout" && l.grant.HeartbeatMS > 0 { // few tasks have a heartbeat timeout that they can miss
+			verb = "silent"
+		}
 		if verb == "die" || g.uses(verb) {
 			a.Verb = verb
 		}

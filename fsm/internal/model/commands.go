@@ -76,14 +76,20 @@ func (w *world) apply(c *Command) {
 			w.end(j, "CANCELED")
 		}
 	case "retry":
-		may := j.ended() && j.state != "SUCCESS" && !j.compensating() && !j.stuck() && (j.entity == nil || w.holder() == nil)
+		may := j.ended() && j.state != "SUCCESS" && !j.compensating() && !j.stuck() && (j.entity == nil || w.holder() == nil || w.holder() == j)
 		for a := j; a.parent != nil && !a.parent.Options.Detached && !a.parent.job.purged; a = a.parent.job {
 			p := a.parent.job
 			current := slices.ContainsFunc(a.parent.tasks, func(t *task) bool { return t.child == a })
 			may = may && current && !(p.unwind && (p.compensating() || p.stuck())) && (p.unwind || a.parent.state != dropped)
+			// The effects of j would outlast the rollback of its ancestor.
+			may = may && !(p.ended() && slices.ContainsFunc(j.steps, func(s *step) bool { return s.Undo != nil }))
+		}
+		if top := j.topLevel(); top != j && top.entity != nil && top.ended() && !top.compensating() && !w.hasRetried(top) {
+			may = may && w.holder() == nil
 		}
 		if accepted(j.parent == nil && (j.compensates == nil || j.compensates.parent == nil), may) {
 			w.retry(j)
+			j.alone = j.topLevel() != j
 		}
 	case "fork":
 		if accepted(c.Step == "" && c.Results == nil && j.compensates == nil, true) {
@@ -151,6 +157,25 @@ func (w *world) apply(c *Command) {
 	default:
 		panic("model: unknown verb " + c.Verb)
 	}
+}
+
+// topLevel returns the job that holds the unique key for j: its furthest attached ancestor, or that
+// of the job that it compensates.
+func (j *job) topLevel() *job {
+	switch {
+	case j.compensates != nil && !j.compensates.purged:
+		return j.compensates.topLevel()
+	case j.parent != nil && !j.parent.Options.Detached && !j.parent.job.purged:
+		return j.parent.job.topLevel()
+	}
+	return j
+}
+
+// hasRetried reports whether a job below top was retried alone, and still runs or is compensated.
+func (w *world) hasRetried(top *job) bool {
+	return slices.ContainsFunc(w.jobs, func(j *job) bool {
+		return j.alone && !j.purged && (!j.ended() || j.compensating()) && j.topLevel() == top
+	})
 }
 
 func (w *world) submit(o *Submission, input any) *job {

@@ -59,6 +59,7 @@ type job struct {
 	origin                        *job           // the first job in the chain that passed its signals on to this one
 	fixed                         map[string]any // condition values behind the results that a fork inherited
 	retried                       bool
+	alone                         bool // a user has retried it while it was not a top-level job
 	betweenRuns                   bool // it has continued as new, and the next run has not started
 	polls                         bool // a compensation job that has had to wait for a worker
 	lastPass                      bool // the scan's last pass, in which no step yields

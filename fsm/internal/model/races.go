@@ -122,6 +122,18 @@ func (s *step) closed() bool {
 
 func (j *job) notLacking(e dag.Expr) bool { return !j.lacks(e) }
 
+// mayLack reports whether conditions have left an expression without a value, or still can.
+func (j *job) mayLack(e dag.Expr) bool {
+	switch e.Op {
+	case dag.OpStep:
+		s := j.step(e.Step)
+		return j.lacks(e) || s.state == blocked && (len(s.When) > 0 || slices.ContainsFunc(s.reads(), j.mayLack))
+	case dag.OpFirst:
+		return !slices.ContainsFunc(e.Any, func(x dag.Expr) bool { return !j.mayLack(x) })
+	}
+	return slices.ContainsFunc(operands(e), j.mayLack)
+}
+
 // dropInRace drops a failed step, and reports true, if an enclosing race has finished or can still
 // succeed. If the race is doomed only by steps that are yet to be skipped, the job may fail now or
 // when they are skipped.
@@ -149,12 +161,14 @@ func (w *world) advanceRace(s *step) {
 	if len(there) < s.need() && s.canWin(j.notLacking) || !allDone(j.refs(subjects(s.When)...)) {
 		return
 	}
-	chosen := !slices.ContainsFunc(s.openSubjects(), j.lacks) && s.decide()
 	failure := slices.ContainsFunc(j.steps, func(d *step) bool { return d.failed && d.races[0] == s })
-	// A race whose branches are all skipped is skipped too. But if it needs several, it may fail
-	// first, as soon as too few branches remain.
-	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(j, 2) == 0
-	if gradually || j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
+	// A race whose branches are all skipped is skipped too, so it waits while that is possible. After
+	// a retry, it may know already that a condition holds.
+	if s.need() > 1 && !failure && !j.lacks(s.Input) && j.mayLack(s.Input) && (!j.retried || w.choose(j, 2) == 0) {
+		return
+	}
+	chosen := !slices.ContainsFunc(s.openSubjects(), j.lacks) && s.decide()
+	if j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
 		w.fail(s)
 		if s.done() {
 			w.cancelLosers(s, nil)

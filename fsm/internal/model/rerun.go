@@ -73,7 +73,7 @@ func (w *world) retry(j *job) {
 	j.startBy = 0
 	w.changed = true
 	j.unwound, j.reverted, j.endPostponed, j.wasStuck = false, false, false, false
-	j.retried = true
+	j.retried, j.alone = true, false
 	w.startClock(j)
 	j.reopenDecisions(stale, j.decisions)
 	clean := map[*step]bool{}

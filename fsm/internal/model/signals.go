@@ -98,7 +98,7 @@ func (j *job) listens(name string) bool {
 // holder is the job that has the history's unique key.
 func (w *world) holder() *job {
 	for _, j := range w.jobs {
-		if j.entity != nil && !j.purged && (!j.ended() || j.state != "SUCCESS" && j.compensating() && !j.wasStuck) {
+		if j.entity != nil && !j.purged && (!j.ended() || j.state != "SUCCESS" && j.compensating() && !j.wasStuck || w.hasRetried(j)) {
 			return j
 		}
 	}

@@ -188,4 +188,6 @@ var Table = []Row{
 	{NotModeled: dispatchOnly, Golden: &fsmpb.SetConnected{Session: 9, SilentMs: 1}},
 	{Golden: &fsmpb.ReleaseTask{Session: 9, LeaseLost: true, AfterReconnect: true}},
 	{Golden: &fsmpb.OpenSession{Namespace: "ns", Worker: "w", Key: 1 << 52}},
+	{Golden: submitWith(FamilyOptions)},
+	{Golden: &fsmpb.StartRedrive{Id: id, Namespace: "ns", TopLevel: true}},
 }

@@ -48,6 +48,7 @@ var (
 	ChildOptions    = &fsmpb.JobOptions{Parent: id, ParentStep: 3}
 	ItemOptions     = &fsmpb.JobOptions{Parent: id, ParentStep: 3, ParentItem: 4, Depth: 5}
 	Version5Options = &fsmpb.JobOptions{NoDefaults: []string{"queue"}, OtherBatches: [][]byte{id}}
+	FamilyOptions   = &fsmpb.JobOptions{TopKey: id, TopSchedule: id}
 	UndoOptions     = &fsmpb.JobOptions{UndoOf: id}
 	ByValueOptions  = &fsmpb.JobOptions{Unique: &fsmpb.Unique{Key: "k", Derived: true, ByValue: "v"}}
 	StartInOptions  = &fsmpb.JobOptions{StartInMs: 9}

@@ -24,6 +24,9 @@ const since = 3
 // sinceJobFilters is the first version that filters jobs by queue, task, fairness key and time.
 const sinceJobFilters = 5
 
+// sinceTopLevel is the first version whose redrives can retry top-level jobs.
+const sinceTopLevel = 6
+
 // node is the client of one node, with version checks.
 type node struct {
 	apiv1connect.FanfoldClient
@@ -144,6 +147,13 @@ func (n *node) ListJobs(ctx context.Context, r *connect.Request[apiv1.ListJobsRe
 		return nil, err
 	}
 	return n.FanfoldClient.ListJobs(ctx, r)
+}
+
+func (n *node) StartRedrive(ctx context.Context, r *connect.Request[apiv1.StartRedriveRequest]) (*connect.Response[apiv1.StartRedriveResponse], error) {
+	if err := n.needVersion(ctx, sinceTopLevel, r.Msg.GetTopLevel(), "redrives of top-level jobs"); err != nil {
+		return nil, err
+	}
+	return n.FanfoldClient.StartRedrive(ctx, r)
 }
 
 func (n *node) ReadValue(ctx context.Context, r *connect.Request[apiv1.ReadValueRequest]) (*connect.ServerStreamForClient[apiv1.ReadValueResponse], error) {

@@ -56,7 +56,7 @@ class Client:
         self.queues = Queues(self)
         self.limits = Limits(self)
         self.dead = DeadLetters(self)
-        self._recent = False
+        self._version = 0
 
     def __enter__(self) -> Client:
         return self
@@ -267,22 +267,22 @@ class Client:
         job = job_message(graph, options)
         for option in ("signal", "attributes", "version"):
             if options.get(option):
-                self._require_version_3(option)
+                self._require_version(3, option)
         size = len(document(job, "an option"))
         job["input"] = self.upload(document(doc, "the input"))
         return job, size + len(job["input"].get("inline", ""))
 
-    def _require_version_3(self, option: str) -> None:
+    def _require_version(self, version: int, option: str) -> None:
         """Rejects an option that an older node would silently ignore."""
-        if self._recent:
+        if self._version >= version:
             return
         try:
-            self._recent = self._read("ClusterStatus", {"brief": True}).get("newestVersion", 0) >= 3
+            self._version = self._read("ClusterStatus", {"brief": True}).get("newestVersion", 0)
         except Error as e:
             if e.code != "FORBIDDEN":
                 raise
-            self._recent = True  # this token may still be allowed to submit
-        if not self._recent:
+            self._version = version  # this token may still be allowed to make the call itself
+        if self._version < version:
             raise refusal(
                 "CONFLICT",
                 f"the node runs an older version that does not support {option}=: "

@@ -55,9 +55,21 @@ class DeadLetters:
         self._client.call("DiscardJob", {"id": job_id, "reason": reason})
 
     def redrive(
-        self, *, workflow: str = "", queue: str = "", error_type: str = "", per_second: int = 100
+        self,
+        *,
+        workflow: str = "",
+        queue: str = "",
+        error_type: str = "",
+        per_second: int = 100,
+        top_level: bool = False,
     ) -> str:
-        """Retries the matching jobs in the background, and returns the redrive's ID."""
+        """Retries the matching jobs in the background, and returns the redrive's ID.
+
+        With top_level, the top-level job of each matching child job is retried instead, once.
+        """
         match = {"workflow": workflow, "queue": queue, "error_type": error_type}
         message = {"id": new_id(), "filter": match, "jobs": per_second, "period_ms": 1000}
+        if top_level:
+            self._client._require_version(6, "top_level")
+            message["top_level"] = True
         return str(self._client.call("StartRedrive", message)["id"])

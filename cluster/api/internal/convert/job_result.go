@@ -13,7 +13,7 @@ import (
 
 // JobResult returns the outcome of a finished job, including its result if that fits inline.
 func JobResult(v *fsm.View, j *fsm.JobView) (*apiv1.JobResult, error) {
-	res := &apiv1.JobResult{Id: j.ID.String(), State: j.State.String(), Error: jobError(j), Undo: undoStatus(j.Undo)}
+	res := &apiv1.JobResult{Id: j.ID.String(), State: j.State.String(), Error: jobError(j), Undo: undoStatus(j)}
 	if j.State == fsm.JobSuccess {
 		doc, large, err := resultBytes(v, j.ID)
 		if err != nil {

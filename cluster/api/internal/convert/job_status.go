@@ -17,7 +17,7 @@ func JobStatus(j *fsm.JobView) *apiv1.JobStatus {
 	if !j.Batch.IsZero() {
 		out.Batch = j.Batch.String()
 	}
-	out.Undo, out.Pause = undoStatus(j.Undo), pauseStatus(j.Halt)
+	out.Undo, out.Pause = undoStatus(j), pauseStatus(j.Halt)
 	out.Runs, out.RunSinceMs = j.Run, j.RunSinceMS
 	out.BufferedSignals = j.Signals
 	if !j.Next.IsZero() {
@@ -53,11 +53,12 @@ func stepStatus(s *fsm.StepView) *apiv1.StepStatus {
 	return out
 }
 
-func undoStatus(u *fsm.Undoing) *apiv1.UndoStatus {
+func undoStatus(j *fsm.JobView) *apiv1.UndoStatus {
+	u := j.Undo
 	if u == nil {
 		return nil
 	}
-	out := &apiv1.UndoStatus{State: u.State.String(), Reason: u.Why}
+	out := &apiv1.UndoStatus{State: u.State.String(), Reason: u.Why, FinallyOnly: j.UndoScope.FinallyOnly, KeepsEarlierRuns: j.UndoScope.EarlierRuns}
 	if !u.By.IsZero() {
 		out.Id = u.By.String()
 	}
@@ -124,7 +125,7 @@ func Attempt(a *fsm.AttemptView) *apiv1.Attempt {
 		state = fsm.TaskStarted.String()
 	}
 	return &apiv1.Attempt{
-		Step: a.Step, Shard: a.Ref.Shard, Number: a.Number, Round: a.Round, State: state, Worker: a.Worker, Session: a.Session,
+		Step: a.Step, Shard: a.Ref.Shard, Number: a.Number, Round: a.Round, Run: a.Run, State: state, Worker: a.Worker, Session: a.Session,
 		FenceIndex: a.Fence.Index, FencePos: a.Fence.Pos, BeganMs: a.BeganMS, EndedMs: a.EndedMS,
 		ErrorType: a.Error.GetType(), ErrorMessage: a.Error.GetMessage(), ErrorStack: a.Error.GetStack(),
 	}

@@ -20,7 +20,7 @@ import (
 
 func deadRetryCmd(a *cli.App) *cobra.Command {
 	var f deadFlags
-	var all bool
+	var all, topLevel bool
 	var rate, reason string
 	cmd := &cobra.Command{
 		Use:   "retry [ID] [--all | FILTER] [--rate N/s]",
@@ -29,10 +29,13 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 			"With a filter or --all, the cluster starts a redrive, which retries the matching jobs in the\n" +
 			"background, oldest first, at --rate. The command prints the redrive's ID; see `fanfold dead " +
 			"redrives`\n" +
-			"and `fanfold dead stop`.",
+			"and `fanfold dead stop`.\n\n" +
+			"A child job is retried alone, which is rejected if it is part of a saga. With --top-level, the\n" +
+			"redrive retries the top-level job of each matching child instead, once.",
 		Example: cli.Examples(
 			"fanfold dead retry 01M84AC5AW7AVHF4PS1D9WG8T9",
 			"fanfold dead retry --workflow order --rate 10/s --wait",
+			"fanfold dead retry --queue payments --top-level",
 		),
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -43,6 +46,9 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 			if len(args) == 1 {
 				if err := onlyID(cmd, f, all); err != nil {
 					return err
+				}
+				if topLevel {
+					return exit.Usagef("--top-level needs filter flags or --all: to retry one top-level job, give its ID")
 				}
 				id, err := resolveJobID(cmd.Context(), client, f.namespace, args[0])
 				if err != nil {
@@ -55,12 +61,13 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 				}
 				return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetState()) })
 			}
-			return startRedrive(a, cmd, client, f, all, rate, &apiv1.StartRedriveRequest{Reason: reason})
+			return startRedrive(a, cmd, client, f, all, rate, &apiv1.StartRedriveRequest{Reason: reason, TopLevel: topLevel})
 		},
 	}
 	f.add(cmd)
 	cmd.Flags().BoolVar(&all, "all", false, "select all dead jobs in the namespace")
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "with a filter or --all, wait until every matching job has been processed")
+	cmd.Flags().BoolVar(&topLevel, "top-level", false, "for a child job, retry its top-level job instead")
 	cmd.Flags().StringVar(&rate, "rate", "100/s", "maximum rate, in jobs per second, minute or hour: 100/s, 10/m, 5/h")
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the redrive")
 	return cmd
@@ -181,6 +188,9 @@ func followRedrive(ctx context.Context, a *cli.App, client *apiclient.Client, na
 		if now.GetState() != "RUNNING" { // also if it finished so long ago that it is not listed
 			show()
 			fmt.Fprintf(a.Err, "%d jobs, %d rejected\n", now.GetDone(), now.GetRefused())
+			if now.GetRefused() > 0 && now.GetRefusal() != "" {
+				fmt.Fprintf(a.Err, "last rejection: %s\n", output.Plain(now.GetRefusal()))
+			}
 			return nil
 		}
 		show(progress.Bar{Label: "jobs", State: now.GetState(), Done: now.GetDone(), Total: max(jobs, now.GetDone())})
@@ -227,6 +237,8 @@ func deadRedrivesCmd(a *cli.App) *cobra.Command {
 					does := "retry"
 					if r.GetDiscard() {
 						does = "discard"
+					} else if r.GetTopLevel() {
+						does = "retry-top-level"
 					}
 					rows.Add(r.GetId(), r.GetState(), does, r.GetDone(), r.GetRefused(), ago(r.GetStartedMs()),
 						output.Dash(r.GetReason()), output.Dash(r.GetRefusal()))

@@ -82,6 +82,9 @@ func printLogLine(a *cli.App, e *apiv1.TaskLogEntry) error {
 	}
 	at := time.UnixMilli(e.GetLine().GetTimeMs()).UTC().Format("2006-01-02T15:04:05.000Z")
 	name := glance.Task(e.GetStep(), e.GetShard())
+	if e.GetRun() > 0 {
+		name = fmt.Sprintf("run%d/%s", e.GetRun()+1, name)
+	}
 	_, err := fmt.Fprintf(a.Out, "%s %-5s %s#%d %s\n", at, slog.Level(e.GetLine().GetLevel()), name, e.GetAttempt(),
 		output.Indented(e.GetLine().GetText()))
 	return err

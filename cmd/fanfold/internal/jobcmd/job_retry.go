@@ -44,8 +44,9 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
   RUN     The step runs from its start: it has not run yet, it was compensated, or it comes
           after a step that had succeeded and runs again. Its idempotency key is new.
 
-A job cannot be retried while it is being compensated. If a child job's parent has compensated
-earlier steps or continued without the child, retry the parent instead.`
+A job cannot be retried while it is being compensated, while another job holds its unique key, or
+while its schedule's overlap policy forbids it. The key and the schedule of a child job are those
+of its top-level job. If the child is part of a saga, retry the top-level job instead.`
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
 }

@@ -134,6 +134,10 @@ func compensationText(u *apiv1.UndoStatus) string {
 		return u.GetState() + ": " + u.GetReason()
 	case u.GetState() == "STUCK":
 		return fmt.Sprintf("STUCK: %s; resume the compensation with `fanfold job retry %s`", u.GetReason(), u.GetId())
+	case u.GetKeepsEarlierRuns():
+		return u.GetState() + " by job " + u.GetId() + ", except in runs that had continued as new"
+	case u.GetFinallyOnly():
+		return u.GetState() + " by job " + u.GetId() + ", which has only finally steps"
 	}
 	return u.GetState() + " by job " + u.GetId()
 }

@@ -71,7 +71,13 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 			}
 			a.NoteNextPage(answer.GetNextPageToken())
 			err = a.Printer().Message(answer, func(rows *output.Rows) {
-				rows.Add("STEP", "SHARD", "ROUND", "ATTEMPT", "STATE", "WORKER", "STARTED", "DURATION", "ERROR")
+				add := func(run any, cells ...any) {
+					if request.EarlierRuns {
+						cells = append([]any{run}, cells...)
+					}
+					rows.Add(cells...)
+				}
+				add("RUN", "STEP", "SHARD", "ROUND", "ATTEMPT", "STATE", "WORKER", "STARTED", "DURATION", "ERROR")
 				for _, t := range answer.GetAttempts() {
 					took, text := "-", "-"
 					if t.GetEndedMs() > 0 {
@@ -80,7 +86,7 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 					if t.GetErrorType() != "" {
 						text = t.GetErrorType() + ": " + t.GetErrorMessage()
 					}
-					rows.Add(t.GetStep(), glance.Shard(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(),
+					add(t.GetRun()+1, t.GetStep(), glance.Shard(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(),
 						output.Dash(t.GetWorker()),
 						time.UnixMilli(t.GetBeganMs()).UTC().Format(time.RFC3339), took, text)
 				}
@@ -97,6 +103,7 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 	cmd.Annotations = cli.DashboardControl("page task")
 	cmd.Flags().StringVar(&request.Step, "step", "", "only attempts of this step")
 	shard.Register(cmd, "only attempts of this task of --step")
+	cmd.Flags().BoolVar(&request.EarlierRuns, "earlier-runs", false, "also list the attempts of the last 50 runs that have continued as new")
 	cmd.Flags().BoolVar(&stacks, "stacks", false, "also print the stack traces of panics")
 	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
 		"maximum number of attempts to list")
