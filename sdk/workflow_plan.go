@@ -58,7 +58,8 @@ func checkPlan(ctx context.Context, p planner, serial uint64) {
 func (p Plan[Out]) MarshalJSON() ([]byte, error) { return encodePlan(p.graph, p.input) }
 
 // UnmarshalJSON decodes a plan that MarshalJSON encoded.
-func (p *Plan[Out]) UnmarshalJSON(doc []byte) (err error) {
+func (p *Plan[Out]) UnmarshalJSON(doc []byte) error {
+	var err error
 	p.graph, p.input, err = decodePlan(doc)
 	return err
 }

@@ -198,9 +198,7 @@ sdk/workflow_test.go:N: step echo is not used: return its value, pass it to anot
 
 func TestNewWorkflow_ForeignResultPanics(t *testing.T) {
 	defer func() {
-		if got, want := recover(), "sdk: workflow inner:\nthe returned Ref belongs to workflow outer"; got != want {
-			t.Errorf("panic %q, want %q", got, want)
-		}
+		wantText(t, recover(), "sdk: workflow inner:\nsdk/workflow_test.go:", ": the returned Ref belongs to workflow outer")
 	}()
 	sdk.NewWorkflow("outer", func(in sdk.Ref[int]) sdk.Ref[int] {
 		sdk.NewWorkflow("inner", func(sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(in, tInc) })

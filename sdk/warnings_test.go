@@ -1,0 +1,218 @@
+package sdk_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/sdktest"
+)
+
+func TestAwait_SaysThatNoWorkerCanRunTheJob(t *testing.T) {
+	missing := sdk.Declare[int, int]("missing")
+	inner := sdk.NewWorkflow("inner", func(n sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(n, missing) })
+	outer := sdk.NewWorkflow("outer", func(n sdk.Ref[int]) sdk.Ref[int] { return sdk.ThenJob(n, inner) })
+	const reason = "no connected worker runs task missing in queue default"
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		logged := new(logText)
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Logger = logged.logger() })
+		await := func(u sdk.Submittable[int, int], timeout time.Duration) error {
+			job, err := u.Submit(t.Context(), c.Client(), 0)
+			if err != nil {
+				return err
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			_, err = job.Await(ctx)
+			return err
+		}
+		err := await(missing, time.Second)
+		wantEqual(t, errors.Is(err, context.DeadlineExceeded), true)
+		wantText(t, err, reason)
+		wantEqual(t, logged.String(), "")
+
+		var all sync.WaitGroup
+		for range 10 {
+			all.Go(func() { wantText(t, await(outer, time.Minute), reason) })
+		}
+		time.Sleep(10 * time.Second)
+		wantEqual(t, strings.Count(logged.String(), reason), 1)
+		all.Wait()
+		wantEqual(t, strings.Count(logged.String(), reason), 1)
+
+		// A reason that has passed is not blamed.
+		all.Go(func() { wantEqual(t, strings.Contains(fmt.Sprint(await(missing, time.Minute)), "worker"), false) })
+		time.Sleep(3 * time.Second)
+		c.StartWorker(sdk.WorkerConfig{}, missing.Bind(func(context.Context, int) (int, error) { return 0, sdk.Snooze(time.Hour) }))
+		all.Wait()
+	})
+}
+
+func TestWorker_LogsMistakesInRegistration(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		logged := new(logText)
+		w := sdk.NewWorker(c.Client(), sdk.WorkerConfig{Logger: logged.logger()})
+		first := sdk.NewTask("twice", func(context.Context, int) (int, error) { return 1, nil })
+		w.Register(first, identity[int]("twice"))
+		err := w.Run(t.Context())
+		wantText(t, err, "registered twice", "from sdk/warnings_test.go:", "and sdk/workflow_types_test.go:")
+		wantText(t, logged, "worker cannot start", "registered twice")
+
+		w = sdk.NewWorker(c.Client(), sdk.WorkerConfig{Logger: logged.logger()})
+		w.Register(first)
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- w.Run(ctx) }()
+		synctest.Wait()
+		w.Register(identity[int]("late"))
+		wantText(t, logged, "Register was called after Run", "at=sdk/warnings_test.go:")
+		stop()
+		check(t, <-ended)
+	})
+}
+
+// logOf runs a job and returns its log.
+func logOf[Out any](t *testing.T, u sdk.Submittable[int, Out], in int, more ...sdk.Registrable) (text string) {
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		c.StartWorker(sdk.WorkerConfig{}, append(more, u)...)
+		job, err := u.Submit(t.Context(), c.Client(), in)
+		check(t, err)
+		_, err = job.Await(t.Context())
+		check(t, err)
+		text = strings.Join(jobLog(t, c, job.ID()), "\n")
+	})
+	return text
+}
+
+func TestOnce_WarnsWhenANameRepeats(t *testing.T) {
+	task := sdk.NewTask("loop", func(ctx context.Context, n int) (int, error) {
+		for range n {
+			if _, err := sdk.Once(ctx, "charge", func(context.Context) (bool, error) { return true, nil }); err != nil {
+				return 0, err
+			}
+		}
+		if n == 1 && sdk.Info(ctx).Attempt == 1 {
+			return 0, errors.New("a retry is no repetition")
+		}
+		return n, nil
+	})
+	wantEqual(t, strings.Count(logOf(t, task, 4), "Once was called again with the same name"), 1)
+	wantEqual(t, logOf(t, task, 1), "")
+}
+
+func TestBuild_WarnsAboutAClosure(t *testing.T) {
+	add := func(k int) *sdk.Task[int, int] {
+		return sdk.NewTask("add", func(_ context.Context, n int) (int, error) { return n + k, nil })
+	}
+	registered := add(0)
+	plan := sdk.NewTask("plan", func(_ context.Context, k int) (sdk.Plan[int], error) {
+		task := registered
+		if k != 0 {
+			task = add(k)
+		}
+		return sdk.Build("p", 0, func(in sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(in, task) })
+	})
+	w := sdk.NewWorkflow("w", func(in sdk.Ref[int]) sdk.Ref[int] { return sdk.Expand(in, plan) })
+	wantText(t, logOf(t, w, 7, registered), "declared inside the planning handler", "planned=add", "warnings_test.go:")
+	wantEqual(t, logOf(t, w, 0, registered), "")
+}
+
+func TestNewTask_WarnsAboutLostFieldsAndMissingUnits(t *testing.T) {
+	warnings := captureWarnings(t)
+	type deliberate struct {
+		Name  string
+		cache string `json:"-"`
+		mu    sync.Mutex
+		At    time.Time
+	}
+	d := &deliberate{cache: "x"}
+	d.mu.Lock()
+	identity[*deliberate]("fine", sdk.Timeout(30*time.Second), sdk.Timeout(0))
+	wantEqual(t, warnings.String(), "")
+
+	type line struct {
+		Item  string
+		cents int
+	}
+	type order struct{ Lines []line }
+	wantEqual(t, sdktest.Run(t, identity[order]("partly"), order{[]line{{"a", 1}}}).Lines[0], line{Item: "a"})
+	wantEqual(t, strings.Count(warnings.String(), "field=sdk_test.line.cents"), 1)
+	identity[struct{ hidden int }]("wholly")
+	wantEqual(t, strings.Count(warnings.String(), "exports none of its fields"), 1)
+	sdk.Timeout(30)
+	wantText(t, warnings, "leave out its unit", "option=Timeout duration=30ns at=sdk/warnings_test.go:")
+}
+
+func TestCheck_NamesTheRealCause(t *testing.T) {
+	notify := says[sdk.Pair[string, int]]("notify")
+	check(t, sdk.Check("outer", func(in sdk.Ref[int]) sdk.Ref[string] {
+		user := sdk.Then(in, says[int]("load"))
+		wantText(t, sdk.Check("branch", func(n sdk.Ref[int]) sdk.Ref[string] { return sdk.Then(sdk.Zip(user, n), notify) }),
+			"warnings_test.go:", "has a Ref of workflow outer: a nested workflow can use only its own input")
+		wantText(t, sdk.Check("branch", func(sdk.Ref[int]) sdk.Ref[string] { return user }), "warnings_test.go:", "belongs to workflow outer")
+		return user
+	}))
+	_ = sdk.Check("outer", func(in sdk.Ref[int]) sdk.Ref[int] {
+		wantText(t, sdk.Check("branch", func(cond sdk.Ref[bool]) sdk.Ref[string] { return sdk.If(cond, in, says[int]("a"), says[int]("b")) }),
+			"warnings_test.go:", "a Ref belongs to workflow outer")
+		return in
+	})
+	wantText(t, sdk.Check("w", func(in sdk.Ref[int]) sdk.Ref[string] {
+		a := sdk.Then(in, says[int]("a"))
+		sdk.FirstOf([]sdk.Ref[string]{a})
+		return a
+	}), "the result of FirstOf or SomeOf is not used")
+}
+
+func TestSubmit_NamesTheRealCause(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		task, client := says[int]("task"), c.NewClient("other")
+		_, err := task.Submit(t.Context(), client, 0, sdk.JobID("order-7"))
+		wantText(t, err, "use JobKey")
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, err = task.Submit(ctx, client, 0)
+		wantEqual(t, fmt.Sprint(err), "sdk: submit: context canceled")
+		client.Close()
+		_, err = task.Submit(t.Context(), client, 0)
+		wantEqual(t, fmt.Sprint(err), "sdk: submit: client closed")
+	})
+}
+
+// The values are published in one millisecond, and nothing else about the job changes.
+func TestFollow_YieldsTheLastValue(t *testing.T) {
+	view := sdk.NewView[int]("n")
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		seen := make(chan int)
+		task := sdk.NewTask("count", func(ctx context.Context, _ int) (int, error) {
+			for n := range 3 {
+				if err := view.Publish(ctx, n); err != nil {
+					return 0, err
+				}
+				wantEqual(t, <-seen, n)
+			}
+			return 0, view.Publish(ctx, 3)
+		})
+		c.StartWorker(sdk.WorkerConfig{}, task)
+		job, err := task.Submit(t.Context(), c.Client(), 0)
+		check(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		defer close(seen)
+		last := 0
+		for s, err := range view.Follow(ctx, c.Client(), job.ID()) {
+			check(t, err)
+			last = s.Value
+			if last < 3 {
+				seen <- last
+			}
+		}
+		wantEqual(t, last, 3)
+	})
+}
