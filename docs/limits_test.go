@@ -59,7 +59,8 @@ var inner = map[string]string{
 	"fsm/webhooks": "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin " +
 		"timeoutMinMS",
 	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxFlights maxLogMessage " +
-		"maxMessage maxPolls maxReportBytes maxReports maxSessionLog maxTaskLog maxWrapped overridesMax",
+		"maxChildDepth maxMessage maxPolls maxReasonsLogged maxReportBytes maxReports maxSessionLog maxTaskLog maxWrapped " +
+		"minDiagnosed overridesMax",
 	"sdk/internal/conn": "streamFailuresMax",
 }
 
