@@ -68,6 +68,18 @@ type jobFailure struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	Type    string `json:"type"`
+	Cause   string `json:"cause,omitempty"`
+
+	Details json.RawMessage `json:"details,omitempty"`
+}
+
+// failureOf returns why a job did not succeed, or nil if it has not failed or been canceled.
+func failureOf(r *apiv1.JobResult) *jobFailure {
+	if r.GetState() != "FAILURE" && r.GetState() != "CANCELED" {
+		return nil
+	}
+	e := r.GetError()
+	return &jobFailure{Code: r.GetState(), Message: e.GetMessage(), Type: e.GetType(), Cause: e.GetCause(), Details: []byte(e.GetDetails())}
 }
 
 // result serves a job's result as the body of a 200 response. An unfinished job gets 202, and a
@@ -91,7 +103,7 @@ func (h *handler) result(w http.ResponseWriter, r *http.Request) {
 	case end == nil:
 		write(w, http.StatusAccepted, jobState{res.Msg.Job.GetState()})
 	case end.State != "SUCCESS":
-		write(w, http.StatusUnprocessableEntity, jobFailure{end.State, end.Error.GetMessage(), end.Error.GetType()})
+		write(w, http.StatusUnprocessableEntity, failureOf(end))
 	case !end.Large:
 		_, _ = w.Write(end.Result)
 	default:

@@ -42,6 +42,8 @@ type taskError struct {
 	Stack        string `json:"stack"`
 	Permanent    bool   `json:"permanent"`
 	RetryAfterMS int64  `json:"retryAfterMs"`
+
+	Details json.RawMessage `json:"details"`
 }
 
 type reportResponse struct {
@@ -172,7 +174,7 @@ func (r *reporter) translate(ctx context.Context, o outcome) (*apiv1.Report, err
 	case e != nil:
 		report.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{
 			Permanent: e.Permanent, RetryAfterMs: e.RetryAfterMS, Timeout: e.Type == errorTimeout,
-			Error: &apiv1.TaskError{Type: cmp.Or(e.Type, "Error"), Message: e.Message, Stack: e.Stack},
+			Error: &apiv1.TaskError{Type: cmp.Or(e.Type, "Error"), Message: e.Message, Stack: e.Stack, Details: string(e.Details)},
 		}}
 	case o.Release:
 		report.Outcome, report.LeaseLost = &apiv1.Report_Release{Release: true}, o.LeaseLost

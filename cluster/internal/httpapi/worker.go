@@ -54,6 +54,7 @@ type task struct {
 	TimeoutMS int64             `json:"timeoutMs,omitempty"`
 	Headers   map[string]string `json:"headers,omitempty"`
 	Exclusive bool              `json:"exclusive,omitempty"`
+	Outcome   *jobFailure       `json:"outcome,omitempty"`
 }
 
 func checkLeases(n int) error {
@@ -131,7 +132,7 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 		}
 		out.Tasks = append(out.Tasks, task{
 			Lease: leaseOf(a), Task: a.Kind, Input: a.Input, Job: a.Job, Queue: a.Queue, Attempt: a.Attempt, Key: idempotencyKey(a),
-			TimeoutMS: a.TimeoutMs, Headers: a.Headers, Exclusive: welcome.MarksOverlap && !a.MayOverlap,
+			TimeoutMS: a.TimeoutMs, Headers: a.Headers, Exclusive: welcome.MarksOverlap && !a.MayOverlap, Outcome: failureOf(a.Outcome),
 		})
 	}
 	return out, nil
