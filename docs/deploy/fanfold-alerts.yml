@@ -71,6 +71,13 @@ groups:
         annotations:
           summary: 'The cluster {{ $labels.job }} rejects new jobs because its disks are nearly full.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldjobsrejected
+      - alert: FanfoldCallersRejected
+        expr: rate(fanfold_node_streams_rejected_total[5m]) > 0 or rate(fanfold_node_memory_shed_requests_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} rejects workers or clients for lack of file descriptors or memory.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldcallersrejected
       - alert: FanfoldClockOff
         expr: abs(fanfold_node_clock_ahead_seconds) > 1
         for: 2m

@@ -99,6 +99,18 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldJobsRejected"}', value: 1}
+  - name: too many workers on one node, and too little memory on another
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_node_streams_rejected_total{job="f", instance="n1"}', values: 0+30x60}
+      - {series: 'fanfold_node_memory_shed_requests_total{job="f", instance="n2"}', values: 0+30x60}
+      - {series: 'fanfold_node_memory_shed_requests_total{job="f", instance="n3"}', values: 5x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="FanfoldCallersRejected"}', value: 2}
   - name: a clock without NTP
     interval: 1m
     input_series:
