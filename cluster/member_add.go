@@ -99,9 +99,6 @@ func (n *Node) addVoter(ctx context.Context, i *instance, server raft.Server, kn
 		n.logger.Info("node address changed", "moved", server.ID, "from", known.Address, "to", server.Address)
 		return nil
 	}
-	if slices.Contains(n.cfg.NonVoters, string(server.ID)) {
-		return nil
-	}
 	if err := n.waitCaughtUp(ctx, i, server, index); err != nil {
 		var unreachable *errUnreachable
 		if !errors.As(err, &unreachable) || known != nil {
@@ -111,6 +108,9 @@ func (n *Node) addVoter(ctx context.Context, i *instance, server raft.Server, kn
 			return refusal(fsm.CodeNotFound, "%v; it remains as a non-voter: remove it with `fanfold cluster remove %s`", err, server.ID)
 		}
 		return refusal(fsm.CodeNotFound, "%v; the node was not added", err)
+	}
+	if slices.Contains(n.cfg.NonVoters, string(server.ID)) {
+		return nil
 	}
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.AddVoter(server.ID, server.Address, index, 0) }); err != nil {
 		return fmt.Errorf("promote node %s to voter: %w", server.ID, err)
