@@ -2,7 +2,7 @@
 // log, compares the replicas with each other, and compares the clients' history with the log.
 //
 // The letter of an invariant's ID names its group: S (submissions and outcomes), A (attempts and
-// leases), D (task order), T (time), X (replicas), L (liveness and resource leaks).
+// leases), D (task order), T (time), X (replicas), L (liveness and resource leaks), W (workers).
 package checker
 
 import (

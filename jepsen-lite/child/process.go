@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 )
 
 // ParentFlag is the flag of the sub-commands that call WithParent.
@@ -30,6 +31,8 @@ type Process struct {
 	cmd    *exec.Cmd
 	stdin  io.Closer
 	killed atomic.Bool
+	began  time.Time
+	ended  atomic.Pointer[time.Time]
 	done   chan struct{}
 	err    error // exit status; valid after done is closed
 }
@@ -61,12 +64,14 @@ func StartExecutable(executable, name, log string, args ...string) (*Process, er
 	if err != nil {
 		return nil, err
 	}
+	began := time.Now()
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	p := &Process{Name: name, Log: log, cmd: cmd, stdin: stdin, done: make(chan struct{})}
+	p := &Process{Name: name, Log: log, cmd: cmd, stdin: stdin, began: began, done: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
+		p.MarkEnded()
 		close(p.done)
 	}()
 	return p, nil
@@ -74,6 +79,18 @@ func StartExecutable(executable, name, log string, args ...string) (*Process, er
 
 // PID returns the process ID, even after the process has exited.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
+
+// Life returns when the process was started, and when it exited or was first told to. The end is
+// zero until then.
+func (p *Process) Life() (began, ended time.Time) {
+	if at := p.ended.Load(); at != nil {
+		ended = *at
+	}
+	return p.began, ended
+}
+
+// MarkEnded sets the end that Life returns, unless it is set.
+func (p *Process) MarkEnded() { p.ended.CompareAndSwap(nil, new(time.Now())) }
 
 // Done is closed when the process has ended.
 func (p *Process) Done() <-chan struct{} { return p.done }
@@ -91,6 +108,7 @@ func (p *Process) Running() bool {
 // Kill ends the process at once (SIGKILL) and waits until it is gone.
 func (p *Process) Kill() {
 	p.killed.Store(true)
+	p.MarkEnded()
 	_ = p.cmd.Process.Kill()
 	<-p.done
 }
@@ -98,6 +116,7 @@ func (p *Process) Kill() {
 // Stop asks the process to end and waits; when ctx ends first, it is killed.
 func (p *Process) Stop(ctx context.Context) error {
 	p.killed.Store(true)
+	p.MarkEnded()
 	_ = p.stdin.Close()
 	select {
 	case <-p.done:

@@ -110,6 +110,7 @@ func runCommand(prefix []string) *cobra.Command {
 	f.BoolVar(&c.Race, "race", false, "build the nodes with the race detector")
 	f.StringVar(&c.NodeBinary, "node-binary", "", "jepsen-lite binary for the nodes; in-process faults need the "+
 		"chaos build tag (default: this binary, or one built on demand)")
+	f.StringVar(&c.WorkerBinary, "worker-binary", "", "jepsen-lite binary for the workers (default: this binary)")
 	f.StringVar(&out, "dir", "", "directory for the run's artifacts (default: a new temporary directory)")
 	f.StringVarP(&format, "output", "o", "table", "output format: table or json")
 	return cmd

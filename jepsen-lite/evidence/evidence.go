@@ -20,6 +20,8 @@ type Evidence struct {
 	FinalIndex uint64
 	Counters   *apiv1.Counters
 	Faults     []Fault
+	// Lives are the processes of the workers.
+	Lives []Life
 	// Exits describes the processes that exited unexpectedly.
 	Exits []string
 	// Samples are the nodes' status reports during the run, in time order.
@@ -112,7 +114,20 @@ type Fault struct {
 	// Effect describes the observed effect, or is "" for none. A run is inconclusive if one of its
 	// nemeses never had an effect.
 	Effect string `json:"effect"`
+	// Reachable is set if the fault does not excuse a live worker's loss of its tasks.
+	Reachable bool `json:"reachable,omitempty"`
 }
+
+// Life is one process of a worker.
+type Life struct {
+	Worker string
+	PID    int
+	Began  time.Time
+	Ended  time.Time // when it exited or was told to; zero if it has not
+}
+
+// EndedBy reports whether the process had ended at a time.
+func (l Life) EndedBy(at time.Time) bool { return !l.Ended.IsZero() && !l.Ended.After(at) }
 
 // Verdict is the result of checking one invariant. Count is the number of cases checked.
 type Verdict struct {

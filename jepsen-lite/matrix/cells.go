@@ -120,7 +120,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 		switch {
 		case n.From != "":
 			upgrades = append(upgrades, n.Name)
-		case !n.Namespace:
+		case !n.Namespace && n.Workload == "":
 			nemeses = append(nemeses, n.Name)
 		}
 	}
@@ -128,7 +128,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	case "smoke":
 		cells, left = only(smoke, workloads, append(nemeses, upgrades...))
 	case "nightly":
-		cells, left = slices.Concat(nightly(workloads, nemeses, seed), upgraded(upgrades), large(nemeses, seed)), lacking(nemeses)
+		cells, left = slices.Concat(nightly(workloads, nemeses, seed), upgraded(upgrades), large(nemeses, seed), dedicated()), lacking(nemeses)
 	case "random":
 		cells = randomTier(workloads, nemeses, seed)
 	default:
@@ -240,6 +240,17 @@ func upgraded(upgrades []string) (cells []Cell) {
 	for _, w := range workload.All() {
 		if !w.Recent {
 			cells = append(cells, cell(w.Name, upgrades[len(cells)%len(upgrades)]))
+		}
+	}
+	return cells
+}
+
+// dedicated runs each nemesis that is made for one workload, with workers that connect directly and
+// through a load balancer.
+func dedicated() (cells []Cell) {
+	for _, n := range nemesis.All() {
+		if n.Workload != "" {
+			cells = append(cells, cell(n.Workload, n.Name), proxied(cell(n.Workload, n.Name)))
 		}
 	}
 	return cells

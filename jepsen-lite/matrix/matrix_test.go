@@ -115,6 +115,16 @@ func TestRun_NightlyPartitionsFiveVotersAndANonVoter(t *testing.T) {
 	}
 }
 
+func TestCells_NightlyHasTheFaultsOfWorkersWithTheirWorkloadOnly(t *testing.T) {
+	cells, _, err := Cells("nightly", 1)
+	for _, name := range []string{"starve-worker", "long-outage", "power-cut", "evictions", "leader-churn"} {
+		with := slices.DeleteFunc(slices.Clone(cells), func(c Cell) bool { return !slices.Contains(c.Nemeses, name) })
+		if err != nil || len(with) != 2 || with[0].Workload != "workers" || with[1].Workload != "workers" || with[0].Proxy == with[1].Proxy {
+			t.Errorf("%s is in %v: %v", name, with, err)
+		}
+	}
+}
+
 func TestCells_TheTiersOfThisProgramAreNotEmpty(t *testing.T) {
 	for _, tier := range Tiers {
 		cells, _, err := Cells(tier, 1)

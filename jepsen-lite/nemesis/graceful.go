@@ -19,7 +19,7 @@ func init() {
 	register(Nemesis{
 		Name: "rolling-restart", About: "stop one node after the other as an upgrade does, and start it again",
 		Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
-		Strike: rollingRestart,
+		Strike: rollingRestart, Reachable: true,
 	})
 	register(Nemesis{
 		Name: "new-ca", About: "change the CA and all certificates, in three steps, while everything runs",
@@ -35,10 +35,11 @@ func init() {
 	})
 	register(Nemesis{
 		Name: "transfer", About: "hand leadership over to another node", Least: 10 * time.Millisecond, Most: 500 * time.Millisecond,
-		Strike: transfer,
+		Strike: transfer, Reachable: true,
 	})
 	register(Nemesis{
 		Name: "restart-worker", About: "stop a random worker as a deploy does: it hands back what it holds", Least: 100 * time.Millisecond, Most: time.Second,
+		Reachable: true,
 		Strike: func(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			w := s.Workers[r.IntN(len(s.Workers))]
 			err := stop(ctx, w.Process)

@@ -29,6 +29,11 @@ type Nemesis struct {
 	Namespace bool
 	// Secure is set if the cluster must use TLS.
 	Secure bool
+	// Reachable is set if every live worker can reach a leader within its lease whenever the cluster
+	// has one, so that the fault must cost it no task.
+	Reachable bool
+	// Workload, if set, is the only workload with which the matrix combines the fault.
+	Workload string
 	// From is the commit that an upgrade nemesis upgrades from. It is empty for other nemeses.
 	From string
 	// Proves is the invariant that the nemesis checks itself, or nil. The heal function reports a

@@ -42,6 +42,8 @@ type Config struct {
 	Command []string
 	// NodeCommand, if set, starts the nodes instead of Command.
 	NodeCommand []string
+	// WorkerCommand, if set, starts the workers instead of Command.
+	WorkerCommand []string
 	// OlderCommand, if set, is an older release with which all nodes start.
 	OlderCommand []string
 	// OlderWorkers makes every second worker run OlderCommand for the whole run.
@@ -90,10 +92,11 @@ func (n *Node) Disk() int { return int(n.disk.Load()) }
 
 // Worker is a worker whose ID and log file stay the same across restarts.
 type Worker struct {
-	ID, Log string
-	Process *child.Process
-	Starts  int
-	Older   bool // it runs Config.OlderCommand
+	ID, Log   string
+	Process   *child.Process
+	Processes []*child.Process // all that it has had, including Process
+	Starts    int
+	Older     bool // it runs Config.OlderCommand
 }
 
 // New lays out a site and starts nothing.
@@ -105,6 +108,9 @@ func New(cfg Config) (*Site, error) {
 	copy(ports, cfg.Addresses)
 	if cfg.NodeCommand == nil {
 		cfg.NodeCommand = cfg.Command
+	}
+	if cfg.WorkerCommand == nil {
+		cfg.WorkerCommand = cfg.Command
 	}
 	s := &Site{Net: netem.New(), cfg: cfg}
 	for i, n := range child.Layout(cfg.Dir, ports[:2*cfg.Nodes]) {
@@ -253,12 +259,15 @@ func (s *Site) StartWorker(w *Worker) error {
 	}
 	args := append([]string{"worker", "--name", w.ID, "--addresses", strings.Join(addresses, ","), "--doors", doors.String()}, s.cfg.WorkerArgs...)
 	args = append(args, s.secrets.worker()...)
-	command := s.cfg.Command
+	command := s.cfg.WorkerCommand
 	if w.Older {
 		command = s.cfg.OlderCommand
 	}
 	w.Process, err = child.StartExecutable(command[0], "worker "+w.ID, w.Log, slices.Concat(command[1:], args)...)
 	w.Starts++
+	if err == nil {
+		w.Processes = append(w.Processes, w.Process)
+	}
 	return err
 }
 

@@ -49,6 +49,8 @@ type Config struct {
 	// NodeBinary is the jepsen-lite binary for the nodes. Faults inside nodes need one built with
 	// the chaos tag. By default the nodes use Command, or a binary built on demand.
 	NodeBinary string
+	// WorkerBinary is the jepsen-lite binary for the workers. By default they use Command.
+	WorkerBinary string
 	// BuildDir is where a binary is built on demand, so that trials can share it. The default is
 	// Dir.
 	BuildDir string
@@ -141,8 +143,13 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 // load starts the cluster, runs the workload and the nemeses, collects the evidence that needs live
 // nodes, and stops the cluster.
 func (t *trial) load(ctx context.Context) (err error) {
+	var workerCommand []string
+	if t.WorkerBinary != "" {
+		workerCommand = []string{t.WorkerBinary}
+	}
 	t.site, err = site.New(site.Config{
-		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, NonVoter: t.NonVoter, Command: t.Command,
+		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, NonVoter: t.NonVoter,
+		Command: t.Command, WorkerCommand: workerCommand,
 		NodeCommand: t.nodeCommand, OlderCommand: t.older, OlderWorkers: t.older != nil && !t.work.OwnOnly,
 		Breakable: t.breakable, Secure: t.Secure, Proxy: t.Proxy,
 		NodeArgs: t.nodeArgs(), WorkerArgs: []string{"--workload", t.Workload, "--dir", t.Dir},
@@ -235,7 +242,9 @@ func (t *trial) strike(working, ctx context.Context) error {
 		}
 		end := t.history.Now()
 		t.Note("%6.1fs  healed: %s", end.Seconds(), cmp.Or(effect, "it had NO effect"))
-		t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{Nemesis: nem.Name, Target: target, Begin: begin, End: end, Effect: effect})
+		t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{
+			Nemesis: nem.Name, Target: target, Begin: begin, End: end, Effect: effect, Reachable: nem.Reachable,
+		})
 	}
 	return nil
 }
