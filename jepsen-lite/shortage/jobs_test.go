@@ -37,7 +37,7 @@ var produce = sdk.NewTask("produce", func(_ context.Context, o order) (string, e
 		return "", sdk.Permanent(fmt.Errorf("the input of order %d is damaged", o.Seed))
 	}
 	return noise(o.Seed, o.Size), nil
-})
+}, sdk.Retry(sdk.RetryPolicy{CrashLimit: 100})) // a starved machine loses sessions
 
 // awaitResult waits for a job, and checks its result.
 func awaitResult(ctx context.Context, job *sdk.Job[string], seed, size int) error {

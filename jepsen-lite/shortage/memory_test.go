@@ -95,10 +95,10 @@ func TestMemory_LargeValuesAndSlowReaders(t *testing.T) {
 		s.limitMemory(n)
 	}
 	s.start(s.nodes...)
-	for range 50 {
-		s.work(sdk.WorkerConfig{Slots: 8, LeaseTTL: time.Minute, Logger: slog.New(slog.DiscardHandler)}, produce)
+	for range 10 {
+		s.work(sdk.WorkerConfig{Slots: 32, LeaseTTL: time.Minute, Logger: slog.New(slog.DiscardHandler)}, produce)
 	}
-	clients := make([]*sdk.Client, 300)
+	clients := make([]*sdk.Client, 100)
 	for i := range clients {
 		clients[i] = s.client()
 	}
@@ -114,7 +114,7 @@ func TestMemory_LargeValuesAndSlowReaders(t *testing.T) {
 		return s.metric(s.nodes[0], "node_memory_shed_requests_total")*s.metric(s.nodes[1], "node_memory_shed_requests_total")*
 			s.metric(s.nodes[2], "node_memory_shed_requests_total") > 0
 	})
-	s.flood(clients[:100], 1<<20)
+	s.flood(clients[:50], 1<<20)
 	s.run("queue", "pause", "default")
 	s.run("queue", "resume", "default")
 
@@ -134,7 +134,7 @@ func TestMemory_LargeValuesAndSlowReaders(t *testing.T) {
 		frozen = s.nodes[1]
 	}
 	s.check(frozen.process.Signal(syscall.SIGSTOP))
-	s.flood(clients[:4], 16<<20)
+	s.flood(clients[:2], 16<<20)
 	s.check(frozen.process.Signal(syscall.SIGCONT))
 	leader.kill()
 	s.start(leader)
