@@ -24,6 +24,12 @@ func (s Source[In]) Listed(ctx context.Context) (_ Source[In], err error) {
 	return s, err
 }
 
+// listing has the files of an input.
+type listing struct {
+	Files   []listedFile `json:"files"`
+	Ignored int          `json:"ignored,omitempty"`
+}
+
 // listedFile is one version of an input file.
 type listedFile struct {
 	Name  []byte `json:"name"` // bytes, because JSON alters strings that are not valid UTF-8
@@ -40,40 +46,41 @@ func withListings(ctx context.Context, inputs []Input) ([]Input, error) {
 		if inputs[i].Pattern == "" {
 			continue
 		}
-		files, err := inputs[i].files(ctx)
+		files, err := inputs[i].list(ctx)
 		if err != nil {
 			return nil, err
 		}
-		var listing bytes.Buffer
-		compressed := gzip.NewWriter(&listing)
+		var doc bytes.Buffer
+		compressed := gzip.NewWriter(&doc)
 		if err := errors.Join(json.NewEncoder(compressed).Encode(files), compressed.Close()); err != nil {
 			return nil, err
 		}
-		inputs[i].Listing = base64.StdEncoding.EncodeToString(listing.Bytes())
+		inputs[i].Listing = base64.StdEncoding.EncodeToString(doc.Bytes())
 	}
 	return inputs, nil
 }
 
-// files returns the files of an input that has a pattern.
-func (in *Input) files(ctx context.Context) (files []listedFile, err error) {
+// list returns the files of an input that has a pattern.
+func (in *Input) list(ctx context.Context) (l listing, err error) {
 	if in.Listing != "" {
 		doc, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(in.Listing)))
 		if err == nil {
-			err = json.NewDecoder(io.LimitReader(doc, maxListingBytes)).Decode(&files)
+			err = json.NewDecoder(io.LimitReader(doc, maxListingBytes)).Decode(&l)
 		}
-		if err == nil && slices.ContainsFunc(files, func(f listedFile) bool { return f.Stamp == nil }) {
+		if err == nil && slices.ContainsFunc(l.Files, func(f listedFile) bool { return f.Stamp == nil }) {
 			err = errors.New("a file has no stamp")
 		}
 		if err != nil {
-			return nil, sdk.Permanent(fmt.Errorf("the listing of %s is damaged: %w", in.Pattern, err))
+			return l, sdk.Permanent(fmt.Errorf("the listing of %s is damaged: %w", in.Pattern, err))
 		}
-		return files, nil
+		return l, nil
 	}
-	found, err := Find(ctx, in.Pattern)
+	found, ignored, err := FindAndCount(ctx, in.Pattern)
+	l.Ignored = ignored
 	for i, stamp := range stampsOf(*in, found) {
-		files = append(files, listedFile{[]byte(found[i].Name), stamp})
+		l.Files = append(l.Files, listedFile{[]byte(found[i].Name), stamp})
 	}
-	return files, err
+	return l, err
 }
 
 // maxSampledFiles is how many files of an input, the most recently modified ones, may grow during a

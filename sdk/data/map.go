@@ -3,6 +3,7 @@ package data
 import (
 	"context"
 	"fmt"
+	"reflect"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
@@ -45,9 +46,10 @@ func (p *program) mapSplit(ctx context.Context, s split) (run, error) {
 }
 
 // pieces loads the split's list of pieces.
-func (s split) pieces(ctx context.Context, store Store) (all []piece, err error) {
+func (s split) pieces(ctx context.Context, store Store, record reflect.Type) (all []piece, err error) {
 	err = s.Pieces.read(ctx, store, &all)
 	for i := range all {
+		all[i].record = record
 		if all[i].Raw != nil {
 			all[i].Path = string(all[i].Raw)
 		}
@@ -58,7 +60,7 @@ func (s split) pieces(ctx context.Context, store Store) (all []piece, err error)
 // runSplit maps a split into a file of the given name.
 func (p *program) runSplit(ctx context.Context, store Store, s split, name string) (run, error) {
 	ctx, meter := newMeter(ctx)
-	pieces, err := s.pieces(ctx, store)
+	pieces, err := s.pieces(ctx, store, p.input)
 	if err != nil {
 		return run{}, err
 	}
@@ -67,7 +69,7 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 	r, w := run{Split: s}, spill.NewWriter(to, name)
 	var counters Counters
 	if p.stream == nil {
-		r.Tally, counters.RecordsEmitted, err = p.mapPieces(ctx, store, s, pieces, w)
+		r.Tally, err = p.mapPieces(ctx, store, s, pieces, w, &counters)
 		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
 	} else {
 		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {
@@ -86,10 +88,10 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 }
 
 // mapPieces runs the mapper over the pieces of a split, and writes its output sorted.
-func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *spill.Writer) (_ recordCounts, emitted int64, _ error) {
+func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *spill.Writer, c *Counters) (recordCounts, error) {
 	d, err := s.Work.partitioner(ctx, store)
 	if err != nil {
-		return recordCounts{}, 0, err
+		return recordCounts{}, err
 	}
 	m := &mapping{total: sizeOf(pieces)}
 	m.skipper = skipper{store: store, limit: s.Work.Bad, name: s.Work.temporary("skipped-%d-%x", s.N, sdk.Fence(ctx))}
@@ -98,14 +100,15 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 	defer m.abort()
 	for i := range pieces {
 		if err := m.piece(ctx, &pieces[i]); err != nil {
-			return recordCounts{}, 0, err
+			return recordCounts{}, err
 		}
 	}
 	if err := m.commit(); err != nil {
-		return recordCounts{}, 0, fmt.Errorf("write to the store: %w", err)
+		return recordCounts{}, fmt.Errorf("write to the store: %w", err)
 	}
-	emitted, err = out.finish(w)
-	return m.recordCounts, emitted, err
+	*c = m.notices
+	c.RecordsEmitted, err = out.finish(w)
+	return m.recordCounts, err
 }
 
 // mapOutput is a collector without its type parameters.
@@ -161,6 +164,7 @@ type mapping struct {
 	// limit is the maximum number of records to read from each piece, or 0 for all.
 	limit       int
 	done, total int64
+	notices     Counters // see Counters.Notices
 	skipper
 }
 
@@ -179,6 +183,10 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	err = from.finish(m.records(context.WithValue(ctx, pieceKey{}, p), from))
 	m.done += p.Size
 	m.Records += from.n
+	if from.text != nil {
+		d := &from.text.Decoder
+		m.notices.Add(Counters{LinesIgnored: d.LinesIgnored, CellsReadAsZero: d.CellsReadAsZero, RecordsUnmatched: d.RecordsUnmatched})
+	}
 	if err == nil && from.text != nil && from.text.Decoder.SawInvalidUTF8 {
 		sdk.Log(ctx).Warn("cells that are not UTF-8 keep their bytes: set ReadOptions.Encoding to convert them", "file", p.Path)
 	}

@@ -21,18 +21,31 @@ import (
 // Find lists the files that match a glob pattern, sorted by path, as a [Source] would. It is an
 // error if none matches.
 func Find(ctx context.Context, pattern string) ([]Entry, error) {
-	found, err := findAny(ctx, pattern)
+	found, _, err := FindAndCount(ctx, pattern)
+	return found, err
+}
+
+// FindAndCount is like [Find], and also counts the system files of Windows that it leaves out, such
+// as desktop.ini and Thumbs.db.
+func FindAndCount(ctx context.Context, pattern string) (found []Entry, ignored int, err error) {
+	found, err = findAny(ctx, pattern)
 	if err == nil && len(found) == 0 && !strings.HasSuffix(pattern, "/") {
 		found, err = findAny(ctx, pattern+"/") // it may match only directories
 	}
+	ignored = len(found)
+	found = withoutSystemFiles(pattern, found)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && len(found) == 0:
 		host, _ := os.Hostname()
-		return nil, sdk.Permanent(fmt.Errorf("no file matches %s on the machine %s", pattern, host))
+		return nil, 0, sdk.Permanent(fmt.Errorf("no file matches %s on the machine %s", pattern, host))
 	case err != nil:
-		return nil, fmt.Errorf("list %s: %w", pattern, err)
+		return nil, 0, fmt.Errorf("list %s: %w", pattern, err)
 	}
-	return found, nil
+	return found, ignored - len(found), nil
+}
+
+func withoutSystemFiles(pattern string, found []Entry) []Entry {
+	return slices.DeleteFunc(found, func(e Entry) bool { return glob.SystemFile(filepath.ToSlash(pattern), filepath.ToSlash(e.Name)) })
 }
 
 func findAny(ctx context.Context, pattern string) (found []Entry, err error) {

@@ -61,9 +61,9 @@ func (p *Pipeline) mapPieces(ctx context.Context, s split, pieces []piece, to *s
 			return nil, err
 		}
 	}
-	c.RecordsSkipped = result.blank
+	c.LinesIgnored = result.blank
 	if mapped != result {
-		c.RecordsSkipped += mapped.blank
+		c.LinesIgnored += mapped.blank
 	}
 	err := result.finish(to)
 	return result.perBucket, err

@@ -39,6 +39,8 @@ type split struct {
 	// EmptyFiles is the number of empty input files in the whole job. Only the first split has it,
 	// and counts them as read.
 	EmptyFiles int64 `json:"empty_files,omitempty"`
+	// IgnoredFiles is the same for system files.
+	IgnoredFiles int64 `json:"ignored_files,omitempty"`
 }
 
 // plan is the first task. It lists the input, divides it into splits and prepares the job's
@@ -58,7 +60,7 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if in.Bad.Max < 0 || in.Bad.Share < 0 || in.Bad.Share > 1 {
 		return nil, sdk.Permanent(fmt.Errorf("invalid BadRecords %+v: Max must not be negative, and Share must be between 0 and 1", in.Bad))
 	}
-	c := splitter{stable: p.reuse != nil, combined: p.combines(), numbered: in.Bad != BadRecords{}}
+	c := splitter{record: p.input, stable: p.reuse != nil, combined: p.combines(), numbered: in.Bad != BadRecords{}}
 	w := workspace{Store: address, Dir: dirOf(ctx), Buckets: minBuckets, Bad: in.Bad}
 	// Give every partition the same number of buckets.
 	if n := p.partitions; n > 0 {
@@ -103,7 +105,7 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 		first += len(pieces[n])
 	}
 	if len(splits) > 0 {
-		splits[0].EmptyFiles = c.empty
+		splits[0].EmptyFiles, splits[0].IgnoredFiles = c.empty, c.ignored
 	}
 	if err := w.hold(ctx, store); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)

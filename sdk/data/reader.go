@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"reflect"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -32,6 +33,18 @@ type piece struct {
 	// Part and Bucket select the rows of a table.
 	Part   *Part `json:"part,omitempty"`
 	Bucket int   `json:"bucket,omitempty"`
+
+	record reflect.Type // the mapper's; see recordType
+}
+
+// recordType returns the type that the piece's records are read into, or nil if it is unknown.
+func (p *piece) recordType() reflect.Type {
+	if t := p.record; p.Side > 0 && t != nil && t.Kind() == reflect.Struct && t.NumField() == 2 { // an Either
+		if side := t.Field(min(p.Side, 2) - 1).Type; side.Kind() == reflect.Pointer {
+			return side.Elem()
+		}
+	}
+	return p.record
 }
 
 // withOptions is appended to the format name of an input that has ReadOptions. It makes a worker of
@@ -93,7 +106,7 @@ func (r *reader) openFile(ctx context.Context) (err error) {
 		r.Rows, r.text = j, &j.Position
 		err = j.Open(r.input, o, part)
 	case "csv":
-		c := new(text.CSV)
+		c := &text.CSV{Record: p.recordType()}
 		r.Rows, r.text = c, &c.Position
 		err = c.Open(r.input, o, part)
 	default:

@@ -18,7 +18,7 @@ import (
 // caches the run.
 func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, error) {
 	_, meter := newMeter(ctx)
-	pieces, err := s.pieces(ctx, store)
+	pieces, err := s.pieces(ctx, store, p.input)
 	if err != nil {
 		return run{}, err
 	}
@@ -33,28 +33,35 @@ func (p *program) reuseSplit(ctx context.Context, store Store, s split) (run, er
 	} else if found {
 		// Count the cached records as if they had been mapped, so that the job's totals do not
 		// depend on the cache.
-		stats, err := meter.splitStats(ctx, s, pieces, Counters{RecordsRead: kept.Records, RecordsEmitted: kept.Emitted, User: kept.User})
+		stats, err := meter.splitStats(ctx, s, pieces, Counters{
+			RecordsRead: kept.Records, RecordsEmitted: kept.Emitted, User: kept.User,
+			LinesIgnored: kept.Ignored, CellsReadAsZero: kept.Zeros, RecordsUnmatched: kept.Unmatched,
+		})
 		return run{Split: s, Part: kept.Part, Reused: true, Tally: recordCounts{Records: kept.Records}, Stats: stats}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
 	// Do not cache a run with bad records: a later job must report them again, and may allow fewer.
 	if err == nil && r.Tally.Skipped == 0 && unchanged(ctx, pieces) {
-		err = shelf.Put(ctx, key, cachedRun{r.Part, r.Tally.Records, r.Stats.Counters.RecordsEmitted, r.Stats.Counters.User})
+		c := r.Stats.Counters
+		err = shelf.Put(ctx, key, cachedRun{r.Part, r.Tally.Records, c.RecordsEmitted, c.User, c.LinesIgnored, c.CellsReadAsZero, c.RecordsUnmatched})
 	}
 	return r, err
 }
 
 // cachedRun describes a run in the cache.
 type cachedRun struct {
-	Part    Part             `json:"part"`
-	Records int64            `json:"records"`
-	Emitted int64            `json:"emitted,omitempty"`
-	User    map[string]int64 `json:"counters,omitempty"`
+	Part      Part             `json:"part"`
+	Records   int64            `json:"records"`
+	Emitted   int64            `json:"emitted,omitempty"`
+	User      map[string]int64 `json:"counters,omitempty"`
+	Ignored   int64            `json:"ignored,omitempty"`
+	Zeros     int64            `json:"zeros,omitempty"`
+	Unmatched int64            `json:"unmatched,omitempty"`
 }
 
 // readersVersion is part of every cache key. Change it when the readers produce different records
 // from the same input, so that cached results are recomputed.
-const readersVersion = "readers 2"
+const readersVersion = "readers 3"
 
 // unchanged reports whether the files that a mapper has opened by itself are those that were
 // hashed. Readers verify all other inputs.

@@ -193,7 +193,8 @@ type ReadOptions struct {
 	NoQuotes bool `json:"no_quotes,omitempty"`
 	// StrictQuotes applies the quoting of CSV to a TSV file, where a stray quote is otherwise text.
 	StrictQuotes bool `json:"strict_quotes,omitempty"`
-	// SkipBlankRows ignores rows of nothing but delimiters, which are otherwise bad records.
+	// SkipBlankRows ignores rows of nothing but delimiters and spaces. That is the default, except
+	// in a file with one column.
 	SkipBlankRows bool `json:"skip_blank_rows,omitempty"`
 	// KeepBlankRows reads such rows as records of nulls.
 	KeepBlankRows bool `json:"keep_blank_rows,omitempty"`

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/bits"
+	"reflect"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
@@ -95,6 +96,8 @@ type splitter struct {
 	splits         [][]piece
 	room           int64
 	empty          int64 // files that are in no split
+	ignored        int64 // system files
+	record         reflect.Type
 }
 
 func (c *splitter) add(p piece, weight int64) {
@@ -131,10 +134,12 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 			return nil, sdk.Permanent(err)
 		}
 		if in.Pattern != "" {
-			var err error
-			if found[i], err = in.files(ctx); err != nil {
+			l, err := in.list(ctx)
+			if err != nil {
 				return nil, err
 			}
+			found[i] = l.Files
+			c.ignored += int64(l.Ignored)
 		}
 		for _, f := range found[i] {
 			total += f.Stamp.Size + pieceWeight
@@ -170,7 +175,7 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 }
 
 func (c *splitter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) error {
-	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size, Stamp: stamp, Options: in.Options}
+	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size, Stamp: stamp, Options: in.Options, record: c.record}
 	switch {
 	case f.Size == 0 && in.Format != "files":
 		c.empty++

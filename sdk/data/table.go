@@ -292,6 +292,9 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 			}
 		}
 	}
+	for _, notice := range t.Counters.Notices() {
+		sdk.Log(ctx).Warn(notice.Name, "count", notice.Value)
+	}
 	sdk.Log(ctx).Info("finished", "rows", t.Rows, "bytes", t.Bytes, "parts", len(t.Parts))
 	return t, nil
 }

@@ -118,6 +118,7 @@ func (w *watcher) scan(ctx context.Context, in Source[File]) (Watched, error) {
 			return Watched{}, sdk.Permanent(fmt.Errorf("a %s cannot be watched: use data.Files", input.Format))
 		}
 		found, err := findAny(ctx, input.Pattern)
+		found = withoutSystemFiles(input.Pattern, found)
 		if err != nil {
 			return Watched{}, fmt.Errorf("list %s: %w", input.Pattern, err)
 		}

@@ -24,6 +24,13 @@ type Counters struct {
 	BytesWritten   int64 `json:"bytes_written,omitempty"`   // of those records, uncompressed
 	// User holds the counters that mappers and reducers have added.
 	User map[string]int64 `json:"user,omitempty"`
+
+	// The remaining counters report what was not read as data, or may have been misread.
+
+	FilesIgnored     int64 `json:"files_ignored,omitempty"`      // system files such as Thumbs.db
+	LinesIgnored     int64 `json:"lines_ignored,omitempty"`      // blank rows, titles, and empty lines before sum
+	CellsReadAsZero  int64 `json:"cells_read_as_zero,omitempty"` // text such as n/a in a field that cannot be nil
+	RecordsUnmatched int64 `json:"records_unmatched,omitempty"`  // JSON documents without any of the struct's fields
 }
 
 // Add adds other counters to c. A user's counter stops at the limits of int64; its job fails then.
@@ -36,6 +43,10 @@ func (c *Counters) Add(other Counters) {
 	c.FilesWritten += other.FilesWritten
 	c.RecordsWritten += other.RecordsWritten
 	c.BytesWritten += other.BytesWritten
+	c.FilesIgnored += other.FilesIgnored
+	c.LinesIgnored += other.LinesIgnored
+	c.CellsReadAsZero += other.CellsReadAsZero
+	c.RecordsUnmatched += other.RecordsUnmatched
 	if c.User == nil && len(other.User) > 0 {
 		c.User = map[string]int64{}
 	}
@@ -71,6 +82,7 @@ func (c Counters) List() []Counter {
 		{Name: "records written", Value: c.RecordsWritten},
 		{Name: "bytes written", Value: c.BytesWritten, Bytes: true},
 	}
+	list = append(list, c.Notices()...)
 	for _, name := range slices.Sorted(maps.Keys(c.User)) {
 		list = append(list, Counter{Name: name, Value: c.User[name], User: true})
 	}
@@ -84,4 +96,14 @@ type Task struct {
 	Worker    string   `json:"worker,omitempty"`
 	StartedMS int64    `json:"started_ms,omitempty"` // Unix time on the worker's clock
 	TookMS    int64    `json:"took_ms,omitempty"`
+}
+
+// Notices returns those counters of ignored or doubtful input that are not 0.
+func (c Counters) Notices() []Counter {
+	return slices.DeleteFunc([]Counter{
+		{Name: "system files ignored", Value: c.FilesIgnored},
+		{Name: "blank or title lines ignored", Value: c.LinesIgnored},
+		{Name: "cells such as n/a read as zero", Value: c.CellsReadAsZero},
+		{Name: "documents that match no field", Value: c.RecordsUnmatched},
+	}, func(counter Counter) bool { return counter.Value == 0 })
 }

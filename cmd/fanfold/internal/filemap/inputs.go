@@ -44,9 +44,12 @@ type inputs struct {
 func (c *Config) inputs(ctx context.Context) (*inputs, error) {
 	all := &inputs{files: c.Pattern != "", bucket: inBucket(c.Pattern)}
 	if all.files {
-		found, err := data.Find(ctx, c.Pattern)
+		found, ignored, err := data.FindAndCount(ctx, c.Pattern)
 		if err != nil {
 			return nil, exit.With(exit.Usage, "quote the pattern so that the shell does not expand it", err)
+		}
+		if ignored > 0 {
+			fmt.Fprintf(c.Err, "system files ignored: %d\n", ignored)
 		}
 		for _, f := range found {
 			all.list = append(all.list, &input{values: []string{f.Name}, listed: stamp(f)})

@@ -280,8 +280,8 @@ func (s *session) deliver(ctx context.Context, result table) (err error) {
 	c := result.Counters
 	fmt.Fprintf(s.Err, "files read: %d (%s); lines read: %d, emitted: %d, written: %d (%s)\n", c.FilesRead, output.Bytes(c.BytesRead),
 		c.RecordsRead, c.RecordsEmitted, c.RecordsWritten, output.Bytes(c.BytesWritten))
-	if c.RecordsSkipped > 0 {
-		fmt.Fprintf(s.Err, "empty lines that sum skipped: %d\n", c.RecordsSkipped)
+	for _, notice := range c.Notices() {
+		fmt.Fprintf(s.Err, "%s: %d\n", notice.Name, notice.Value)
 	}
 	for _, counter := range c.List() {
 		if counter.User {

@@ -42,11 +42,15 @@ func compileCell(t reflect.Type) Cell {
 			return set(d, text, to)
 		}
 	}
+	hasNoNull := t == timeType || t.Kind() == reflect.Bool || numberOf(t) != nil
 	return func(d *Decoder, text []byte, _ bool, to unsafe.Pointer) error {
 		// Most cells begin and end with a digit, and need neither trimming nor a look-up.
 		if d.Null != nil || len(text) == 0 || text[0]-'0' > 9 || text[len(text)-1]-'0' > 9 {
 			text = bytes.TrimSpace(text)
 			if d.isNull(view(text), t) {
+				if hasNoNull && len(text) > 0 && d.Null == nil {
+					d.CellsReadAsZero++
+				}
 				return nil
 			}
 		}

@@ -39,6 +39,8 @@ type Decoder struct {
 	RawStrings bool
 	// SawInvalidUTF8 is set once a cell that is not valid UTF-8 has been stored in a string.
 	SawInvalidUTF8 bool
+	// LinesIgnored, CellsReadAsZero and RecordsUnmatched are as in data.Counters.
+	LinesIgnored, CellsReadAsZero, RecordsUnmatched int64
 
 	arena   []byte // room for the next strings
 	scratch []byte
@@ -47,8 +49,9 @@ type Decoder struct {
 	zone    *time.Location // of the last time with an offset
 	offset  int
 
-	lastType reflect.Type
-	lastJSON jsonFunc
+	lastType   reflect.Type
+	lastJSON   jsonFunc
+	lastFields []Field // nil unless lastType points to a struct
 }
 
 const (

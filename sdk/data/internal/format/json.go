@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 	"unsafe"
@@ -25,11 +27,35 @@ func (d *Decoder) JSON(doc []byte, v any) error {
 	to := reflect.ValueOf(v)
 	if to.Type() != d.lastType {
 		d.lastType, d.lastJSON = to.Type(), jsonOf(to.Type().Elem())
+		d.lastFields = nil
+		if t := to.Type().Elem(); t.Kind() == reflect.Struct && !unmarshals(t) {
+			d.lastFields = Fields(t)
+		}
 	}
 	if err := d.document(doc, d.lastJSON, to.UnsafePointer()); err != nil {
 		return within("", err)
 	}
+	// Few records are zero, so the names are rarely read again.
+	if len(d.lastFields) > 0 && to.Elem().IsZero() && d.document(doc, (*Decoder).findField, nil) == nil {
+		d.RecordsUnmatched++
+	}
 	return nil
+}
+
+var errFieldFound = errors.New("a member has the name of a field")
+
+// findField is a jsonFunc that fails unless the value is an object without any of lastFields.
+func (d *Decoder) findField(i int, _ unsafe.Pointer) (int, error) {
+	if at(d.doc, i) != '{' {
+		return 0, errFieldFound
+	}
+	return d.members(i, func(from, to int, plain bool, i int) (int, error) {
+		name, err := d.name(from, to, plain)
+		if err != nil || slices.ContainsFunc(d.lastFields, func(f Field) bool { return strings.EqualFold(f.Name, name) }) {
+			return 0, errFieldFound
+		}
+		return d.skip(i)
+	})
 }
 
 func (d *Decoder) document(doc []byte, decode jsonFunc, to unsafe.Pointer) error {

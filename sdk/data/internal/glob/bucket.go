@@ -71,10 +71,7 @@ func (b Bucket[E]) match(root, pattern, literal string) (found []E, isLiteral bo
 		if alternative == "" && pattern != "" {
 			continue
 		}
-		prefix := root + alternative
-		if i := strings.IndexAny(alternative, special); i >= 0 {
-			prefix = root + alternative[:i]
-		}
+		prefix := root + literalPrefix(alternative)
 		prefixes, byPrefix[prefix] = append(prefixes, prefix), append(byPrefix[prefix], elementsOf(alternative))
 	}
 	slices.Sort(prefixes)

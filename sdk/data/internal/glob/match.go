@@ -1,8 +1,8 @@
 // Package glob finds files by shell patterns, with the same rules on disk and in a bucket.
 //
 // Patterns are those of bash with globstar. Unlike in a shell, a leading element that names an
-// existing file or directory is taken literally, and wildcards skip the markers of Hadoop and
-// Spark.
+// existing file or directory is taken literally, wildcards skip the markers of Hadoop and Spark,
+// and composed and decomposed accents are equal.
 package glob
 
 import (
@@ -10,12 +10,44 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
 )
 
 // special are the characters that can make a name a pattern.
 const special = `*?[\{`
 
-func isPattern(name string) bool { return strings.ContainsAny(name, special) }
+// isPattern reports whether a name can match others. That includes one with accents, which macOS
+// stores as separate characters and other systems do not.
+func isPattern(name string) bool {
+	return strings.ContainsAny(name, special) || !norm.NFC.IsNormalString(name) || !norm.NFD.IsNormalString(name)
+}
+
+// literalPrefix returns the start that all names which match a pattern have.
+func literalPrefix(pattern string) string {
+	if i := strings.IndexAny(pattern, special); i >= 0 {
+		pattern = pattern[:i]
+	}
+	for i := 0; i < len(pattern); {
+		end := i + max(1, norm.NFC.NextBoundaryInString(pattern[i:], true))
+		if isPattern(pattern[i:end]) {
+			return pattern[:i]
+		}
+		i = end
+	}
+	return pattern
+}
+
+// SystemFile reports whether path is a file that Windows adds to directories, and that the pattern
+// selects only through its directory or a bare wildcard.
+func SystemFile(pattern, path string) bool {
+	name := path[strings.LastIndexByte(path, '/')+1:]
+	if !strings.EqualFold(name, "desktop.ini") && !strings.EqualFold(name, "Thumbs.db") && !strings.HasSuffix(name, ":Zone.Identifier") {
+		return false
+	}
+	last := pattern[strings.LastIndexByte(pattern, '/')+1:]
+	return strings.Trim(last, "*.") == "" || !strings.ContainsAny(last, special) && last != name
+}
 
 // Hadoop, Spark and Hive write marker files with these names next to their output. Other names that
 // start with an underscore, such as __init__.py, are ordinary files.
@@ -78,6 +110,7 @@ func matchName(pattern, name string) bool {
 	if hidden(pattern, name) {
 		return false
 	}
+	pattern, name = norm.NFC.String(pattern), norm.NFC.String(name)
 	p, n, starP, starN := 0, 0, -1, 0
 	for n < len(name) {
 		if p < len(pattern) && pattern[p] == '*' {

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
+	"strings"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
@@ -13,6 +15,9 @@ import (
 // CSV reads the rows of a delimited file.
 type CSV struct {
 	Position
+	// Record is the type that the rows are read into. If it is set before Open and is a struct,
+	// its fields identify the header below a title.
+	Record  reflect.Type
 	row     row
 	names   []string // nil if the record type names the columns
 	header  []byte   // as it is in the file
@@ -36,6 +41,9 @@ func (c *CSV) Open(f File, o format.Options, r Range) error {
 	if err := c.readHeader(); err != nil {
 		return err
 	}
+	if r.From > 0 { // the first range counts the title
+		c.Decoder.LinesIgnored = 0
+	}
 	return c.seek(r, true)
 }
 
@@ -47,15 +55,70 @@ func (c *CSV) detect() error {
 	}
 	o := &c.Decoder.Options
 	c.row.dialect = dialect{delimiter: byte(o.Delimiter), quotes: !o.NoQuotes, cr: true}
+	chosen := o.Delimiter != 0
 	if bytes.HasPrefix(head, []byte("sep=")) && indexEnd(head, true) == 5 && head[4] != '"' { // Excel's hint
 		c.row.delimiter = cmp.Or(c.row.delimiter, head[4])
 		c.lines++
+		chosen = true
 		err = c.skipLine(endless)
-	} else if o.Delimiter == 0 {
+	} else if !chosen {
 		c.row.delimiter, c.titled = sniff(head, c.row.quotes, len(head) < headSize)
+	}
+	if err == nil && c.Record != nil && c.Record.Kind() == reflect.Struct && !o.NoHeader && len(o.Columns) == 0 {
+		err = c.skipTitle(chosen)
 	}
 	c.Decoder.Semicolons = o.Delimiter == 0 && c.row.delimiter == ';'
 	return err
+}
+
+// maxTitleLines is how many lines may precede a header.
+const maxTitleLines = 20
+
+// skipTitle advances to the first line that has the columns of Record. It does nothing if that is
+// the first row, or if there is none. Unless the delimiter was chosen, it is detected from there.
+func (c *CSV) skipTitle(chosen bool) error {
+	head, err := c.head()
+	if err != nil {
+		return err
+	}
+	eof, candidate, first := len(head) < headSize, row{dialect: c.row.dialect}, true
+	for lines := 0; lines <= maxTitleLines && len(head) > 0; lines++ {
+		if !first && !chosen {
+			candidate.delimiter, _ = sniff(head, candidate.quotes, eof)
+		}
+		if candidate.parse(head, eof) < 0 {
+			return nil
+		}
+		if !candidate.blank() {
+			if c.isHeader(&candidate) {
+				if first {
+					return nil
+				}
+				c.row.delimiter, c.titled, c.Decoder.LinesIgnored = candidate.delimiter, false, int64(lines)
+				return c.skip(lines)
+			}
+			first = false
+		}
+		end := indexEnd(head, true)
+		if end < 0 {
+			return nil
+		}
+		head = head[afterEnd(head, end, true):]
+	}
+	return nil
+}
+
+// isHeader reports whether a row has the columns of Record, even if some are repeated.
+func (c *CSV) isHeader(r *row) bool {
+	var b binding
+	seen := map[string]bool{}
+	for i := range r.cells() {
+		cell, _ := r.cell(i)
+		if name := strings.ToLower(strings.TrimSpace(string(cell))); !seen[name] {
+			seen[name], b.names = true, append(b.names, name)
+		}
+	}
+	return b.bindStruct(c.source.Name(), c.Record) == nil
 }
 
 // readHeader reads the column names and the line ending from the first row that is not blank.
@@ -117,8 +180,8 @@ func (c *CSV) scan() (bool, error) {
 	}
 }
 
-// Next advances to the next row. It skips empty lines and the repeated headers of concatenated
-// files.
+// Next advances to the next row. It skips empty lines, blank rows and the repeated headers of
+// concatenated files.
 func (c *CSV) Next() (bool, error) {
 	for {
 		if more, err := c.scan(); !more {
@@ -126,7 +189,9 @@ func (c *CSV) Next() (bool, error) {
 		}
 		switch n := c.row.cells(); {
 		case len(c.raw) == 0:
-		case (n == 1 && len(c.names) > 1 || c.Decoder.SkipBlankRows) && c.row.blank():
+		case n == 1 && len(c.names) > 1 && c.row.blank():
+		case (n > 1 && !c.Decoder.KeepBlankRows || c.Decoder.SkipBlankRows) && c.row.blank():
+			c.Decoder.LinesIgnored++
 		case len(c.names) > 1 && bytes.Equal(bytes.TrimPrefix(c.raw, []byte(utf8BOM)), c.header):
 		default:
 			return true, nil
@@ -161,9 +226,6 @@ func (c *CSV) check(names []string) error {
 		}
 	case r.breaks > 0 && c.lenient() && len(names) > 1 && r.equalLines():
 		err = errors.New("this is one row with a quoted line break, or several rows with stray quotes: set ReadOptions.StrictQuotes or NoQuotes")
-	case len(names) > 1 && !c.Decoder.KeepBlankRows && r.blank():
-		err = errors.New("the row is blank, which spreadsheets write for no row and databases for a row of " +
-			"nulls: set ReadOptions.SkipBlankRows or KeepBlankRows")
 	default:
 		return nil
 	}

@@ -120,8 +120,10 @@ func (p *Position) head() ([]byte, error) {
 }
 
 // skipLines skips the lines that ReadOptions.SkipLines excludes.
-func (p *Position) skipLines() error {
-	for n := p.Decoder.SkipLines; n > 0 && (!p.eof || p.pos < len(p.data)); n-- {
+func (p *Position) skipLines() error { return p.skip(p.Decoder.SkipLines) }
+
+func (p *Position) skip(lines int) error {
+	for n := lines; n > 0 && (!p.eof || p.pos < len(p.data)); n-- {
 		if err := p.skipLine(endless); err != nil {
 			return err
 		}

@@ -47,6 +47,7 @@ func readerFor(f File) anyReader {
 func readAll[T any](f File, o format.Options, size int64) (all []T, err error) {
 	var ranges []Range
 	if c, ok := readerFor(f).(*CSV); ok {
+		c.Record = reflect.TypeFor[T]()
 		if err = c.Open(f, o, Range{To: f.Size()}); err == nil {
 			ranges, err = c.Cut(size)
 		}
@@ -57,6 +58,9 @@ func readAll[T any](f File, o format.Options, size int64) (all []T, err error) {
 	}
 	for _, part := range ranges {
 		r := readerFor(f)
+		if c, ok := r.(*CSV); ok {
+			c.Record = reflect.TypeFor[T]()
+		}
 		if err := r.Open(f, o, part); err != nil {
 			return nil, err
 		}
@@ -96,24 +100,26 @@ type pair struct {
 
 func TestCSV_Shapes(t *testing.T) {
 	for content, want := range map[string]string{
-		"a,b\rx,1\ry,2\r":                                 "[{x 1} {y 2}]",
-		"a,b\nx,007\ny,+5.0\nz,\\N\n  \n":                 "[{x 7} {y 5} {z 0}]",
-		"b, a\n1, x\n":                                    "[{x 1}]",
-		"sep=;\na;b\nx,y;1\n":                             "[{x,y 1}]",
-		"a|b\nx|1\na|b\ny|2":                              "[{x 1} {y 2}]",
-		"a\tb\n24\" tv\t1\n\"x\" y\t2\n":                  `[{24" tv 1} {"x" y 2}]`,
-		"a\tb\n\"open\t1\ny\t2\n":                         `[{"open 1} {y 2}]`,
-		"a\tb\n\"open\t1\n24\"\t2\n":                      "StrictQuotes or NoQuotes",
-		"\"x, y, z\"\ta\tb\n\tx\t1\n":                     "[{x 1}]",
-		"a,b\n\"x\r\ny\",1\nz,1.5\n":                      "[{x\r\ny 1}] line 4: column b: \"1.5\" is not a whole",
-		"a,b\n\"open,1\ny,2\n":                            "[{y 2}] line 2: column a: the quoted cell is not closed",
-		"a,b\nx,1,\n":                                     "line 2: the row has 3 columns instead of 2",
-		"a,b\n,\n":                                        "SkipBlankRows",
-		"a,a,b\nx,y,1\n":                                  "ReadOptions.Columns",
-		"a,b,c,c\nx,1,2,3\n":                              "[{x 1}]",
-		"a;b\nx;1.000\n":                                  "DecimalComma",
-		"a,b\nx,9223372036854775808\n":                    "out of range",
-		"Report\na,b\nx,1\n":                              "SkipLines",
+		"a,b\rx,1\ry,2\r":                 "[{x 1} {y 2}]",
+		"a,b\nx,007\ny,+5.0\nz,\\N\n  \n": "[{x 7} {y 5} {z 0}]",
+		"b, a\n1, x\n":                    "[{x 1}]",
+		"sep=;\na;b\nx,y;1\n":             "[{x,y 1}]",
+		"a|b\nx|1\na|b\ny|2":              "[{x 1} {y 2}]",
+		"a\tb\n24\" tv\t1\n\"x\" y\t2\n":  `[{24" tv 1} {"x" y 2}]`,
+		"a\tb\n\"open\t1\ny\t2\n":         `[{"open 1} {y 2}]`,
+		"a\tb\n\"open\t1\n24\"\t2\n":      "StrictQuotes or NoQuotes",
+		"\"x, y, z\"\ta\tb\n\tx\t1\n":     "[{x 1}]",
+		"a,b\n\"x\r\ny\",1\nz,1.5\n":      "[{x\r\ny 1}] line 4: column b: \"1.5\" is not a whole",
+		"a,b\n\"open,1\ny,2\n":            "[{y 2}] line 2: column a: the quoted cell is not closed",
+		"a,b\nx,1,\n":                     "line 2: the row has 3 columns instead of 2",
+		"a,b\n,\n":                        "[]",
+		"a,a,b\nx,y,1\n":                  "ReadOptions.Columns",
+		"a,b,c,c\nx,1,2,3\n":              "[{x 1}]",
+		"a;b\nx;1.000\n":                  "DecimalComma",
+		"a,b\nx,9223372036854775808\n":    "out of range",
+		"Report\na,b\nx,1\n":              "[{x 1}]",
+		"Sales, 2024;;\r\n\"of\nMay\r\n;;\r\nc;A;b\r\n,;x;1\r\n;;\r\n;y;z\r\n": "[{x 1}] line 8: column b",
+		"Report\nc,d\nx,1\n":                              "SkipLines",
 		"\xff\xfea\x00,\x00b\x00\n\x00\xe9\x00,\x001\x00": "[{é 1}]",
 	} {
 		expect[pair](t, "f.csv", content, format.Options{}, want)
