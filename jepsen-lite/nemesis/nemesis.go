@@ -22,6 +22,8 @@ type Nemesis struct {
 	About string
 	// Least and Most are the minimum and maximum time before the fault is healed.
 	Least, Most time.Duration
+	// Lead is added to the pause before the fault, so that there are running tasks to hit.
+	Lead time.Duration
 	// Inside is set for faults within a node's process, which need the chaos build tag.
 	Inside bool
 	// Namespace is set if the run needs its own network namespace. The matrix skips such nemeses,

@@ -39,7 +39,7 @@ func init() {
 			Least: 16 * time.Second, Most: 20 * time.Second, Strike: leaderChurn,
 		},
 	} {
-		n.Workload, n.Reachable = "workers", true
+		n.Workload, n.Reachable, n.Lead = "workers", true, 5*time.Second
 		register(n)
 	}
 }

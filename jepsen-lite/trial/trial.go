@@ -227,6 +227,9 @@ func (t *trial) strike(working, ctx context.Context) error {
 		if n >= len(t.nemeses) {
 			nem = t.nemeses[r.IntN(len(t.nemeses))]
 		}
+		if !wait.Sleep(working, nem.Lead) {
+			break
+		}
 		finding, cancel := context.WithTimeout(ctx, startTimeout)
 		begin := t.history.Now()
 		target, heal, err := nem.Strike(finding, t.site, r)
