@@ -133,8 +133,7 @@ type Engine struct {
 	ran         atomic.Bool
 	created     time.Time // origin of mono
 
-	webhooks   chan struct{} // capacity 1: a delivery is due
-	connecting chan struct{} // a semaphore; see Admit
+	webhooks chan struct{} // capacity 1: a delivery is due
 
 	// The fields below belong to Run's goroutine.
 	received  delivery
@@ -177,7 +176,6 @@ func New(cfg Config) (*Engine, error) {
 		doneC:       make(chan outcome, cfg.Depth+balancedDepth),
 		verifiedC:   make(chan error, 1),
 		webhooks:    make(chan struct{}, 1),
-		connecting:  make(chan struct{}, admittedPerRound),
 		watched:     newRegistry(cfg.Watched),
 	}, nil
 }

@@ -90,16 +90,22 @@ func (s *Stream) Renew(ctx context.Context) error {
 	}
 	sess.waiting.Add(1)
 	defer sess.waiting.Add(-1)
-	m := &renewal{stream: s, reply: make(chan error, 1)}
-	s.e.inbox.post(m)
-	select {
-	case err := <-m.reply:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	for sess.stored.Load() {
+		m := &renewal{stream: s, reply: make(chan error, 1)}
+		s.e.inbox.post(m)
+		select {
+		case err := <-m.reply:
+			if err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
+	return nil
 }
 
+// renewal attaches a session. It is answered when the last command that does so has been applied.
 type renewal struct {
 	stream *Stream
 	reply  chan error // capacity 1
@@ -120,6 +126,17 @@ func (m *renewal) deliver(e *Engine) {
 }
 
 func (m *renewal) refuse(err error) { m.reply <- err }
+
+// Hold stops counting the silence of a session, if it exists, until release is called. It is for a
+// request of its worker that this node keeps waiting. It is safe for concurrent use.
+func (e *Engine) Hold(session uint64) (release func()) {
+	sess := e.sessions.find(session)
+	if sess == nil {
+		return func() {}
+	}
+	sess.waiting.Add(1)
+	return func() { sess.waiting.Add(-1) }
+}
 
 // markAttached is called when the leader has read a request of the session's worker.
 func (e *Engine) markAttached(sess *session) {
@@ -149,8 +166,6 @@ func (a *attached) settle(r *request, err error) {
 		sess.stored.Store(false)
 	case !sess.away:
 		return // a later command will answer
-	default:
-		err = ErrStreamReplaced // the stream has ended in the meantime
 	}
 	for _, reply := range sess.renewals {
 		reply <- err

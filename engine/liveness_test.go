@@ -314,7 +314,7 @@ func TestOpenStream_ALateHelloDoesNotReplaceItsSuccessor(t *testing.T) {
 	})
 }
 
-func TestAdmit_TheWaitCostsNoLease(t *testing.T) {
+func TestHold_TheWaitCostsNoLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		w.upgrade()
@@ -322,19 +322,9 @@ func TestAdmit_TheWaitCostsNoLease(t *testing.T) {
 		w.submit(job(singleWith(t, dag.Options{HeartbeatMS: 1000}), `1`))
 		held := grants(t, s, 1)[0]
 		s.Detach()
-		for range admittedPerRound {
-			w.eng.connecting <- struct{}{}
-		}
-		admitted := make(chan error, 1)
-		go func() { admitted <- w.eng.Admit(w.ctx(), s.Session()) }()
+		release := w.eng.Hold(s.Session())
 		time.Sleep(3 * ttl)
-		if len(admitted) > 0 {
-			t.Fatal("admitted out of turn")
-		}
-		<-w.eng.connecting
-		if err := <-admitted; err != nil {
-			t.Fatal(err)
-		}
+		release()
 		w.resume(Hello{Session: s.Session(), Held: []fsm.Fence{held.Fence}})
 		if c := w.counters(); c.Failures != 0 {
 			t.Errorf("%+v", c)

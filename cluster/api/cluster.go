@@ -22,6 +22,9 @@ var _ = declare("ClusterStatus", policy{roles: authz.Read | authz.Work | authz.J
 func (s *server) ClusterStatus(
 	ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest],
 ) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	if err := s.pacer.Wait(ctx); err != nil { // every client asks every node while it looks for the leader
+		return nil, s.fail(err)
+	}
 	if err := s.authorize(ctx, req.Msg); err != nil {
 		return nil, s.fail(err)
 	}

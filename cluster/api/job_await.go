@@ -35,7 +35,7 @@ func (s *server) AwaitJobs(ctx context.Context, stream *awaitStream) error {
 	if err != nil {
 		return s.fail(err)
 	}
-	if err := eng.Admit(ctx, 0); err != nil {
+	if err := s.pacer.Wait(ctx); err != nil {
 		return s.fail(err)
 	}
 	if err := stream.Send(nil); err != nil { // send the header, so that the client detects a broken connection at once

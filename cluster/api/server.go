@@ -84,6 +84,7 @@ type server struct {
 	logger  *slog.Logger
 	graphs  *graphCache
 	peers   *peers
+	pacer   *capacity.Pacer
 	workers workerCache
 	finder  *find.Finder
 	jobs    *jobindex.Index
@@ -120,6 +121,7 @@ func New(h Host, cfg Config) http.Handler {
 		cfg:    cfg,
 		logger: cfg.Logger,
 		graphs: newGraphCache(),
+		pacer:  capacity.NewPacer(),
 		peers:  newPeers(cfg.Client),
 		finder: find.New(func() *fsm.View { return h.Machine().View() }),
 		jobs:   jobindex.New(h.Machine),

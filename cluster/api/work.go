@@ -99,7 +99,8 @@ type workerRoute struct {
 
 // connectWorker resumes the session of a hello, or opens one.
 func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *apiv1.Hello, via workerRoute) (*workerConn, *apiv1.Welcome, error) {
-	if err := eng.Admit(ctx, eng.SessionOf(hello.GetSession())); err != nil {
+	defer eng.Hold(eng.SessionOf(hello.GetSession()))()
+	if err := s.pacer.Wait(ctx); err != nil {
 		return nil, nil, err
 	}
 	open, err := convert.ParseHello(hello)

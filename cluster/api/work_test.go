@@ -69,6 +69,47 @@ func TestWork_HeartbeatsAreAnswered(t *testing.T) {
 	}
 }
 
+// A worker of release 0.3 releases the tasks that it has stopped when its lease ran out.
+func TestWork_AnOldWorkersLostLeaseDoesNotRepeatATaskWithCrashLimitOne(t *testing.T) {
+	w := newServerWorld(t)
+	w.upgrade()
+	for _, c := range []struct {
+		name                              string
+		crashLimit                        uint32
+		reconnects, drains, reports, dead bool
+	}{
+		{name: "lost lease", crashLimit: 1, reconnects: true, dead: true},
+		{name: "may run twice", crashLimit: 3, reconnects: true},
+		{name: "never disconnected", crashLimit: 1},
+		{name: "shuts down", crashLimit: 1, reconnects: true, drains: true},
+		{name: "would have said so", crashLimit: 1, reconnects: true, reports: true},
+	} {
+		b := dag.NewBuilder("flow")
+		b.Output(b.Task("only", dag.Step{Task: c.name, Input: dag.Input(), Options: dag.Options{Retry: dag.Retry{CrashLimit: c.crashLimit}}}))
+		g, err := b.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		job := &apiv1.Job{Id: ulid.Make().String(), Graph: dag.Encode(g), Input: &apiv1.Value{Inline: []byte(`1`)}}
+		if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})); err != nil {
+			t.Fatal(err)
+		}
+		hello := testHello(1)
+		hello.Kinds[0].Name, hello.Isolate, hello.ReportsLostLeases = c.name, true, c.reports
+		worker, welcome := w.work(hello)
+		a := worker.assignment()
+		if c.reconnects {
+			hello.Session, hello.Held = welcome.Session, []*apiv1.Fence{a.Fence}
+			worker, _ = w.work(hello)
+		}
+		release := &apiv1.Report{Fence: a.Fence, Task: a.Task, Outcome: &apiv1.Report_Release{Release: true}}
+		worker.send(&apiv1.WorkRequest{Reports: []*apiv1.Report{release}, Drain: c.drains})
+		if ack := worker.ack(); !ack.Accepted || ack.Dead != c.dead {
+			t.Errorf("%s: %v", c.name, ack)
+		}
+	}
+}
+
 func TestWork_AResultThatIsNoJSONIsRefusedAndTheLeaseGoesOn(t *testing.T) {
 	w := newServerWorld(t)
 	worker, _ := w.work(testHello(2))

@@ -102,12 +102,8 @@ type listener struct {
 	calls   atomic.Uint64 // of Accept
 }
 
-// acceptsPerRound is how many connections a listener accepts before it lets the other goroutines
-// run. After a failover, thousands arrive at once, and Raft's goroutines would queue behind them all.
-const acceptsPerRound = 16
-
 func (l *listener) Accept() (net.Conn, error) {
-	if l.calls.Add(1)%acceptsPerRound == 0 {
+	if l.calls.Add(1)%perRound == 0 { // see Pacer
 		runtime.Gosched()
 	}
 	conn, err := l.Listener.Accept()
