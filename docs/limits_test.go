@@ -22,7 +22,7 @@ var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
 // inner lists, by package, the limits that users never meet: amounts of work per entry, sizes of
 // caches and buffers, and lengths at which messages are truncated. A new limit goes here or on the page.
 var inner = map[string]string{
-	"cluster": "gapAgeMax maxAPIClients maxCatchUpLag maxClockRoundTrip maxPendingHashes maxPreVoteAttempts",
+	"cluster": "maxApplyWait minBallast gapAgeMax maxAPIClients maxCatchUpLag maxClockRoundTrip maxPendingHashes maxPreVoteAttempts",
 	"cluster/api": "deadGroupsMax maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed needsMax peersMax " +
 		"previewMax rollMax waitMax watchMin",
 	"cluster/api/internal/authz": "",
@@ -47,7 +47,7 @@ var inner = map[string]string{
 		"maxFloors maxHeldTasks maxIdle maxOperationCost maxRecentIDs maxRecentIncidents maxReleasedJobs",
 	"fsm/internal/worker":   "maxGrants maxPauseMS maxQueues maxSpeculationItems maxTTLMS minTTLMS minTrialMS",
 	"fsm/internal/workflow": "maxFailureKinds maxFailureText maxRunKeys maxStepsDeletedByKey minRunIntervalMS",
-	"fsm/kernel":            "maxBatches maxFeed maxScale maxSharedChanges minInputsForIterator",
+	"fsm/kernel":            "maxLoadedInputs maxBatches maxFeed maxScale maxSharedChanges minInputsForIterator",
 	"fsm/queues":            "purgeKeysMax purgeStepsMax quotaMax retireMax",
 	"fsm/record":            "DutyJobLimit TagLimit",
 	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax " +
