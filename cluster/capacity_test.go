@@ -132,3 +132,21 @@ func TestCapacity_StalledTransfersGiveUpTheirMemory(t *testing.T) {
 		}
 	})
 }
+
+func TestCapacity_APollReturnsTheLargeInputsThatFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "n1")
+		w.start("n1", func(c *Config) { c.MemoryBytes, c.CheckInvariants = 64<<20, false }) // 4 MiB in each direction
+		w.leader("n1")
+		input := `"` + strings.Repeat("x", 1_200_000) + `"`
+		for range 2 {
+			if got := response(w.request("POST /v1/jobs", `{"task":"t","input":`+input+`}`, 0)); !strings.HasPrefix(got, "200") {
+				t.Fatal(got)
+			}
+		}
+		got := response(w.request("POST /v1/worker/poll", `{"worker":"w","tasks":["t"],"queues":{"default":2},"waitMs":1000}`, 0))
+		if n := strings.Count(got, input); n != 1 {
+			t.Errorf("the poll returned %d inputs: %.200s", n, got)
+		}
+	})
+}

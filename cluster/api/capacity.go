@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -131,4 +132,38 @@ func beginDownload(ctx context.Context) (end func(), err error) {
 		return nil, errNoMemory
 	}
 	return end, nil
+}
+
+// LoadValue implements httpapi.Backend. The size of a value is known only once it has been read, so
+// one that exceeds the memory of a download is first only measured.
+func (b backend) LoadValue(ctx context.Context, q *apiv1.ReadValueRequest) ([]byte, error) {
+	var first measuringBuffer
+	if err := b.CopyValue(ctx, q, &first); err != nil {
+		return nil, err
+	}
+	if t := transferOf(ctx); t != nil && !t.KeepResponse(ctx, int64(first.size)) {
+		return nil, b.fail(errNoMemory)
+	}
+	if len(first.head) == first.size {
+		return first.head, nil
+	}
+	whole := bytes.NewBuffer(make([]byte, 0, first.size))
+	err := b.CopyValue(ctx, q, whole)
+	return whole.Bytes(), err
+}
+
+// measuringBuffer counts what is written to it, and keeps it while it fits into downloadBytes.
+type measuringBuffer struct {
+	head []byte
+	size int
+}
+
+func (m *measuringBuffer) Write(p []byte) (int, error) {
+	m.size += len(p)
+	if m.size <= downloadBytes {
+		m.head = append(m.head, p...)
+	} else {
+		m.head = nil
+	}
+	return len(p), nil
 }

@@ -69,6 +69,9 @@ func (t *Transfer) End() {
 	t.ended = true
 	t.mu.Unlock()
 	t.ReleaseRequest()
+	if n := t.out.Swap(0); n > 0 {
+		t.memory.out.reserved.Release(n)
+	}
 }
 
 // abort makes the calls that wait for the client fail.
@@ -101,8 +104,28 @@ func (t *Transfer) ReleaseRequest() {
 	}
 }
 
-// ReserveResponse reserves memory for a download. ok is false if there was no room in time.
+// KeepResponse reserves memory for a part of the response until the request ends, and reports
+// whether there was room. Only the first part may wait, because waiting while holding memory could
+// deadlock.
+func (t *Transfer) KeepResponse(ctx context.Context, size int64) bool {
+	bytes := responseCopies * size
+	if t.out.Load() == 0 {
+		_, ok := t.ReserveResponse(ctx, bytes)
+		return ok
+	}
+	if !t.memory.out.reserved.TryAcquire(bytes) {
+		return false
+	}
+	t.out.Add(bytes)
+	return true
+}
+
+// ReserveResponse reserves memory for a download, unless the response has a reservation already.
+// ok is false if there was no room in time.
 func (t *Transfer) ReserveResponse(ctx context.Context, bytes int64) (release func(), ok bool) {
+	if t.out.Load() > 0 {
+		return func() {}, true
+	}
 	n := t.memory.out.reserve(ctx, bytes, maxWait)
 	if n == 0 {
 		t.memory.rejected.Add(1)
@@ -110,8 +133,7 @@ func (t *Transfer) ReserveResponse(ctx context.Context, bytes int64) (release fu
 	}
 	t.out.Add(n)
 	return func() {
-		t.out.Add(-n)
-		t.memory.out.reserved.Release(n)
+		t.memory.out.reserved.Release(t.out.Swap(0))
 	}, true
 }
 

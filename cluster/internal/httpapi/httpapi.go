@@ -33,6 +33,8 @@ var OpenAPI []byte
 type Backend interface {
 	apiv1connect.FanfoldHandler
 	CopyValue(context.Context, *apiv1.ReadValueRequest, io.Writer) error
+	// LoadValue returns a value, whose memory is reserved until the request ends.
+	LoadValue(context.Context, *apiv1.ReadValueRequest) ([]byte, error)
 	// Caller identifies who has sent a request. One caller cannot take all room for large requests.
 	Caller(*http.Request) string
 }

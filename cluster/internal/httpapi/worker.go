@@ -119,12 +119,17 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 	large := 0
 	for _, a := range res.Msg.Assignments {
 		if a.Large {
-			var input bytes.Buffer
-			read := &apiv1.ReadValueRequest{Id: a.Job, Namespace: q.Namespace, What: &apiv1.ReadValueRequest_Task{Task: a.Task}}
-			if large > largeInputsMax || h.api.CopyValue(ctx, read, &input) != nil {
+			if large > largeInputsMax {
 				continue // the next poll returns it again, if it is still leased
 			}
-			a.Input, large = input.Bytes(), large+input.Len()
+			input, err := h.api.LoadValue(ctx, &apiv1.ReadValueRequest{Id: a.Job, Namespace: q.Namespace, What: &apiv1.ReadValueRequest_Task{Task: a.Task}})
+			if err != nil {
+				if infoOf(err).Code == "OVERLOADED" {
+					large = largeInputsMax + 1
+				}
+				continue
+			}
+			a.Input, large = input, large+len(input)
 		}
 		// The main API accepts such inputs, and a strict parser would reject the whole response.
 		if !utf8.Valid(a.Input) {
