@@ -16,6 +16,9 @@ const (
 	// firstRequestTime is how long a new connection may take to send a request before it can be
 	// closed to make room. Without it, a flood of connections would close each other unread.
 	firstRequestTime = time.Second
+	// minIdleTime is the same for an idle connection. One of HTTP/2 counts as idle before its first
+	// request is read, and before its last response is flushed.
+	minIdleTime = 100 * time.Millisecond
 	// roomCheck is how often a waiting connection looks for an idle one to replace.
 	roomCheck = 10 * time.Millisecond
 )
@@ -56,7 +59,7 @@ func (c *Connections) ConnState(conn net.Conn, state http.ConnState) {
 	if len(c.elements) >= c.maxIdle {
 		c.close(c.idle.Front().Value.(idleConn).conn)
 	}
-	idle := idleConn{conn: conn}
+	idle := idleConn{conn, time.Now().Add(minIdleTime)}
 	if state == http.StateNew {
 		idle.keepUntil = time.Now().Add(firstRequestTime)
 	}
