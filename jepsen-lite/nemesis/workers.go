@@ -14,13 +14,13 @@ import (
 )
 
 // These faults test the leases of workers. Their lengths suit the workload "workers", in which the
-// workers with an even number have a lease of 5 s, and the others one of 45 s.
+// workers with an even number have a lease of 5 s, and the others one of a minute.
 
 func init() {
 	for _, n := range []Nemesis{
 		{
 			Name: "starve-worker", About: "leave a worker one CPU, for which hundreds of goroutines compete",
-			Least: 12 * time.Second, Most: 18 * time.Second, Strike: starveWorker,
+			Least: 30 * time.Second, Most: 35 * time.Second, Strike: starveWorker,
 		},
 		{
 			Name: "long-outage", About: "SIGKILL every node, and start them again after more than a lease",

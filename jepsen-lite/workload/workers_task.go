@@ -21,7 +21,7 @@ const (
 	// Workers with an even number have a lease that the faults outlast. The others have one that
 	// outlasts the faults.
 	shortLease = 5 * time.Second
-	longLease  = 45 * time.Second
+	longLease  = time.Minute
 
 	// startsFile has a line for each start of a handler: the job, the process ID and the time in Unix
 	// nanoseconds.
