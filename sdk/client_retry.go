@@ -44,6 +44,7 @@ func (c *Client) At(address string) (apiv1connect.FanfoldClient, error) {
 type callOptions struct {
 	timeout time.Duration // of one try; 0 means none
 	mutates bool          // an interrupted try may have had an effect
+	endless bool          // the default timeout does not apply
 	doneErr error         // the rejection that a repeat gets after a successful try, or nil
 	state   *callState    // updated around each try; may be nil
 }
@@ -84,6 +85,8 @@ func (o *callState) remaining(all []*submission) []*submission {
 var (
 	readCall  = callOptions{timeout: conn.TryTimeout}
 	writeCall = callOptions{timeout: conn.TryTimeout, mutates: true}
+	// taskCall is for the data of a running task. It outlasts an outage, as the task does.
+	taskCall = callOptions{timeout: conn.TryTimeout, mutates: true, endless: true}
 )
 
 // retry calls f until it succeeds, fails permanently or ctx is done, following the leader and
@@ -140,7 +143,7 @@ func markOwnEffect(err error, mayHaveHappened bool) error {
 // its callers enforces its own.
 func (c *Client) callContext(ctx context.Context, p callOptions) (context.Context, context.CancelFunc) {
 	ctx, cancel := c.untilClosed(ctx)
-	if p.state != nil {
+	if p.state != nil || p.endless {
 		return ctx, cancel
 	}
 	ctx, stopWatching := c.failIfUnreachable(ctx)

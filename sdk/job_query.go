@@ -275,7 +275,7 @@ func (a *attempt) tellJob(ctx context.Context, q *apiv1.TellJobRequest) error {
 	s.mu.Unlock()
 	q.Fence = &apiv1.Fence{Index: a.fence.index, Pos: a.fence.pos}
 	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
-	return s.worker.client.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return s.worker.client.retry(ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.TellJob(ctx, connect.NewRequest(q))
 		return err
 	})

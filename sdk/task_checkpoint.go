@@ -162,7 +162,7 @@ func (a *attempt) load(ctx context.Context) error {
 	}
 	last, steps := k.last, map[string][]byte{} // this attempt may have saved before its first load
 	if a.msg.Saved || k.mustReload {
-		all, err := a.session.worker.client.listSaved(ctx, a.msg.Job, a.msg.Step, a.msg.Task.GetShard())
+		all, err := a.session.worker.client.listSaved(ctx, taskCall, a.msg.Job, a.msg.Step, a.msg.Task.GetShard())
 		if err != nil {
 			return err
 		}
@@ -269,7 +269,7 @@ func (a *attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	s.mu.Unlock()
 	q.FenceIndex, q.FencePos = a.fence.index, a.fence.pos
 	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
-	err := s.worker.client.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := s.worker.client.retry(ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SaveTask(ctx, connect.NewRequest(q))
 		return err
 	})
@@ -288,7 +288,7 @@ type SavedEntry = apiv1.Saved
 // Saved lists the checkpoint and sub-steps of an unfinished task, decoded by the client's [Codec].
 // step may be empty if the job has one step. shard is the item of an Each.
 func (c *Client) Saved(ctx context.Context, id, step string, shard uint64) ([]*SavedEntry, error) {
-	all, err := c.listSaved(ctx, id, step, shard)
+	all, err := c.listSaved(ctx, readCall, id, step, shard)
 	for _, s := range all {
 		if err == nil {
 			s.Data, err = c.unseal(s.Data)
@@ -300,8 +300,8 @@ func (c *Client) Saved(ctx context.Context, id, step string, shard uint64) ([]*S
 	return all, nil
 }
 
-func (c *Client) listSaved(ctx context.Context, id, step string, shard uint64) (all []*apiv1.Saved, err error) {
-	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+func (c *Client) listSaved(ctx context.Context, call callOptions, id, step string, shard uint64) (all []*apiv1.Saved, err error) {
+	err = c.retry(ctx, call, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListSaved(ctx, connect.NewRequest(&apiv1.ListSavedRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Shard: shard}))
 		if err == nil {
 			all = res.Msg.Saved

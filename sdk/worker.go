@@ -42,6 +42,8 @@ type WorkerConfig struct {
 	// LeaseTTL is how long after a worker's last heartbeat its tasks are reassigned, from 1 s to 10
 	// min. Default 15 s. A short TTL detects dead machines sooner; a long one tolerates pauses. If
 	// the connection closes, as when the process is killed, the worker has one second to reconnect.
+	// Outages of the cluster do not count. A worker that gets no response for this long cancels only
+	// the tasks under a concurrency limit, a unique key or a compensation, with [ErrLeaseLost].
 	LeaseTTL time.Duration
 	// DrainTimeout is the grace period for running tasks at shutdown. Halfway through it their
 	// contexts are canceled, and at its end they are released. Default 25 s.

@@ -107,7 +107,7 @@ func (a *attempt) do() (result []byte, err error) {
 			if api := (*APIError)(nil); errors.As(err, &api) && api.Code == "INTERNAL" {
 				return nil, err
 			}
-			return nil, &transferError{err}
+			return nil, &transferError{err: err}
 		}
 	}
 	a.msg.Input = nil // let the handler's copy be the only reference
@@ -126,7 +126,10 @@ var (
 )
 
 // transferError is a failure to download an input or upload a result. It is not the task's fault.
-type transferError struct{ err error }
+type transferError struct {
+	err error
+	ran bool // the handler has run
+}
 
 func (e *transferError) Error() string { return e.err.Error() }
 func (e *transferError) Unwrap() error { return e.err }
@@ -144,12 +147,15 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 		value, verr := a.value(result)
 		switch {
 		case verr == nil:
+			if value.Blob != nil {
+				a.session.keepUpload(a, result)
+			}
 			r.Outcome = &apiv1.Report_Result{Result: value}
 			return r
 		case errors.Is(verr, ErrTooLarge):
 			err = Permanent(verr)
 		default:
-			err = &transferError{verr}
+			err = &transferError{err: verr, ran: true}
 		}
 	}
 	if a.leaseLost.Load() {
@@ -157,8 +163,10 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 	}
 	var transfer *transferError
 	if errors.As(err, &transfer) || errors.Is(err, errUnknownTask) || a.interrupted() {
-		r.Outcome = &apiv1.Report_Release{Release: true}
-		return r
+		if errors.Is(context.Cause(a.ctx), ErrLeaseLost) && transfer == nil || transfer != nil && transfer.ran {
+			return lostLease(r.Fence, r.Task)
+		}
+		return released(r.Fence, r.Task)
 	}
 	f := failure(err)
 	f.Timeout = errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)

@@ -309,7 +309,7 @@ func (b *itemBatch) revoke(f fence, cause error) {
 	switch {
 	case s.withdraw(b.owner):
 		s.releaseUnstarted(b.owner)
-	case i < b.at: // the item has finished; the leader decides about its result
+	case i < b.at, i >= b.end: // the item has finished or was released; the leader decides about its report
 	default:
 		if lost && b.current != nil && i == b.at {
 			b.current.leaseLost.Store(true)

@@ -99,7 +99,7 @@ func (w *Worker) writeMetrics(to io.Writer) {
 		slots = s.slots
 		s.mu.Lock()
 		stuck = s.stuck
-		if s.connected {
+		if s.connected && !s.link.doubted.Load() {
 			connected = 1
 		}
 		for name, c := range s.stats {

@@ -136,9 +136,8 @@ func (s *session) promote(l *lane) *attempt {
 	if len(l.waiting) == 0 || l.busy >= l.slots {
 		return nil
 	}
-	if !time.Now().Before(s.leaseUntil) { // the process was paused; other workers may have the tasks
-		s.dropUnstarted()
-		s.hangUp()
+	if s.leaseOver() { // the process was paused; other workers may have the tasks
+		s.releaseAllUnstarted()
 		return nil
 	}
 	b := l.waiting[0]
@@ -239,18 +238,14 @@ func (s *session) dismiss(a *attempt, cause error) {
 	delete(s.running, a.fence)
 }
 
-// dropUnstarted drops all unstarted tasks without a report, because their leases have expired or
-// the leader will send them again. Precondition: mu is held.
-func (s *session) dropUnstarted() {
+// releaseAllUnstarted releases all tasks that have not started. Precondition: mu is held.
+func (s *session) releaseAllUnstarted() {
 	for _, l := range s.lanes {
-		for _, a := range l.waiting {
-			s.dismiss(a, nil)
-		}
-		l.waiting = nil
+		s.releaseWaiting(l)
 	}
 	for _, a := range s.running {
 		if a.batch != nil {
-			a.batch.dropUnstarted()
+			a.batch.releaseUnstarted()
 		}
 	}
 }

@@ -218,7 +218,9 @@ func TestPrefetch_LeaseEnds(t *testing.T) {
 		})
 		l, stop, done := startWorker(t, sdk.WorkerConfig{Queues: map[string]int{"default": 1}}, slow)
 		s := l.next(t, false)
-		time.Sleep(15*time.Second - 20*time.Millisecond) // heartbeats are not answered: the lease ends 20 ms from now
+		time.Sleep(7 * time.Second)
+		s.send(&apiv1.WorkResponse{})                   // the stream is alive
+		time.Sleep(8*time.Second - 20*time.Millisecond) // heartbeats are not answered: the lease ends 20 ms from now
 		s.assign("slow", "1", 0, 1, 2, 3)
 		if cause := <-causes; cause != sdk.ErrLeaseLost {
 			t.Errorf("cause %v", cause)
@@ -228,11 +230,15 @@ func TestPrefetch_LeaseEnds(t *testing.T) {
 			t.Errorf("%d tasks have begun", began.Load())
 		}
 		s.end <- nil
+		time.Sleep(time.Second)
 		s = l.next(t, true)
-		if held := s.hello.Held; len(held) != 1 || held[0].Index != 1 {
-			t.Errorf("holds %v", held)
+		reports := s.reports(3)
+		for _, r := range reports {
+			if started := r.Fence.Index == 1; !r.GetRelease() || r.LeaseLost != started {
+				t.Errorf("report %v", r)
+			}
 		}
-		s.ack("", s.reports(1)...)
+		s.ack("", reports...)
 		stop()
 		go s.leave()
 		<-done

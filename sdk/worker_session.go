@@ -11,28 +11,33 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // session is a worker's state across reconnects: its running attempts, its unacknowledged reports,
-// and the expiry of its leases. worker_stream.go connects it to the leader.
+// and the expiry of its leases. worker_link.go connects it to the leader.
 type session struct {
 	worker *Worker
 	log    *slog.Logger
 	base   context.Context // parent of the tasks' contexts: Run's values without its cancellation
+	life   context.Context // ends when Run returns
 	slots  int
 	work   chan *attempt // passes an attempt to an idle goroutine
 	idlers atomic.Int32
 	over   chan struct{} // closed when Run returns
 	wake   chan struct{} // capacity 1; tells the sender that there is something to send
 	// quiet, capacity 1, tells drain that nothing is running or left to report.
-	quiet  chan struct{}
-	giveUp chan error // capacity 1; the worker is stuck and must exit
+	quiet   chan struct{}
+	giveUp  chan error    // capacity 1; the worker is stuck and must exit
+	joining chan struct{} // capacity 1; full while a hello awaits its welcome
 
 	failureLog failureLog
 
 	mu      sync.Mutex // guards what follows
 	id      uint64
-	nonce   []byte // identifies the next session to open
+	nonce   []byte    // identifies the next session to open
+	hellos  uint64    // how many have been sent
+	link    *workLink // the link that was welcomed last, or nil
 	running map[fence]*attempt
 	lanes   map[string]*lane // by queue; nil if the queues share slots
 	vacant  []*lane          // lanes in which the current message has vacated a slot
@@ -40,6 +45,7 @@ type session struct {
 	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
 	reports        map[fence]*apiv1.Report
 	waiting, later []*apiv1.Report
+	uploads        map[fence][]byte // the large results among the reports
 	progress       map[fence]*apiv1.Progress
 	logs           logBuffer                // unsent task logs
 	finalLogs      map[fence]*apiv1.TaskLog // final lines of finished tasks, resent with their reports until acknowledged
@@ -62,9 +68,8 @@ type session struct {
 	// leaseUntil is the earliest time at which the leader may reassign this session's tasks: the
 	// send time of the last acknowledged heartbeat plus the TTL.
 	leaseUntil  time.Time
-	lease       *time.Timer        // fires at leaseUntil
-	beatsPaused bool               // see pauseHeartbeats
-	hangUp      context.CancelFunc // ends the current stream
+	lease       *time.Timer // fires at leaseUntil
+	beatsPaused bool        // see pauseHeartbeats
 
 	outage outage
 }
@@ -78,10 +83,11 @@ func newSession(ctx context.Context, w *Worker) *session {
 		wake:     make(chan struct{}, 1),
 		quiet:    make(chan struct{}, 1),
 		giveUp:   make(chan error, 1),
+		joining:  make(chan struct{}, 1),
 		failures: map[fence]*apiv1.Assignment{},
 		nonce:    newNonce(),
 		running:  map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
-		hangUp: func() {}, stats: make(map[string]*taskStats, len(w.tasks)),
+		uploads: map[fence][]byte{}, stats: make(map[string]*taskStats, len(w.tasks)),
 	}
 	for name := range w.tasks {
 		s.stats[name] = new(taskStats)
@@ -109,6 +115,7 @@ func newNonce() []byte {
 // run is Worker.Run.
 func (s *session) run(ctx context.Context) error {
 	life, end := context.WithCancel(s.base)
+	s.life = life
 	var streams sync.WaitGroup
 	failed := make(chan error, 1)
 	streams.Go(func() { failed <- s.keepConnected(life) })
@@ -152,11 +159,12 @@ func (s *session) drain(failed <-chan error) error {
 		}
 	}
 	s.leave()
-	bye := time.NewTimer(leaveTime)
-	defer bye.Stop()
+	late := make(chan struct{})
+	stop := conn.AfterFunc(leaveTime, func() { close(late) })
+	defer stop()
 	select {
 	case <-failed: // the leader has closed the stream
-	case <-bye.C:
+	case <-late:
 	}
 	s.log.Info("worker stopped")
 	return nil
@@ -166,14 +174,7 @@ func (s *session) startDrain() (running int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.draining = true
-	for _, l := range s.lanes {
-		s.releaseWaiting(l)
-	}
-	for _, a := range s.running {
-		if a.batch != nil {
-			a.batch.releaseUnstarted()
-		}
-	}
+	s.releaseAllUnstarted()
 	s.wakeUp()
 	s.checkQuiet()
 	return len(s.running)
@@ -204,10 +205,10 @@ func (s *session) wakeUp() {
 	}
 }
 
-// cancelAll cancels the running attempts and drops the prefetched ones.
+// cancelAll cancels the running attempts and releases the prefetched ones.
 func (s *session) cancelAll(cause error) {
 	s.mu.Lock()
-	s.dropUnstarted()
+	s.releaseAllUnstarted()
 	s.mu.Unlock()
 	for _, a := range s.attempts() {
 		a.cancel(cause)
@@ -248,11 +249,7 @@ func (s *session) attempts() []*attempt {
 // assign starts the attempts that the leader has dispatched. It ignores known ones, which the
 // leader repeats after a reconnect. Precondition: mu is held.
 func (s *session) assign(assignments []*apiv1.Assignment) {
-	if len(assignments) > 0 && time.Now().After(s.leaseUntil) {
-		// The process was paused and the message is stale. The leader resends what is still valid.
-		s.hangUp()
-		return
-	}
+	stale := len(assignments) > 0 && s.leaseOver() // other workers may have the tasks by now
 	if s.beatsPaused {
 		s.wakeUp()
 	}
@@ -260,7 +257,7 @@ func (s *session) assign(assignments []*apiv1.Assignment) {
 		f := fenceOf(m.Fence)
 		switch {
 		case s.running[f] != nil, s.reports[f] != nil:
-		case s.draining:
+		case s.draining, stale:
 			for i := range 1 + len(m.Items) {
 				s.post(f.after(i), released(f.after(i).proto(), taskAfter(m.Task, i)))
 			}
@@ -282,17 +279,6 @@ func (s *session) post(f fence, r *apiv1.Report) {
 	s.wakeUp()
 }
 
-// renew extends the lease from the send time of an acknowledged message. Precondition: mu is held.
-func (s *session) renew(sent time.Time) {
-	s.leaseUntil = sent.Add(s.ttl)
-	left := time.Until(s.leaseUntil)
-	if s.lease == nil {
-		s.lease = time.AfterFunc(left, s.expire)
-		return
-	}
-	s.lease.Reset(left)
-}
-
 func (s *session) stopLease() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -305,30 +291,6 @@ func (s *session) stopLease() {
 	for _, l := range s.lanes {
 		if l.timer != nil {
 			l.timer.Stop()
-		}
-	}
-}
-
-// expire cancels all attempts if the lease has expired, because other workers may now run them.
-func (s *session) expire() {
-	s.mu.Lock()
-	expired := !time.Now().Before(s.leaseUntil)
-	switch {
-	case expired && s.beatsPaused:
-		s.renew(time.Now())
-		expired = false
-	case expired:
-		s.dropUnstarted()
-		s.hangUp() // the stream has stopped responding
-	}
-	s.mu.Unlock()
-	if !expired {
-		return
-	}
-	if all := s.attempts(); len(all) > 0 {
-		s.log.Warn("no response from the cluster within the lease TTL: canceling running tasks", "tasks", len(all))
-		for _, a := range all {
-			a.cancel(ErrLeaseLost)
 		}
 	}
 }
@@ -365,6 +327,14 @@ func (s *session) acknowledge(ack *apiv1.Ack) {
 		s.later = append(s.later, r)
 		return
 	}
+	if result, uploaded := s.uploads[f]; uploaded && ack.Code == "NOT_FOUND" {
+		if result != nil { // otherwise the upload is under way
+			s.uploads[f] = nil
+			go s.uploadAgain(r, result)
+		}
+		return
+	}
+	delete(s.uploads, f)
 	delete(s.reports, f)
 	delete(s.finalLogs, f)
 	if failure := r.GetFailure(); failure != nil {
@@ -401,7 +371,8 @@ func (s *session) replace(r *apiv1.Report, ack *apiv1.Ack) {
 	next := released(r.Fence, r.Task)
 	switch r.Outcome.(type) {
 	case *apiv1.Report_Result:
-		if ack.Code == "NOT_FOUND" { // the upload expired before the report; not the task's fault
+		if ack.Code == "NOT_FOUND" { // the second upload has expired too; not the task's fault
+			next.LeaseLost = true
 			break
 		}
 		next.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{

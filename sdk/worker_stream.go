@@ -1,71 +1,18 @@
 package sdk
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"io"
 	"maps"
 	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
-
-// workStream is a Work stream, or a polledWork.
-type workStream interface {
-	Send(*apiv1.WorkRequest) error
-	Receive() (*apiv1.WorkResponse, error)
-	CloseRequest() error
-}
-
-// keepConnected reconnects until ctx is done, the goodbye is sent, or the cluster rejects the
-// worker permanently.
-func (s *session) keepConnected(ctx context.Context) error {
-	c := s.worker.client
-	ctx, cancel := c.untilClosed(ctx)
-	defer cancel()
-	defer s.outage.ends()
-	var pause backoff
-	for ctx.Err() == nil {
-		s.outage.begins(s.warnOutage)
-		base, api := c.pick(ctx)
-		polling := !c.router.CarriesStreams(base)
-		until, stop := c.router.UntilBetter(ctx, base, polling)
-		welcomed, err := s.connect(until, base, api, polling)
-		moved := errors.Is(context.Cause(until), conn.ErrBetterRoute)
-		stop()
-		if s.isGoodbyeSent() || ctx.Err() != nil {
-			break
-		}
-		if moved {
-			continue
-		}
-		s.outage.failed(err)
-		v := c.classify(base, err)
-		// STALE means that the session expired before the worker noticed, as after kill -STOP and
-		// -CONT. The next hello opens a new session and drops the held attempts.
-		if v.final && !errors.Is(v.err, ErrLeaseLost) {
-			return v.err
-		}
-		if welcomed {
-			pause.reset()
-			s.log.Info("worker lost its stream", "node", base, "error", err)
-		} else {
-			s.log.Debug("worker found no leader", "node", base, "error", err)
-		}
-		pause.wait(ctx, v)
-	}
-	if cause := context.Cause(ctx); errors.Is(cause, ErrClosed) {
-		return cause
-	}
-	return nil
-}
 
 // warnOutage warns that the worker is running but has no leader.
 func (s *session) warnOutage(last error) {
@@ -89,69 +36,23 @@ func (s *session) setGoodbyeSent() {
 	s.goodbyeSent = true
 }
 
-// connect serves one stream until it ends. welcomed reports that the leader accepted the worker.
-func (s *session) connect(ctx context.Context, base string, api apiv1connect.FanfoldClient, polling bool) (welcomed bool, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var stream workStream
-	if polling {
-		stream = newPolledWork(ctx, s, base, api)
-	} else {
-		stream = api.Work(ctx)
-	}
-	sent := time.Now()
-	// A failed Send returns io.EOF, and Receive returns the reason.
-	if err := stream.Send(&apiv1.WorkRequest{Hello: s.hello(cancel)}); err != nil && !errors.Is(err, io.EOF) {
-		return false, err
-	}
-	welcomeTimer := time.AfterFunc(conn.TryTimeout, cancel)
-	first, err := stream.Receive()
-	if !welcomeTimer.Stop() || err != nil {
-		if err == nil {
-			err = context.DeadlineExceeded
-		}
-		return false, err
-	}
-	if first.Welcome == nil {
-		return false, &APIError{Code: "INTERNAL", Message: "the stream did not begin with a welcome"}
-	}
-	s.welcome(first.Welcome, sent)
-	s.receive(first)
-	ended := make(chan error, 1)
-	var receiver sync.WaitGroup
-	receiver.Go(func() {
-		for {
-			m, err := stream.Receive()
-			if err != nil {
-				ended <- err
-				return
-			}
-			s.receive(m)
-		}
-	})
-	err = s.sendAll(stream, ended)
-	s.disconnected()
-	cancel()
-	if polling {
-		receiver.Wait() // the next hello must include what it still delivers
-	}
-	return true, err
-}
-
 // disconnected records that the stream has ended.
 func (s *session) disconnected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.beatsPaused {
+		s.renew(time.Now())
+	}
 	s.connected, s.beatsPaused = false, false
 }
 
 // hello builds the first message of a stream, which opens or resumes the session and lists the
 // leases that the worker holds.
-func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
+func (s *session) hello() *apiv1.Hello {
 	cfg := &s.worker.cfg
 	h := &apiv1.Hello{
 		Namespace: s.worker.client.cfg.Namespace, Worker: cfg.Name, Labels: cfg.Labels, TtlMs: cfg.LeaseTTL.Milliseconds(),
-		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Items: true, Isolate: true,
+		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Items: true, Isolate: true, ReportsLostLeases: true,
 	}
 	for _, q := range slices.Sorted(maps.Keys(cfg.Queues)) {
 		h.Queues = append(h.Queues, &apiv1.QueueSlots{Queue: q, Slots: uint32(cfg.Queues[q])})
@@ -162,20 +63,8 @@ func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hangUp = hangUp
-	s.beatSent = time.Time{}
-	s.drainSent = false
-	h.Session, h.Nonce = s.id, s.nonce
-	s.waiting, s.later = nil, nil
-	for _, r := range s.reports { // their acknowledgments may have been lost
-		s.waiting = append(s.waiting, r)
-	}
-	for f, a := range s.running {
-		if a.progress.GetAwaiting() != "" { // a new leader needs it, and the handler will not repeat it
-			s.progress[f] = a.progress
-		}
-	}
-	h.Held = s.held()
+	s.hellos++
+	h.Session, h.Nonce, h.Sequence, h.Held = s.id, s.nonce, s.hellos, s.held()
 	return h
 }
 
@@ -199,9 +88,11 @@ func (s *session) held() (all []*apiv1.Fence) {
 }
 
 // welcome handles the leader's response to a hello. sent is a time just before the hello was sent.
-func (s *session) welcome(w *apiv1.Welcome, sent time.Time) {
+func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.link = l
+	s.resend()
 	s.ttl = time.Duration(w.TtlMs) * time.Millisecond
 	s.beat = time.Duration(w.HeartbeatMs) * time.Millisecond
 	if s.beat <= 0 {
@@ -223,27 +114,42 @@ func (s *session) welcome(w *apiv1.Welcome, sent time.Time) {
 	}
 	s.resetPrefetch(w.Resumed)
 	s.outage.ends()
-	s.log.Info("worker is connected", "session", w.Session, "resumed", w.Resumed, "dropped", len(w.Drop))
+	s.log.Info("worker is connected", "session", cmp.Or(w.Id, w.Session), "resumed", w.Resumed, "dropped", len(w.Drop))
 	s.id = w.Session
 	s.connected = true
 }
 
+// resend queues again whatever the previous stream may have lost. Precondition: mu is held.
+func (s *session) resend() {
+	s.beatSent = time.Time{}
+	s.drainSent, s.goodbyeSent = false, false
+	s.waiting, s.later = nil, nil
+	for _, r := range s.reports {
+		s.waiting = append(s.waiting, r)
+	}
+	for f, a := range s.running {
+		if a.progress.GetAwaiting() != "" { // a new leader needs it, and the handler will not repeat it
+			s.progress[f] = a.progress
+		}
+	}
+}
+
 // sendAll sends reports, logs and heartbeats, in as few messages as possible, until the stream
 // ends.
-func (s *session) sendAll(stream workStream, ended <-chan error) error {
+func (s *session) sendAll(l *workLink, ended <-chan error) error {
 	ticker := time.NewTicker(s.beat)
 	defer ticker.Stop()
 	beat := false
 	for {
 		for m := s.take(beat); m != nil; m = s.take(false) {
-			if err := stream.Send(m); errors.Is(err, io.EOF) {
+			if err := l.stream.Send(m); errors.Is(err, io.EOF) || err != nil && l.ctx.Err() != nil {
 				return <-ended // Receive returns the reason
 			} else if err != nil {
 				return err
 			}
 			if m.Goodbye {
 				s.setGoodbyeSent()
-				stream.CloseRequest()
+				l.stream.CloseRequest()
 				return <-ended
 			}
 		}
@@ -252,12 +158,17 @@ func (s *session) sendAll(stream workStream, ended <-chan error) error {
 		select {
 		case <-unpaused:
 			beat = true
+			l.quiet.Store(false)
 		case <-s.wake:
 			// Tasks that arrived in one message tend to finish together. Yield, so that their
 			// reports share a message.
 			runtime.Gosched()
 		case <-ticker.C:
 			beat = true
+			// This one connection may be dead while the node answers on others. Polls time out instead.
+			if !l.polling && l.quiet.Swap(true) {
+				l.suspect()
+			}
 		case err := <-ended:
 			return err
 		}
@@ -275,7 +186,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &apiv1.WorkRequest{}
-	if beat {
+	if beat || s.beatSent.IsZero() && s.leaseOver() {
 		s.addHeartbeat(m)
 	}
 	s.takeReports(m)
@@ -293,10 +204,11 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	if s.leaving && len(s.waiting) == 0 && !s.goodbyeSent {
 		m.Goodbye = true
 	}
-	// Progress alone is not worth a message until flushInterval has passed.
+	// Progress alone is not worth a message until flushInterval has passed. An empty message is sent
+	// if a heartbeat is due but the last one is unanswered: this process may be too busy to read.
 	due := s.logs.due
 	s.logs.due = false
-	if m.Reports == nil && m.Logs == nil && !(due && m.Progress != nil) && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
+	if m.Reports == nil && m.Logs == nil && !(due && m.Progress != nil) && !beat && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
 		for _, p := range m.Progress {
 			s.progress[fenceOf(p.Fence)] = p
 		}
@@ -369,42 +281,4 @@ func (s *session) pauseHeartbeats(beats *time.Ticker) (over <-chan struct{}) {
 		return over
 	}
 	return nil
-}
-
-// outage tracks a period in which a worker has no stream to a leader.
-type outage struct {
-	mu    sync.Mutex // guards what follows
-	timer *time.Timer
-	last  error
-}
-
-// begins is called before each try. It calls warn once per outage, after outageWarning.
-func (o *outage) begins(warn func(last error)) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.timer != nil {
-		return
-	}
-	o.last = nil
-	o.timer = time.AfterFunc(outageWarning, func() {
-		o.mu.Lock()
-		last := o.last
-		o.mu.Unlock()
-		warn(last)
-	})
-}
-
-func (o *outage) failed(err error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.last = err
-}
-
-func (o *outage) ends() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.timer != nil {
-		o.timer.Stop()
-		o.timer = nil
-	}
 }

@@ -54,7 +54,11 @@ func startWorker(t *testing.T, cfg sdk.WorkerConfig, tasks ...sdk.Registrable) (
 				ls.in <- m
 			}
 		}()
-		l.streams <- ls
+		select {
+		case l.streams <- ls:
+		case <-t.Context().Done():
+			return nil
+		}
 		return <-ls.end
 	}}
 	serve(t, n, "a:1", node)
@@ -72,6 +76,16 @@ func startWorker(t *testing.T, cfg sdk.WorkerConfig, tasks ...sdk.Registrable) (
 func (l *leaderScript) next(t *testing.T, resumed bool, drop ...*apiv1.Fence) *leaderStream {
 	t.Helper()
 	s := <-l.streams
+	synctest.Wait()
+	for newest := false; !newest; { // the worker does not read the hellos that it has given up on
+		select {
+		case later := <-l.streams:
+			s.end <- nil
+			s = later
+		default:
+			newest = true
+		}
+	}
 	s.send(&apiv1.WorkResponse{Welcome: &apiv1.Welcome{Session: 7, TtlMs: 15000, HeartbeatMs: 5000, Resumed: resumed, Drop: drop, StuckReports: true}})
 	return s
 }
@@ -362,7 +376,7 @@ func TestWorker_ClosedSessionIsReplaced(t *testing.T) {
 }
 
 // The last acknowledged heartbeat was sent at 5 s, so the lease ends at 20 s, whenever the response
-// arrived.
+// arrived. The assignment is not marked, like all those of an older cluster.
 func TestWorker_LeaseEndsWithoutAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
@@ -380,9 +394,10 @@ func TestWorker_LeaseEndsWithoutAnswers(t *testing.T) {
 			t.Errorf("the lease ended after %v, want 20s", got)
 		}
 		s.end <- nil
-		s = l.next(t, true) // the worker has hung up and comes again; the task was still its own
-		if got := describe(s.reports(1)[0]); got != "1: released" {
-			t.Errorf("report %s", got)
+		time.Sleep(time.Second)
+		s = l.next(t, true) // the task was still its own
+		if r := s.reports(1)[0]; describe(r) != "1: released" || !r.LeaseLost {
+			t.Errorf("report %v", r)
 		}
 		stop()
 		go s.leave()

@@ -110,13 +110,13 @@ func TestCluster_LateResultIsRefused(t *testing.T) {
 		synctest.Wait()
 		w.Isolate()
 		c.StartWorker(sdk.WorkerConfig{}, task)
-		if cause := <-causes; !errors.Is(cause, sdk.ErrLeaseLost) {
-			t.Errorf("cause %v", cause)
-		}
 		if got, err := job.Await(t.Context()); got != 7 || err != nil {
 			t.Errorf("got %d, %v", got, err)
 		}
 		w.Rejoin()
+		if cause := <-causes; !errors.Is(cause, sdk.ErrLeaseLost) {
+			t.Errorf("cause %v", cause)
+		}
 		gate <- 8
 		time.Sleep(5 * time.Second)
 		if got, err := job.Await(t.Context()); got != 7 || err != nil {

@@ -199,6 +199,7 @@ func TestExplain_SaysWhichLimitOrPauseHoldsATask(t *testing.T) {
 		explained(t, client, paused, "QUEUE_PAUSED", "queue night is paused")
 
 		failover(t, c)
+		time.Sleep(3 * time.Second) // the worker reconnects
 		explained(t, client, paused, "QUEUE_PAUSED", "queue night is paused")
 		explained(t, client, limited, "RATE_LIMITED", "a handler of task slow")
 		if r := explained(t, client, third, "LIMIT_FULL", "queue narrow"); r.Position != 2 {

@@ -87,7 +87,7 @@ func TestCluster_AfterAQuietDayAWorkerIsMissedAsSoonAsEver(t *testing.T) {
 		})
 		first := c.StartWorker(sdk.WorkerConfig{}, task)
 		time.Sleep(24 * time.Hour)
-		must(task.Submit(t.Context(), c.Client(), false))(t)
+		must(task.Submit(t.Context(), c.Client(), false, sdk.Unique(sdk.UniqueConfig{})))(t) // must not overlap
 		<-began
 		time.Sleep(24 * time.Hour)
 		c.StartWorker(sdk.WorkerConfig{}, task)

@@ -109,6 +109,10 @@ func (h *harness) injectOptions(host string) sdk.Interceptor {
 		lose, failure := h.script.attempt(sdk.Info(ctx).Task)
 		if lose {
 			defer h.disconnect(host)()
+			// The worker reconnects only after the handler, which may be waiting to be told.
+			lost, cancel := context.WithCancelCause(ctx)
+			defer time.AfterFunc(leaseTTL, func() { cancel(sdk.ErrLeaseLost) }).Stop()
+			ctx = lost
 		}
 		if failure != nil {
 			return nil, failure.err

@@ -62,7 +62,7 @@ func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*
 
 // ping checks that the node of r is alive. Any response counts.
 func (t *transport) ping(ctx context.Context, r *http.Request) error {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	ctx, cancel := withTimeout(ctx, pingTimeout)
 	defer cancel()
 	base, _, _ := strings.Cut(r.URL.String(), "/"+apiv1connect.FanfoldName+"/")
 	defer t.route.probeLeader(ctx, base, pingProbeAfter, cancel)()
@@ -110,9 +110,10 @@ func (s *duplexBody) reason(err error) error {
 	return err
 }
 
-// watch ends the stream if its node stops responding; otherwise a network partition would hold it
-// open for the minutes that TCP takes to give up. A stream that was active is pinged as soon as it
-// falls silent. An idle one, of which there may be thousands, is pinged only occasionally.
+// watch ends the stream, or calls its OnSilence, if its node stops responding; otherwise a network
+// partition would hold it open for the minutes that TCP takes to give up. A stream that was active is
+// pinged as soon as it falls silent. An idle one, of which there may be thousands, is pinged only
+// occasionally.
 func (s *duplexBody) watch(stability *Stability, ping func(context.Context) error) {
 	ticker := time.NewTicker(busyCheck)
 	defer ticker.Stop()
@@ -139,8 +140,12 @@ func (s *duplexBody) watch(stability *Stability, ping func(context.Context) erro
 			continue
 		}
 		if ping(s.ctx) != nil {
-			s.hangUp(wire.ErrSilent)
-			return
+			notify := silenceHandler(s.ctx)
+			if notify == nil {
+				s.hangUp(wire.ErrSilent)
+				return
+			}
+			notify()
 		}
 		ticker.Reset(idlePing)
 	}

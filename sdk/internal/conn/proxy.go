@@ -155,9 +155,9 @@ func (r *Router) Poll(ctx context.Context, base string, waits bool, request func
 			limit = TryTimeout
 		}
 		try, cancel := context.WithCancel(ctx)
-		timer := time.AfterFunc(wait+limit, cancel)
+		stop := AfterFunc(wait+limit, cancel)
 		err = request(try, wait)
-		timedOut := !timer.Stop()
+		timedOut := !stop()
 		cancel()
 		if err == nil || !timedOut || ctx.Err() != nil {
 			return err
@@ -220,7 +220,11 @@ func (c requester) Do(r *http.Request) (*http.Response, error) {
 	router.mu.Unlock()
 	if proxied && (is(apiv1connect.FanfoldWorkProcedure) || is(apiv1connect.FanfoldAwaitJobsProcedure) ||
 		is(apiv1connect.FanfoldWatchJobProcedure) || is(apiv1connect.FanfoldReadValueProcedure)) {
-		res, err := wire.KeepAlive(c.next.Do, r, min(router.timeoutOfTry(c.base, failures), askTimeout))
+		first := min(router.timeoutOfTry(c.base, failures), askTimeout)
+		if silenceHandler(r.Context()) != nil {
+			return keepAlive(c.next.Do, r, first, func(responded bool) { router.noteStream(p, responded) })
+		}
+		res, err := wire.KeepAlive(c.next.Do, r, first)
 		if err == nil || errors.Is(err, wire.ErrSilent) {
 			router.noteStream(p, err == nil)
 		}

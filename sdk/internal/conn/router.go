@@ -124,7 +124,7 @@ func (r *Router) current() string {
 // which may be able to forward the call.
 func (r *Router) search(caller context.Context) string {
 	defer r.endSearch()
-	ctx, cancel := context.WithTimeout(caller, askTimeout)
+	ctx, cancel := withTimeout(caller, askTimeout)
 	defer cancel()
 	answers := make(chan leaderView, len(r.cfg.URLs))
 	for i, base := range r.cfg.URLs {
@@ -355,17 +355,23 @@ func (r *Router) noteFollower(base string) {
 	}
 }
 
-// UntilBetter returns a context that is canceled with ErrBetterRoute when a stream to base, or the
-// polling that replaces it, should move: another leader is known, or streams have become usable.
+// HasBetter reports whether a stream to base, or the polling that replaces it, should move: another
+// leader is known, or streams have become usable.
+func (r *Router) HasBetter(base string, polling bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.leader != "" && r.leader != base || polling && r.paths[hostOf(base)].carriesStreams()
+}
+
+// UntilBetter returns a context that is canceled with ErrBetterRoute when HasBetter becomes true.
 func (r *Router) UntilBetter(ctx context.Context, base string, polling bool) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		for {
 			r.mu.Lock()
-			better := r.leader != "" && r.leader != base || polling && r.paths[hostOf(base)].carriesStreams()
 			moved := r.moved
 			r.mu.Unlock()
-			if better {
+			if r.HasBetter(base, polling) {
 				cancel(ErrBetterRoute)
 				return
 			}

@@ -60,7 +60,7 @@ func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
 	}
 	// The transport may continue a dial long after the call that started it has ended.
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		ctx, cancel := withTimeout(ctx, dialTimeout)
 		defer cancel()
 		defer context.AfterFunc(router.life, cancel)()
 		conn, err := open(ctx, network, address)
@@ -100,7 +100,7 @@ func secured(dial dialer, folder *certs.Folder, protocol string) dialer {
 		if err != nil {
 			return nil, err
 		}
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		ctx, cancel := withTimeout(ctx, dialTimeout)
 		defer cancel()
 		return folder.Dialed(ctx, conn, address, protocol)
 	}
