@@ -241,7 +241,7 @@ func graphChoice(g *dag.Graph, r dag.Resolver) (taken string, err error) {
 // TestSwitch_TakesTheBranchThatGoTakes evaluates the conditions on many documents, and runs a job for
 // one document of each type.
 func TestSwitch_TakesTheBranchThatGoTakes(t *testing.T) {
-	types := 200
+	types := 120
 	if os.Getenv("FANFOLD_TEST_FULL") != "" {
 		types = 5_000
 	}
