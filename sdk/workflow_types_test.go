@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -381,6 +383,11 @@ func TestGraph_WithoutTypesKeepsItsMeaning(t *testing.T) {
 			wantEqual(t, fmt.Sprint(job.ID(), got, err), id+"other<nil>")
 		}
 	})
+}
+
+// The expected shape is that of release 0.3. Graphs store its hash.
+func TestSettled_KeepsItsFingerprint(t *testing.T) {
+	wantEqual(t, jsontype.Shape(reflect.TypeFor[sdk.Settled[int]]()), `{"error":{"message":string,"stack":string,"type":string},"value":int}`)
 }
 
 func TestGraph_DropsTypesThatWouldExceedALimit(t *testing.T) {

@@ -67,6 +67,10 @@ func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*api
 		if !ok || !ofGraph {
 			continue
 		}
+		if strings.Contains(why, `unknown field "as"`) { // only a node before 0.4 says so
+			r.Error.Message = "the node runs an older version that does not support Failed and StrictConditions (" + why + "): upgrade the nodes first"
+			continue
+		}
 		older = older || connect.CodeOf(n.need(ctx, true, "")) == connect.CodeFailedPrecondition
 		if !older {
 			return

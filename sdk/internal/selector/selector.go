@@ -168,7 +168,7 @@ func (f Func) checkPure(hops []hop, pointers int) error {
 func memberOf(owner reflect.Type, f jsontype.Field) dag.Member {
 	m := dag.Member{
 		Nullable: slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface}, f.Type.Kind()),
-		Quoted:   f.Quoted && !jsontype.EncodesItself(f.Type),
+		Quoted:   f.Quoted,
 		Required: f.Direct && !f.Optional,
 	}
 	for _, other := range jsontype.Members(owner) {

@@ -13,9 +13,15 @@ from fanfold import (
 
 tried = []
 undone = []
+outcomes = []
 stopped = threading.Event()
 began = threading.Event()
 SOON = Retry(attempts=3, first=0.001)
+
+
+class OverLimit(Exception):
+    fanfold_code = "over_limit"
+    details = {"limit": 9}
 
 
 @task("py.double")
@@ -44,6 +50,8 @@ def flaky(how):
 def ends(how):
     if how == "permanent":
         raise Permanent("of no use") from KeyError("k")
+    if how == "declared":
+        raise Permanent("declined") from OverLimit()
     if how == "discard":
         raise Discard("not wanted")
     if how == "exit":
@@ -78,6 +86,7 @@ def plan(n: int):
 
 @task("py.undo", retry=SOON)
 def undo(of):
+    outcomes.append(current().outcome)
     undone.append((of["in"], of["out"], of["key"]))
 
 
@@ -138,6 +147,15 @@ class WorkerTest(unittest.TestCase):
         self.assertEqual("UNDONE", failed.exception.undo)
         self.assertEqual([(4, 8, f"{job.id}/pay/0")], undone[-1:])
         self.assertEqual([("coat", "coat", f"{job.id}/take/1"), ("hat", "hat", f"{job.id}/take/0")], sorted(undone[:-1]))
+
+    def test_a_declared_error_keeps_its_code_and_details(self):
+        self.addCleanup(undone.clear)
+        flow = Workflow("py.declared")
+        flow.step(ends, "declared", after=[flow.step(double, 4, undo=undo)])
+        with self.assertRaises(JobFailed) as failed:
+            self.client.submit(flow).result(20)
+        for error in (failed.exception, outcomes[-1]):
+            self.assertEqual(("over_limit", "over_limit", {"limit": 9}), (error.type, error.cause, error.details))
 
     def test_a_job_starts_itself_anew(self):
         flow = Workflow("py.again")

@@ -83,6 +83,9 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 					if t.GetEndedMs() > 0 {
 						took = output.Millis(t.GetEndedMs() - t.GetBeganMs())
 					}
+					if t.GetWarning() != "" {
+						text = t.GetWarning()
+					}
 					if t.GetErrorType() != "" {
 						text = t.GetErrorType() + ": " + t.GetErrorMessage()
 					}
