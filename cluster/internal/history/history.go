@@ -15,13 +15,6 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-const (
-	// maxSeries limits the history to about 30 MB of memory.
-	maxSeries = 1000
-	// evictAfter is how long a series must have been idle to give its place to a new one.
-	evictAfter = time.Hour
-)
-
 // Key names a series: a queue, a task, a namespace (neither), or the cluster (the zero Key).
 type Key = fsm.Route
 
@@ -29,7 +22,9 @@ type Key = fsm.Route
 type Store struct {
 	mu   sync.Mutex
 	data data
-	full bool // no series could be evicted in the current call of add
+	// full has the namespaces for which no series could be evicted in the current call of add, and ""
+	// if there is none even for the total of a new namespace.
+	full map[string]bool
 }
 
 // data is what the file holds.
@@ -50,17 +45,12 @@ func (s *Store) series(k Key, nowMS int64) *series {
 		return found
 	}
 	if len(all) >= maxSeries {
-		if s.full {
+		if s.full[""] || s.full[k.Namespace] && !isTotal(k) {
 			return nil
 		}
-		victim, idleSince := Key{}, nowMS-evictAfter.Milliseconds()
-		for key, other := range all {
-			if key != (Key{}) && other.LastMS < idleSince {
-				victim, idleSince = key, other.LastMS
-			}
-		}
-		s.full = victim == (Key{})
-		if s.full {
+		victim, found := s.victim(k, nowMS)
+		if !found {
+			s.full[k.Namespace], s.full[""] = true, isTotal(k)
 			return nil
 		}
 		delete(all, victim)
@@ -81,7 +71,7 @@ func keysOf(r fsm.Route) []Key {
 func (s *Store) add(now Moment, r *fsm.Reading, backlog map[Key]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.full = false
+	s.full = map[string]bool{}
 	s.data.Index, s.data.Cluster = r.Index, cmp.Or(now.Cluster, s.data.Cluster)
 	with := func(k Key, do func(*series)) {
 		if found := s.series(k, now.WallMS); found != nil {
@@ -100,14 +90,18 @@ func (s *Store) add(now Moment, r *fsm.Reading, backlog map[Key]int64) {
 	}
 	slices.SortFunc(r.Workers, func(a, b fsm.Arrival) int { return cmp.Compare(a.Session, b.Session) })
 	for _, w := range r.Workers {
-		mark := func(to *series) { to.markVersion(w.Version, w.WallMS) }
-		with(Key{}, mark)
-		with(Key{Namespace: w.Namespace}, mark)
+		mark := func(k Key) {
+			if s.data.Series[k] != nil || len(s.data.Series) < maxSeries { // a mark is not worth an eviction
+				with(k, func(to *series) { to.markVersion(w.Version, w.WallMS) })
+			}
+		}
+		mark(Key{})
+		mark(Key{Namespace: w.Namespace})
 		for _, name := range w.Queues {
-			with(Key{Namespace: w.Namespace, Queue: name}, mark)
+			mark(Key{Namespace: w.Namespace, Queue: name})
 		}
 		for _, name := range w.Tasks {
-			with(Key{Namespace: w.Namespace, Task: name}, mark)
+			mark(Key{Namespace: w.Namespace, Task: name})
 		}
 	}
 	if now.Leader != "" && now.Term != s.data.Term {
@@ -148,7 +142,11 @@ func (s *Store) Get(k Key, span time.Duration, nowMS int64) Range {
 	r := Range{StartMS: first * step, StepMS: step, Points: make([]Point, tiers[i].points)}
 	found := s.data.Series[k]
 	if found == nil {
-		r.Untracked, found = len(s.data.Series) >= maxSeries, new(series)
+		found = new(series)
+		if len(s.data.Series) >= maxSeries {
+			_, hasRoom := s.victim(k, nowMS)
+			r.Untracked = !hasRoom
+		}
 	}
 	for _, p := range found.Tracks[i].Points {
 		if at := p.Slot - first; at >= 0 && at < tiers[i].points {

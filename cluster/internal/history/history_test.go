@@ -190,3 +190,38 @@ func TestHistory_IsBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestHistory_OneNamespaceLeavesRoomForTheOthers(t *testing.T) {
+	s, now := New(), int64(1e12)
+	run := func(namespace, prefix string, tasks int) {
+		r := new(fsm.Reading)
+		for i := range tasks {
+			route := fsm.Route{Namespace: namespace, Queue: "q", Task: fmt.Sprint(prefix, i)}
+			r.Samples = append(r.Samples, &fsm.Sample{Route: route, WallMS: now, Succeeded: 1})
+		}
+		s.add(Moment{WallMS: now}, r, nil)
+	}
+	check := func(when string, span time.Duration) {
+		t.Helper()
+		for k, want := range map[Key]uint64{{Namespace: "us"}: 20, {Namespace: "us", Queue: "q"}: 20, {Namespace: "us", Task: "t19"}: 1} {
+			if r := s.Get(k, span, now); r.Untracked || sum(r).Succeeded != want {
+				t.Errorf("%s: %v has %d attempts, want %d", when, k, sum(r).Succeeded, want)
+			}
+		}
+		if len(s.data.Series) > maxSeries {
+			t.Errorf("%s: %d series", when, len(s.data.Series))
+		}
+	}
+	run("eu", "a", 1100)
+	if s.Get(Key{Namespace: "us"}, 0, now).Untracked {
+		t.Error("a namespace that would get a series is reported as untracked")
+	}
+	run("us", "t", 20)
+	check("after a flood", 0)
+	now += 2 * evictAfter.Milliseconds()
+	run("eu", "b", 1100)
+	check("idle during a flood", 24*time.Hour)
+	if sum(s.Get(Key{Namespace: "eu", Task: "b0"}, 0, now)).Succeeded != 1 {
+		t.Error("a namespace cannot replace its own idle series")
+	}
+}
