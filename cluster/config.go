@@ -91,6 +91,10 @@ type Config struct {
 	// IgnoreTokens accepts every API caller. It is for recovering a cluster whose admin tokens are
 	// lost.
 	IgnoreTokens bool
+	// BrowserHosts, if not empty, protects a loopback address from DNS rebinding. A browser that
+	// connects to it directly must use an IP address, localhost, the machine's or the advertised
+	// name, or one of these names.
+	BrowserHosts []string
 	// Ballast keeps a file of up to 256 MiB in DataDir, which the node deletes when the disk is full,
 	// so that it can still start and delete jobs. It requires the operating system's file system.
 	Ballast bool

@@ -210,6 +210,7 @@ func (n *Node) apiConfig() api.Config {
 		Pages:        dashboard.New,
 		PagesPath:    dashboard.Path,
 		IgnoreTokens: n.cfg.IgnoreTokens,
+		BrowserHosts: n.cfg.BrowserHosts,
 		NoAudit:      n.cfg.NoAudit,
 		People:       n.cfg.People,
 		Streams:      n.streams,

@@ -74,6 +74,8 @@ type Config struct {
 	NoAudit bool
 	// IgnoreTokens accepts calls without a token even if the cluster has tokens.
 	IgnoreTokens bool
+	// BrowserHosts is cluster.Config.BrowserHosts.
+	BrowserHosts []string
 }
 
 // server implements the API of one node. It has no state but caches, so it outlives terms and state
@@ -171,7 +173,7 @@ func New(h Host, cfg Config) http.Handler {
 			w.WriteHeader(http.StatusFound)
 		})
 	}
-	return reqlimit.WithDeadline(s.ownClusterOnly(s.rejectRemovedNodes(s.authenticator().Wrap(s.withCapacity(mux)))), isStream)
+	return reqlimit.WithDeadline(s.withBrowserHosts(s.ownClusterOnly(s.rejectRemovedNodes(s.authenticator().Wrap(s.withCapacity(mux))))), isStream)
 }
 
 func (s *server) authenticator() *authz.Authenticator {

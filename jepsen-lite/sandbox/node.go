@@ -27,6 +27,7 @@ func ConfigureNode(c *cluster.Config, acks string) error {
 			os.Exit(1)
 		}
 	}
+	c.BrowserHosts = []string{"localhost"}
 	c.WebhookAllow = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 	return nil
 }

@@ -43,7 +43,7 @@ func (r *run) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	cluster.Args = []string{"--trailing-logs", strconv.Itoa(keptEntries)}
+	cluster.Args = []string{"--trailing-logs", strconv.Itoa(keptEntries), "--browser-hosts", "localhost"}
 	r.cluster = cluster
 	started := time.Now()
 	ready, cancel := context.WithTimeout(ctx, startTimeout)

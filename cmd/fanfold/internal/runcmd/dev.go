@@ -34,6 +34,7 @@ type devFlags struct {
 	data, kill, log        string
 	demo, keep, open       bool
 	chaos, sample          bool
+	browserHosts           []string
 	seed                   uint64
 	ttl                    time.Duration
 }
@@ -85,6 +86,9 @@ independent programs. Any difference exits with 1.`,
 			if f.sample && (f.demo || f.chaos || f.data != "") {
 				return exit.Usagef("--sample needs a temporary cluster of its own: omit --data, --chaos and --demo")
 			}
+			if cmd.Flags().Changed("browser-hosts") && (f.demo || f.chaos) {
+				return exit.Usagef("--browser-hosts cannot be used with --chaos or --demo")
+			}
 			if f.seed == 0 {
 				f.seed = rand.Uint64()
 			}
@@ -111,6 +115,8 @@ independent programs. Any difference exits with 1.`,
 		"API listen address of the first node (default: "+cluster.DefaultAPIAddress+", or a free port if that is in use)")
 	flags.StringVar(&f.raft, "raft", "", "Raft listen address of the first node (default: a free port)")
 	flags.StringVar(&f.data, "data", "", "data directory (default: a temporary directory)")
+	flags.StringSliceVar(&f.browserHosts, "browser-hosts", []string{"localhost"},
+		"host names under which browsers may use a loopback address, besides this machine's (not with --chaos or --demo)")
 	flags.BoolVar(&f.open, "open", false, "open the dashboard in a browser")
 	flags.BoolVar(&f.keep, "keep", false, "keep the temporary data directory on exit")
 	flags.StringVar(&f.log, "log", "warn", "log level of the in-process node (single node, without --demo)")
@@ -190,7 +196,7 @@ func devEmbedded(ctx context.Context, a *cli.App, f devFlags, dir string) error 
 	}
 	config := cluster.Config{
 		NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger,
-		Version: a.Version, WebhookAllow: loopback,
+		Version: a.Version, WebhookAllow: loopback, BrowserHosts: f.browserHosts,
 	}
 	stopSample := func() {}
 	defer func() { stopSample() }()
@@ -210,6 +216,7 @@ func devCluster(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 	for _, network := range loopback {
 		c.Args = append(c.Args, "--webhook-allow", network.String())
 	}
+	c.Args = append(c.Args, "--browser-hosts="+strings.Join(f.browserHosts, ","))
 	stop := func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()

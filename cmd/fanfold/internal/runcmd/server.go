@@ -123,6 +123,8 @@ func serverCmd(a *cli.App) *cobra.Command {
 	flags.StringVar(&config.Certificates, "tls", "",
 		"directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
 	flags.BoolVar(&config.AnyClient, "any-client", false, "accept clients without a certificate, with --tls")
+	flags.StringSliceVar(&config.BrowserHosts, "browser-hosts", nil,
+		"on a loopback address, reject browsers that use a host name other than these, localhost and this machine's (default: any name)")
 	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false,
 		"disable token authentication, to recover when all admin tokens are lost")
 	signIn.add(flags)
