@@ -52,10 +52,16 @@ func EncodeDefaults(o Options) []byte {
 // returns the encoded graph, or nil if nothing changed. unset lists those OptionalDefaults that
 // must stay zero. Child jobs and compensations get their defaults when their own jobs are created.
 func (g *Graph) WithTaskDefaults(declared func(task string) (Options, bool), unset []string) []byte {
+	return g.WithQueueDefaults(func(task, _ string) (Options, bool) { return declared(task) }, unset)
+}
+
+// WithQueueDefaults is like WithTaskDefaults, for defaults that depend on the queue that a step
+// names. That is "" if it names none.
+func (g *Graph) WithQueueDefaults(declared func(task, queue string) (Options, bool), unset []string) []byte {
 	var filled *Graph
 	for i := range g.Steps {
 		s := &g.Steps[i]
-		d, ok := declared(s.Task)
+		d, ok := declared(s.Task, s.Options.Queue)
 		if !ok || s.Waits() {
 			continue
 		}

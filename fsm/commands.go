@@ -226,7 +226,11 @@ func (features) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool
 	if cmd == nil {
 		return a, false
 	}
+	defaults := t.M.Declarations()
 	t.WithPromptTimers(func() { a = cmd.run(t, c) })
+	if t.M.Declarations() != defaults {
+		auditDefaults(t, c, a.Session, defaults)
+	}
 	if c.By != nil && a.Refusal == nil {
 		audit.In(t).Note(c.By)
 	}

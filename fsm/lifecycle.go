@@ -9,6 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/queues"
@@ -333,6 +335,9 @@ func (features) Upgraded(t *kernel.Tx, from uint32) {
 	}
 	if from < kernel.VersionFamily && t.Since(kernel.VersionFamily) {
 		children.In(t).StartRecount()
+	}
+	if from < meta.VersionScopedDefaults && t.Since(meta.VersionScopedDefaults) {
+		worker.RecordHomes(&t.Tx)
 	}
 	if from < kernel.VersionEndOnce && t.Since(kernel.VersionEndOnce) && (t.CountersWrapped() || schedules.In(t).Miscounted()) {
 		t.Repair()

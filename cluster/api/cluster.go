@@ -58,6 +58,9 @@ func (s *server) ClusterStatus(
 		res.Counters = convert.Counters(v.Counters())
 		res.Disk.StateBytes, res.Disk.KeptBytes = st.Disk.StateBytes, st.Disk.KeptBytes
 		convert.AddIncidents(res, s.host.Machine(), v)
+		for _, l := range s.host.Machine().SharedLimits(v) {
+			res.SharedLimits = append(res.SharedLimits, &apiv1.SharedLimit{Name: l.Name, Used: l.Used, Limit: l.Limit, Namespace: l.Namespace})
+		}
 		v.Close()
 	}
 	for _, n := range st.Nodes {

@@ -119,7 +119,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	}
 	announces := s.supportsAnnounce()
 	if announces {
-		open.Announce = announcement
+		open.Announce = s.withCaller(ctx, announcement)
 	}
 	h := engine.Hello{
 		Session: s.resumableSession(ctx, eng, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld()),

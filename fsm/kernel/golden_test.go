@@ -49,6 +49,8 @@ func TestGolden_Records(t *testing.T) {
 		ct.Keep[i] = dispatch.Retention{AgeMS: 6, Count: 7, Bytes: uint64(i), Due: 9, Listed: true, Cursor: id}
 	}
 	k := &dispatch.Kind{ID: 1, Namespace: "ns", Name: "t", Types: "x", LiveSteps: 3}
+	scoped := *k
+	scoped.Home, scoped.QueueScoped, scoped.Scoped = "q", true, []dispatch.ScopedDefaults{{Queues: []uint32{1, 300}, Options: []byte("{}")}}
 	s := &dispatch.Session{ID: 9, Namespace: "ns", Worker: "w", OpenedMS: 1, TtlMS: 2, Draining: true, Nonce: []byte("nonce"),
 		Kinds: []*fsmpb.TaskKind{{Name: "t", Types: "x"}}, Labels: map[string]string{"a": "b", "c": "d"}}
 	s.Slots = []*dispatch.SlotGroup{{Session: s, Queue: 1, Slots: 3, Pass: 6}}
@@ -96,6 +98,7 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "control", Encode: ct.Encode, Decode: func(b []byte) any { return dispatch.DecodeQueueSettings(b) }, Want: ct},
 		{Name: "partition", Encode: pt.Encode, Decode: func(b []byte) any { return dispatch.DecodePartition(78, b) }, Want: pt},
 		{Name: "kind", Encode: k.Encode, Decode: func(b []byte) any { return dispatch.DecodeKind(1, b) }, Want: k},
+		{Name: "kind (scoped defaults)", Encode: scoped.Encode, Decode: func(b []byte) any { return dispatch.DecodeKind(1, b) }, Want: &scoped},
 		{Name: "session", Encode: s.Encode, Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(s.Encode())},
 		{Name: "session (prefetch)", Encode: ahead.Encode,
 			Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(ahead.Encode())},

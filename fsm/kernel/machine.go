@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/store"
@@ -48,6 +49,7 @@ type Machine struct {
 	stored    Witness    // likewise, the last entry committed to Pebble
 	flushed   Witness
 	cluster   [16]byte
+	limits    dispatch.LimitUses
 	conf      []byte
 	confIndex uint64
 	wake      chan struct{} // closed and replaced by publish
@@ -149,6 +151,7 @@ func (m *Machine) publish() {
 		m.stored = m.applied
 	}
 	m.cluster = m.State.Cluster
+	m.limits = m.LimitUses()
 	m.version.Store(m.State.Version)
 	m.diskPaused.Store(m.State.Shown(m.State.DiskPausedMS))
 	m.jobBytes.Store(m.storedJobBytes())
@@ -162,6 +165,15 @@ func (m *Machine) Applied() (index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.applied.Index, m.applied.Term
+}
+
+// DispatchLimits returns the use of the cluster-wide limits on names, fairness keys and pinned
+// versions, as last applied.
+func (m *Machine) DispatchLimits() []meta.LimitUse {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	limits := m.limits
+	return limits[:]
 }
 
 // WaitApplied returns when the applied index has reached index, or ctx is done.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/unique"
@@ -60,4 +61,16 @@ func (v View) Holders(namespace, workflow, key string) (all []record.JobID) {
 		}
 	}
 	return all
+}
+
+// SignalLimits returns the use of the limits on the signals that are buffered for subjects, or nil
+// if the state cannot be read.
+func (v View) SignalLimits() []meta.LimitUse {
+	var err error
+	defer record.Catch(&err)
+	a := decodeUsage(v.Disk.Get(keyUsage()))
+	return []meta.LimitUse{
+		{Name: "buffered signals", Used: a.n, Limit: subjectSignalsMax},
+		{Name: "bytes of buffered signals", Used: a.bytes, Limit: subjectBytesMax},
+	}
 }

@@ -2,10 +2,6 @@ package dispatch
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// MaxNames limits the number of queues, and separately of task kinds, because all of them stay in
-// memory.
-var MaxNames = new(100_000) // a variable for tests
-
 // Registry assigns IDs to queues, task kinds and pinned versions, and finds them by name and by ID.
 // Keys and records contain the IDs. The maps are keyed by namespace and name.
 type Registry struct {
@@ -13,6 +9,8 @@ type Registry struct {
 	Kinds       []*Kind
 	QueueIDs    map[[2]string]uint32
 	KindIDs     map[[2]string]uint32
+	QueueCounts NameCounts
+	KindCounts  NameCounts
 	namespaces  map[string]*NamespaceUsage
 	dirtyQueues []*Queue
 	dirtyKinds  []*Kind
@@ -59,6 +57,7 @@ func (n *Registry) EnsureKind(namespace, name string) *Kind {
 func (n *Registry) addQueue(q *Queue) {
 	n.Queues = append(n.Queues, q)
 	n.QueueIDs[[2]string{q.Namespace, q.Name}] = q.ID
+	n.QueueCounts.add(q.Namespace)
 	n.Total.Jobs += q.Live.Jobs
 	n.Total.Bytes += q.Stored()
 	q.Space = n.ensureNamespace(q.Namespace)
@@ -73,6 +72,7 @@ func (n *Registry) addQueue(q *Queue) {
 func (n *Registry) addKind(k *Kind) {
 	n.Kinds = append(n.Kinds, k)
 	n.KindIDs[[2]string{k.Namespace, k.Name}] = k.ID
+	n.KindCounts.add(k.Namespace)
 }
 
 // TouchQueue marks a queue as dirty, so that Flush writes it.

@@ -190,4 +190,5 @@ var Table = []Row{
 	{Golden: &fsmpb.OpenSession{Namespace: "ns", Worker: "w", Key: 1 << 52}},
 	{Golden: submitWith(FamilyOptions)},
 	{Golden: &fsmpb.StartRedrive{Id: id, Namespace: "ns", TopLevel: true}},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.Announce{Session: 1, Scoped: true, Scope: []string{"q"}, By: &fsmpb.Deed{Who: "w"}}},
 }

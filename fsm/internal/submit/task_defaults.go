@@ -49,15 +49,15 @@ func resolveDefaults(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.
 }
 
 func newResolvedDefaults(key txn.DefaultsKey, d *txn.Declarations, g *dag.Graph, unset []string) *txn.ResolvedDefaults {
-	r, declared := &txn.ResolvedDefaults{Key: key, Declarations: d}, d.In(key.Namespace)
-	if encoded := g.WithTaskDefaults(declared, unset); encoded != nil {
+	r, declared := &txn.ResolvedDefaults{Key: key, Declarations: d}, d.ForQueues(key.Namespace)
+	if encoded := g.WithQueueDefaults(declared, unset); encoded != nil {
 		// Decode fails only if the defaults push the graph over its size limit. It then runs as submitted.
 		if filled, err := dag.Decode(encoded); err == nil {
 			r.Graph, r.Encoded, r.Hash = filled, encoded, job.GraphHashOf(encoded)
 		}
 	}
 	if job.IsSingleTask(g) && g.Name == g.Step(0).Task {
-		o, _ := declared(g.Name)
+		o, _ := declared(g.Name, g.Step(0).Options.Queue)
 		r.JobTimeoutMS = o.JobTimeoutMS
 	}
 	return r

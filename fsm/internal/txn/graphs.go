@@ -38,8 +38,8 @@ func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 }
 
 // CheckNames rejects new queue or task names that would exceed dispatch.MaxNames, because names
-// stay in memory forever. A new name that is listed twice counts twice, so near the limit it may
-// reject slightly early.
+// stay in memory forever. From VersionNameReserve on, a namespace with few names may exceed it. A new
+// name that is listed twice counts twice, so near the limit it may reject slightly early.
 func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refusal {
 	unknown := func(names []string, ids map[[2]string]uint32) (n int) {
 		for _, name := range names {
@@ -49,13 +49,16 @@ func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refu
 		}
 		return n
 	}
-	if q := unknown(queues, m.Names.QueueIDs); q > 0 && len(m.Names.Queues)+q > *dispatch.MaxNames {
+	reserve := m.State.Version >= meta.VersionNameReserve
+	if q := unknown(queues, m.Names.QueueIDs); q > 0 && len(m.Names.Queues)+q > *dispatch.MaxNames &&
+		!(reserve && m.Names.QueueCounts.FitReserve(namespace, q)) {
 		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
 			"the cluster has %d queues, the limit is %d: reuse queues instead of creating one for each job",
 			"the cluster has %d queues, and at most %d: use the ones that are there, a queue is not made for each job"),
 			len(m.Names.Queues)-1, *dispatch.MaxNames)
 	}
-	if k := unknown(kinds, m.Names.KindIDs); k > 0 && len(m.Names.Kinds)+k > *dispatch.MaxNames {
+	if k := unknown(kinds, m.Names.KindIDs); k > 0 && len(m.Names.Kinds)+k > *dispatch.MaxNames &&
+		!(reserve && m.Names.KindCounts.FitReserve(namespace, k)) {
 		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
 			"the cluster has %d task names, the limit is %d: do not put data into task names",
 			"the cluster knows %d names of tasks, and at most %d: a task's name must not hold data"), len(m.Names.Kinds)-1, *dispatch.MaxNames)

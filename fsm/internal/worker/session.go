@@ -45,7 +45,7 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	if r := t.M.CheckNames(c.Namespace, queues, kinds); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	announces := c.Announce != nil && t.Since(meta.VersionAnnounce)
+	announces := t.Since(meta.VersionAnnounce)
 	defaults, r := parseDefaults(c.Announce)
 	if r != nil && announces {
 		return txn.Answer{Refusal: r}

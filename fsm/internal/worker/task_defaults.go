@@ -56,11 +56,22 @@ func parseDefaults(c *fsmpb.Announce) (all []dag.Options, r *refusal.Refusal) {
 	return all, nil
 }
 
-// announce marks a session as announced, and stores the defaults of the tasks that it offers.
-// defaults[i] is the parsed form of c.Defaults[i]. A new default queue is ignored unless the
-// session serves it.
+// announce stores the defaults of the tasks that a session offers, and marks it as announced. c is
+// nil if the worker has announced nothing. defaults[i] is the parsed form of c.Defaults[i].
 func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.Options) {
-	s.SetAnnounced(c.Isolate)
+	if t.Since(meta.VersionScopedDefaults) {
+		if c.GetIsolate() || len(defaults) > 0 { // otherwise c only names the caller
+			s.SetAnnounced(c.Isolate)
+		}
+		declare(t, s, c, defaults)
+	} else if c != nil {
+		s.SetAnnounced(c.Isolate)
+		declareV5(t, s, c, defaults)
+	}
+}
+
+// declareV5 is declare below VersionScopedDefaults.
+func declareV5(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.Options) {
 	m := t.M
 	current := m.Declarations()
 	var changed []*dispatch.Kind
@@ -72,30 +83,40 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 		k, o := m.Names.Kinds[id], defaults[i]
 		old := current.Options[[2]string{s.Namespace, d.Task}]
 		home := cmp.Or(old.Queue, dag.DefaultQueue)
-		// A worker whose token is scoped to some queues must not change the defaults of a task that
-		// runs in another queue.
 		if c.Scoped && !m.Serves(s, home) && m.Offered(k, home) {
 			continue
 		}
-		if o.Queue != "" && o.Queue != old.Queue && !m.Serves(s, o.Queue) {
-			o.Queue = ""
-			if old.Queue != "" && m.Offered(k, old.Queue) {
-				o.Queue = old.Queue
-			}
-		}
+		o.Queue = servedQueue(m, s, k, old.Queue, o.Queue)
 		if !t.Since(meta.VersionTypedValues) {
 			o.PartitionAs = nil
 		}
-		encoded := dag.EncodeDefaults(o)
-		if string(encoded) == "{}" {
-			encoded = nil
-		}
-		if !bytes.Equal(encoded, k.Defaults) {
-			k.Defaults = encoded
+		if setDefaults(k, o) {
 			changed = append(changed, k)
 		}
 	}
 	m.DefaultsChanged(changed)
+}
+
+// servedQueue returns a task's default queue after a session has declared one. A new queue is ignored
+// unless the session serves it.
+func servedQueue(m *txn.Env, s *dispatch.Session, k *dispatch.Kind, old, declared string) string {
+	switch {
+	case declared == "" || declared == old || m.Serves(s, declared):
+		return declared
+	case old != "" && m.Offered(k, old):
+		return old
+	}
+	return ""
+}
+
+func setDefaults(k *dispatch.Kind, o dag.Options) (changed bool) {
+	encoded := dag.EncodeDefaults(o)
+	if string(encoded) == "{}" {
+		encoded = nil
+	}
+	changed = !bytes.Equal(encoded, k.Defaults)
+	k.Defaults = encoded
+	return changed
 }
 
 // ForgetDefaults deletes the defaults of a namespace's tasks, except for tasks that a session still
@@ -103,8 +124,9 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 func ForgetDefaults(t *txn.Tx, namespace string) {
 	var changed []*dispatch.Kind
 	for _, k := range t.M.Names.Kinds[1:] {
-		if k.Defaults != nil && k.Namespace == namespace && k.SessionCount() == 0 {
-			k.Defaults = nil
+		declared := k.Defaults != nil || k.Home != "" || k.Scoped != nil
+		if declared && k.Namespace == namespace && k.SessionCount() == 0 {
+			k.Defaults, k.Home, k.QueueScoped, k.Scoped = nil, "", false, nil
 			changed = append(changed, k)
 		}
 	}

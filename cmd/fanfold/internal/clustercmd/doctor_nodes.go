@@ -52,7 +52,7 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 		return all
 	}
 	identities, foreign := checkIdentities(survey)
-	all = slices.Concat(all, identities, checkStatus(newest, foreign), CheckQuorum(newest), CheckIncidents(newest))
+	all = slices.Concat(all, identities, checkStatus(newest, foreign), CheckQuorum(newest), CheckIncidents(newest), CheckSharedLimits(newest))
 	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
 		return all
 	}

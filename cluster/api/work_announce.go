@@ -1,0 +1,30 @@
+package api
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+)
+
+// withCaller adds the caller's scope and identity to a worker's announcement, which may be nil. Even
+// a worker that announces nothing shows where its tasks run, and that can change their default
+// queue.
+func (s *server) withCaller(ctx context.Context, c *fsmpb.Announce) *fsmpb.Announce {
+	if s.host.Machine().Version() < fsm.VersionScopedDefaults {
+		return c
+	}
+	c = cmp.Or(c, new(fsmpb.Announce))
+	var who authz.Identity
+	if a := authz.FromContext(ctx); a != nil {
+		who, c.Scoped, c.Scope = a.Identity, a.ScopedToQueues(), a.Scope.Queues
+	} else if conn := connectionOf(ctx); conn != nil {
+		who = authz.Identity{Certificate: callerOf(conn.r).Name, From: conn.r.RemoteAddr}
+	}
+	if !s.cfg.NoAudit {
+		c.By = &fsmpb.Deed{Who: who.Name(), Certificate: who.Certificate, From: who.From, Call: "SetTaskDefaults"}
+	}
+	return c
+}

@@ -1,0 +1,89 @@
+package dispatch
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Kind is a task type: a task name in a namespace.
+type Kind struct {
+	ID        uint32
+	Namespace string
+	Name      string
+	Types     string // type fingerprint, only in cluster version 1; "" = unknown
+	LiveSteps uint64 // its uses in the steps of unfinished jobs
+	Defaults  []byte // the options that workers declared (dag.EncodeDefaults), or nil
+	dirty     bool
+
+	// These are set from VersionScopedDefaults on. A scoped worker is one whose token is limited to
+	// certain queues.
+
+	// Home is the queue in which workers run the task, or "" if none has. A scoped worker may
+	// declare the task's queue only if that is in its scope.
+	Home        string
+	QueueScoped bool             // the queue in Defaults was declared by a scoped worker
+	Scoped      []ScopedDefaults // Invariant: no queue is in two of them
+
+	// The remaining fields are not stored.
+
+	sessions uint64   // live sessions that offer it
+	limits   []*Limit // limits of scope TASK, by ID
+	queues   []uint32 // queues that have a class of this kind, ascending
+}
+
+// ScopedDefaults are the options that a scoped worker has declared. For steps in its queues, they
+// replace those of Kind.Defaults.
+type ScopedDefaults struct {
+	Queues  []uint32
+	Options []byte // dag.EncodeDefaults, without a queue
+}
+
+func (k *Kind) Encode() []byte {
+	e := record.NewEncoder(40 + len(k.Name) + len(k.Types) + len(k.Home))
+	e.Str(k.Namespace)
+	e.Str(k.Name)
+	e.Str(k.Types)
+	e.Uint(k.LiveSteps)
+	extended := k.Home != "" || len(k.Scoped) > 0
+	if k.Defaults != nil || extended {
+		e.Bytes(k.Defaults)
+	}
+	if extended {
+		e.Str(k.Home)
+		e.Bool(k.QueueScoped)
+		e.Uint(uint64(len(k.Scoped)))
+		for _, s := range k.Scoped {
+			e.Uint(uint64(len(s.Queues)))
+			for _, id := range s.Queues {
+				e.Uint(uint64(id))
+			}
+			e.Bytes(s.Options)
+		}
+	}
+	return e
+}
+
+func DecodeKind(id uint32, b []byte) *Kind {
+	d := record.NewDecoder("kind", b)
+	k := &Kind{ID: id, Namespace: d.Str(), Name: d.Str(), Types: d.Str(), LiveSteps: d.Uint()}
+	if len(d.B) > 0 {
+		k.Defaults = append([]byte(nil), d.Bytes()...) // nil if there are none
+	}
+	if len(d.B) > 0 {
+		k.Home, k.QueueScoped = d.Str(), d.Bool()
+		for n := d.Uint(); n > 0 && !d.Bad; n-- {
+			var s ScopedDefaults
+			for n := d.Uint(); n > 0 && !d.Bad; n-- {
+				s.Queues = append(s.Queues, uint32(d.Uint()))
+			}
+			s.Options = slices.Clone(d.Bytes())
+			k.Scoped = append(k.Scoped, s)
+		}
+	}
+	d.End()
+	return k
+}
+
+// SessionCount returns the number of live sessions that offer the kind.
+func (k *Kind) SessionCount() uint64 { return k.sessions }

@@ -1,0 +1,15 @@
+package fsm
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/schedules"
+)
+
+// SharedLimits returns the use of the cluster-wide limits that applications can reach, and that
+// then affect other namespaces. v must be a view of m. It does not wait for Apply.
+func (m *Machine) SharedLimits(v *View) []meta.LimitUse {
+	c := v.Counters()
+	all := append(m.DispatchLimits(),
+		meta.LimitUse{Name: "schedules", Used: c.SchedulesCreated - c.SchedulesDeleted, Limit: schedules.SchedulesMax})
+	return append(all, v.SignalLimits()...)
+}
