@@ -178,6 +178,9 @@ func addFinally(in anchor, at string, task *taskDef, opts []StepOption) {
 // deleted. The job's result is that of its last run, its timeout applies to each run, and tasks get a
 // new idempotency [Key] in each.
 //
+// A finished run is final: if the job or its parent fails later, only the last run is compensated.
+// [Finally] tasks run at the end of every run. The log and the attempts of recent runs are kept.
+//
 // A run that consumed a signal is followed by the next one immediately. Other runs start at least
 // 100 ms apart.
 func Again[In any](in Ref[In], cond Ref[bool], next Ref[In]) {
