@@ -23,9 +23,9 @@ var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
 // caches and buffers, and lengths at which messages are truncated. A new limit goes here or on the page.
 var inner = map[string]string{
 	"cluster": "maxApplyWait minBallast gapAgeMax maxAPIClients maxCatchUpLag maxClockRoundTrip maxPendingHashes maxPreVoteAttempts",
-	"cluster/api": "deadGroupsMax maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed needsMax peersMax " +
+	"cluster/api": "deadGroupsMax maxAuditedValue maxErrorMessage maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed needsMax peersMax " +
 		"previewMax rollMax waitMax watchMin",
-	"cluster/api/internal/authz": "",
+	"cluster/api/internal/authz": "maxSignInForm",
 	"cluster/api/internal/convert": "ChunksMax DurationMaxMS NoteMax ReasonMax errorTypeMax timeMaxMS timestampMinMS ttlMaxMS " +
 		"ttlMinMS",
 	"cluster/api/internal/inbound": "drainMax holdMax responseMax unknownMax",
@@ -36,7 +36,7 @@ var inner = map[string]string{
 	"fsm/dead":                     "deadMessageMax reasonMax",
 	"fsm/entry":                    "packMax packMin",
 	"fsm/internal/dispatch":        "MaxWeight maxDemandLanes maxExpiries maxParkedSeen",
-	"fsm/internal/job":             "MaxEpoch MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
+	"fsm/internal/job":             "MaxEpoch maxEncodedExprs maxEncodedSteps MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
 	"fsm/internal/lease":           "",
 	"fsm/internal/manage":          "minRecheckMS",
 	"fsm/internal/meter":           "maxMeters maxSamples",
