@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -16,6 +17,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/wal"
+	"github.com/fanfold/fanfold/fsm"
 )
 
 // hangingLog hangs until hang is closed, once hanging is set.
@@ -113,5 +115,12 @@ func TestStoreErrors_HaveTheirExitCodes(t *testing.T) {
 		if got := storeExitCode(fmt.Errorf("read: %w", err)); got != want {
 			t.Errorf("%v: code %d, want %d", err, got, want)
 		}
+	}
+}
+
+func TestClassifyStateError_ANewerFormatHasItsExitCode(t *testing.T) {
+	var exit *ExitError
+	if err := classifyStateError(fmt.Errorf("open: %w", fsm.ErrFormat)); !errors.As(err, &exit) || exit.Code != ExitVersion || !errors.Is(err, fsm.ErrFormat) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -102,9 +102,9 @@ func (i *instance) runEngine(ctx context.Context) error {
 	return e.Run(ctx)
 }
 
-// TransferLeadership makes another voter the leader. If to is "", it picks an available one. The
-// cluster accepts no writes during a transfer, so a target that could not take over is rejected
-// beforehand.
+// TransferLeadership makes another voter the leader. If to is "", it picks an available one,
+// preferably without a slow disk. The cluster accepts no writes during a transfer, so a target that
+// could not take over is rejected beforehand.
 func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	i, err := n.leader()
 	if err != nil || to == n.cfg.NodeID {
@@ -133,9 +133,14 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 		return refusal(fsm.CodeConflict, "node %s remains the leader: %s; fix that first, or choose another node",
 			n.cfg.NodeID, strings.Join(reasons, ", "))
 	}
-	err = i.transferTo(ctx, available[0])
+	fast := slices.IndexFunc(available, func(s raft.Server) bool {
+		peer, fresh := n.peers.get(string(s.ID))
+		return !fresh || !peer.slowDisk
+	})
+	target := available[max(fast, 0)]
+	err = i.transferTo(ctx, target)
 	if err != nil && ctx.Err() == nil && i.leads() {
-		return refusal(fsm.CodeConflict, "node %s remains the leader: node %s did not take over (%v); try again", n.cfg.NodeID, available[0].ID, err)
+		return refusal(fsm.CodeConflict, "node %s remains the leader: node %s did not take over (%v); try again", n.cfg.NodeID, target.ID, err)
 	}
 	return err
 }

@@ -32,6 +32,7 @@ type peerStatus struct {
 	maxVersion uint32      // newest cluster version that its binary supports; 1 if it reports none
 	// diverged says that its state differs from the majority's.
 	diverged bool
+	slowDisk bool // its appends to the log take too long
 	// ahead is how far its wall clock is ahead of this node's, with an error of up to half of
 	// roundTrip.
 	ahead, roundTrip time.Duration
@@ -170,7 +171,7 @@ func (n *Node) fetchPeerStatus(ctx context.Context, apiAddress string) (peerStat
 	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
 		peer.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), written: written}
 	}
-	peer.diverged = s.GetDivergedIndex() != 0
+	peer.diverged, peer.slowDisk = s.GetDivergedIndex() != 0, s.GetDisk().GetSlow()
 	peer.roundTrip = peer.at.Sub(asked)
 	peer.time = peerTimeOf(s, peer.roundTrip)
 	if s.GetNowMs() != 0 {

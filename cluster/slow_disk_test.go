@@ -73,3 +73,23 @@ func TestSlowDisk_ShowsInStatusLogAndMetrics(t *testing.T) {
 		check("after it has recovered", "", 1)
 	})
 }
+
+func TestSlowDisk_ATransferAvoidsTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w, leader, hooks := hookedWorld(t, ids...)
+		others := w.others(leader, ids...)
+		setHook(&hooks[others[0]].write, func([]*raft.Log) { time.Sleep(150 * time.Millisecond) })
+		for range 10 {
+			_, index := w.submit(leader)
+			w.caughtUp(index, ids...)
+		}
+		time.Sleep(2 * peerPollInterval)
+		if err := leader.TransferLeadership(w.ctx, ""); err != nil {
+			t.Fatal(err)
+		}
+		if next := w.leader(others...); next.id != others[1] {
+			t.Errorf("%s leads, whose disk is slow", next.id)
+		}
+	})
+}

@@ -216,6 +216,32 @@ func TestDamage_ABugOfAllNodesOnlyPausesTheCluster(t *testing.T) {
 	}
 }
 
+func TestDamage_ANodeThatIsStoppedWhileItWaitsKeepsTheEntryUnapplied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		var bad atomic.Value
+		for _, id := range ids {
+			w.start(id, cancelPanics(func(id string) bool { return id == bad.Load() }))
+		}
+		leader := w.leader(ids...)
+		others := w.others(leader, ids...)
+		bad.Store(others[0])
+		if err := w.stop(others[1]); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := w.cancel(leader); err != nil {
+			t.Fatal(err)
+		}
+		w.until("it waits", func() bool { return w.nodes[others[0]].applyingIncidents.Load() != nil })
+		if err := w.stop(others[0]); err != nil || len(w.exits(others[0])) > 0 {
+			t.Fatalf("it stopped with %v, and the exit codes %v", err, w.exits(others[0]))
+		}
+		w.start(others[0]) // a binary without the bug
+		w.sameHash(w.leader(ids...), leader.id, others[0])
+	})
+}
+
 func TestCompareIncidents(t *testing.T) {
 	own := []fsm.Incident{{Index: 50, Operation: "dispatch", Subject: "job a"}, {Index: 50, Operation: "dispatch", Subject: "job b"}}
 	at := func(index uint64, subjects ...string) (all []*apiv1.InternalError) {
