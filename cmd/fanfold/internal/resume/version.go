@@ -116,15 +116,15 @@ func (v *Versions) file(path string, info fs.FileInfo, budget *int64) string {
 	return version
 }
 
-// appended reports whether a file has only grown since it had the given size, which must not be 0,
-// and version. Of a file that does not count by content, that is assumed.
+// appended reports whether a file has only grown since it had the given size and version. Of a
+// file that does not count by content, that is assumed.
 func (v *Versions) appended(path string, size int64, version string) bool {
 	file, err := os.Open(path)
 	if err != nil {
 		return false
 	}
 	defer file.Close()
-	if info, err := file.Stat(); err != nil || size == 0 || info.Size() <= size {
+	if info, err := file.Stat(); err != nil || info.Size() <= size {
 		return false
 	} else if !v.Exact && size > smallFile {
 		return true

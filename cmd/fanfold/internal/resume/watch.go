@@ -85,8 +85,9 @@ type Watch struct {
 // pin is a file that must not change.
 type pin struct {
 	path string
-	// size is set for data, which may grow as a log does: the commands then see a prefix of it.
-	size int64
+	// mayGrow is set for data, which may grow from size as a log does: the commands see a prefix.
+	mayGrow bool
+	size    int64
 }
 
 // NewWatch starts to track what the commands name, the declared files, which are pinned, and the
@@ -167,7 +168,7 @@ func (w *Watch) snapshot(names shell.Names, pinned map[string]pin) Snapshot {
 		case use == shell.Module, use.Code() && info.Mode().IsRegular():
 			pinned[name(path)] = pin{path: path}
 		case info.Mode().IsRegular() && use&shell.Redirect == 0 && (names.ReadOnly || input && w.onlyReadsInputs):
-			pinned[name(path)] = pin{path, info.Size()}
+			pinned[name(path)] = pin{path, true, info.Size()}
 		}
 	}
 	for _, path := range w.declared {
@@ -198,7 +199,7 @@ func (w *Watch) surrounds(dir string) bool {
 // Verify returns an error if a pinned file differs from its version in Start.
 func (w *Watch) Verify() error {
 	for name, p := range w.pinned {
-		if w.versions.Of(p.path) != w.Start[name] && !w.versions.appended(p.path, p.size, w.Start[name]) {
+		if w.versions.Of(p.path) != w.Start[name] && !(p.mayGrow && w.versions.appended(p.path, p.size, w.Start[name])) {
 			return fmt.Errorf("%s changed while the command was running", name)
 		}
 	}
