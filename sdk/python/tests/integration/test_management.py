@@ -84,6 +84,9 @@ def test_dead_letters(fanfold_worker, fanfold_client, eventually):
     eventually(
         lambda: len(fanfold_client.call("ListAttempts", {"id": jobs[1].id})["attempts"]) == 2
     )
+    started = dead.redrive(workflow="none", top_level=True)
+    redrives = fanfold_client.call("ListRedrives", {})["redrives"]
+    assert [r["id"] for r in redrives if r.get("topLevel")] == [started]
 
 
 def test_every_call_gets_the_namespace_where_the_api_has_it():
