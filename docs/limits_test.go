@@ -38,7 +38,7 @@ var inner = map[string]string{
 	"fsm/internal/dispatch":        "MaxWeight maxDemandLanes maxExpiries maxParkedSeen",
 	"fsm/internal/job":             "MaxEpoch maxEncodedExprs maxEncodedSteps MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
 	"fsm/internal/lease":           "",
-	"fsm/internal/manage":          "minRecheckMS",
+	"fsm/internal/manage":          "maxCanceledMembers minRecheckMS",
 	"fsm/internal/meter":           "maxMeters maxSamples",
 	"fsm/internal/payload":         "",
 	"fsm/internal/quarantine":      "maxActionsPerEntry maxSuspects",
@@ -55,7 +55,7 @@ var inner = map[string]string{
 	"fsm/signals": "maxHintJobs maxPointDeletes",
 	"fsm/tasklog": "LogChunksMax",
 	"fsm/unique":  "drainPollMaxMS drainPollMinMS mergedMax",
-	"fsm/view":    "aheadMax maxShapes",
+	"fsm/view":    "aheadMax maxScopeJobs maxScopeSiblings maxShapes",
 	"fsm/webhooks": "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin " +
 		"timeoutMinMS",
 	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxFlights maxLogMessage " +
