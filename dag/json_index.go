@@ -79,7 +79,7 @@ func (x *Index) find(doc Document, tokens []string, path []*Member) (at span, ok
 // member.
 func (t *table) field(name string, m *Member) (at span, ok bool) {
 	matches := 0
-	for key, value := range t.members {
+	for key, value := range t.members { // Order-independent: at counts only if one member matches.
 		if m.matches(name, key) {
 			at = value
 			matches++

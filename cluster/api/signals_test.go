@@ -26,9 +26,9 @@ func TestSignal_AValueThatCannotDecideIsRefused(t *testing.T) {
 		to   *apiv1.SendSignalRequest
 		want string
 	}{
-		{&apiv1.SendSignalRequest{Id: job, Value: []byte(`{"yes": "true"}`)}, "has to be true or false"},
-		{&apiv1.SendSignalRequest{Subject: "7", Value: []byte(`true`)}, "send an object"},
-		{&apiv1.SendSignalRequest{Subject: "7"}, "send an object"},
+		{&apiv1.SendSignalRequest{Id: job, Value: []byte(`{"yes": "true"}`)}, "its field yes must be true or false"},
+		{&apiv1.SendSignalRequest{Subject: "7", Value: []byte(`true`)}, "must be an object"},
+		{&apiv1.SendSignalRequest{Subject: "7"}, "must be an object"},
 		{&apiv1.SendSignalRequest{Subject: "7", Value: []byte(`{"yes": false}`)}, ""},
 	} {
 		c.to.Name = "said"
