@@ -22,9 +22,10 @@ func NewLatencies() *Latencies {
 		return prometheus.HistogramOpts{Name: "fanfold_" + name, Help: help, Buckets: latencyBuckets}
 	}
 	return &Latencies{
-		sync:     prometheus.NewHistogram(options("node_sync_seconds", "Time to append to this node's log and sync it.")),
-		commit:   prometheus.NewHistogram(options("node_commit_seconds", "Time from proposing a log entry until it is applied, on the leader.")),
-		requests: prometheus.NewHistogramVec(options("node_request_seconds", "Time that the leader took for a call; polls include their wait."), []string{"call"}),
+		sync:   prometheus.NewHistogram(options("node_sync_seconds", "Time to append to this node's log and sync it.")),
+		commit: prometheus.NewHistogram(options("node_commit_seconds", "Time from proposing a log entry until it is applied, on the leader.")),
+		requests: prometheus.NewHistogramVec(
+			options("node_request_seconds", "Time that the leader took for a call; polls include their wait."), []string{"call"}),
 	}
 }
 
