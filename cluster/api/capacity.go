@@ -70,6 +70,7 @@ func (s *server) admitBody(t *capacity.Transfer, r *http.Request) error {
 	kind := r.Header.Get("Content-Type")
 	switch limit := s.cfg.Memory.MaxBody(); {
 	case strings.HasPrefix(r.URL.Path, "/hooks/"): // has its own limits, and needs no token
+	case isReflection(r.URL.Path): // a stream of small messages, which Admit would wait for
 	case (strings.HasPrefix(kind, "application/connect+") || strings.HasPrefix(kind, "application/grpc")) && isCall(r.URL.Path):
 		t.Meter(r, isServerStream(r.URL.Path))
 	case r.ContentLength > limit:
@@ -88,7 +89,7 @@ func (s *server) streamCaller(r *http.Request) (c capacity.Caller, lasts bool) {
 	switch path := r.URL.Path; {
 	case path == apiv1connect.FanfoldWorkProcedure:
 		return capacity.Worker, true
-	case isLeaderStream(path):
+	case isLeaderStream(path), isReflection(path):
 		return capacity.Client, true
 	case s.cfg.Pages != nil && strings.HasPrefix(path, s.cfg.PagesPath):
 		return capacity.Client, r.URL.Query().Has("live")
