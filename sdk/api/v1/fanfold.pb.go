@@ -4652,11 +4652,11 @@ func (x *NodeDisk) GetSlow() bool {
 	return false
 }
 
-// NodeConnections counts the connections to a node's API port.
+// NodeConnections counts the streams and long polls of workers and waiting clients at a node.
 type NodeConnections struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Open          uint64                 `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`
-	Limit         uint64                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`     // follows from the limit on open files; 0: none
+	Limit         uint64                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`     // follows from the node's limits on open files and memory
 	Refused       uint64                 `protobuf:"varint,3,opt,name=refused,proto3" json:"refused,omitempty"` // since the node started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
