@@ -36,7 +36,9 @@ func (s *server) ClusterStatus(
 		Version: st.Version, ClusterVersion: st.ClusterVersion, NewestVersion: st.NewestVersion, NowMs: st.ClockMS,
 		ElapsedMs: st.ElapsedMS, WallMs: st.WallMS,
 		MembersIndex: st.MembersIndex, Process: st.Process, Advertised: st.Advertised, Founders: st.Founders, DiskFull: st.DiskFull,
-		Disk:        &apiv1.NodeDisk{FreeBytes: st.Disk.FreeBytes, ReservedBytes: st.Disk.ReservedBytes, Rejecting: st.Disk.Rejecting, PausedMs: st.Disk.PausedMS},
+		Disk: &apiv1.NodeDisk{
+			FreeBytes: st.Disk.FreeBytes, ReservedBytes: st.Disk.ReservedBytes, Rejecting: st.Disk.Rejecting, PausedMs: st.Disk.PausedMS,
+		},
 		Connections: &apiv1.NodeConnections{Open: st.Load.Streams, Limit: st.Load.MaxStreams, Refused: st.Load.RejectedStreams},
 		Proxied:     s.proxied(ctx), AbsentFounders: st.AbsentFounders,
 		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
