@@ -78,11 +78,11 @@ func TestWork_AnOldWorkersLostLeaseDoesNotRepeatATaskWithCrashLimitOne(t *testin
 		crashLimit                        uint32
 		reconnects, drains, reports, dead bool
 	}{
-		{name: "lost lease", crashLimit: 1, reconnects: true, dead: true},
-		{name: "may run twice", crashLimit: 3, reconnects: true},
-		{name: "never disconnected", crashLimit: 1},
-		{name: "shuts down", crashLimit: 1, reconnects: true, drains: true},
-		{name: "would have said so", crashLimit: 1, reconnects: true, reports: true},
+		{name: "lost-lease", crashLimit: 1, reconnects: true, dead: true},
+		{name: "may-run-twice", crashLimit: 3, reconnects: true},
+		{name: "never-disconnected", crashLimit: 1},
+		{name: "shuts-down", crashLimit: 1, reconnects: true, drains: true},
+		{name: "would-have-said-so", crashLimit: 1, reconnects: true, reports: true},
 	} {
 		b := dag.NewBuilder("flow")
 		b.Output(b.Task("only", dag.Step{Task: c.name, Input: dag.Input(), Options: dag.Options{Retry: dag.Retry{CrashLimit: c.crashLimit}}}))
