@@ -25,6 +25,9 @@ type Hello struct {
 	// Sequence numbers a worker's hellos. One that arrives after a later one fails. 0 is not compared.
 	Sequence          uint64
 	ReportsLostLeases bool // the worker tells a lost lease from a release
+	// Pace, if set, is called when the session is attached. One log entry attaches up to a thousand,
+	// whose callers would otherwise all continue at once.
+	Pace func(context.Context) error
 }
 
 // Welcome is the answer to a Hello.
@@ -72,7 +75,13 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 			return nil, Welcome{}, err
 		}
 	}
-	if err := s.Renew(ctx); err != nil {
+	err := s.Renew(ctx)
+	if err == nil && h.Pace != nil {
+		release := e.Hold(s.Session())
+		err = h.Pace(ctx)
+		release()
+	}
+	if err != nil {
 		s.Abandon()
 		return nil, Welcome{}, err
 	}

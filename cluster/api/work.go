@@ -123,7 +123,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	}
 	h := engine.Hello{
 		Session: s.resumableSession(ctx, eng, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld()),
-		Polls: via.polls, Wait: via.wait, Sequence: hello.GetSequence(), ReportsLostLeases: hello.GetReportsLostLeases(),
+		Polls: via.polls, Wait: via.wait, Sequence: hello.GetSequence(), ReportsLostLeases: hello.GetReportsLostLeases(), Pace: s.pacer.Wait,
 	}
 	if !via.resumeOnly {
 		h.Open = open
