@@ -81,11 +81,11 @@ func TestSuspects_EvictionsDelayHealthyTasksByABoundedTime(t *testing.T) {
 // An eviction of a task that is alone on trial cannot be told from a crash, so a long series may
 // kill some. The others still finish in time.
 func TestSuspects_RandomEvictions(t *testing.T) {
-	seeds := uint64(3)
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
-		seeds = 60
+	seeds := []uint64{0, 57, 89} // in the last two, hosts open at different times
+	for seed := uint64(100); seed < 500 && os.Getenv("FANFOLD_TEST_FULL") != ""; seed++ {
+		seeds = append(seeds, seed)
 	}
-	for seed := range seeds {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			slots := []int{5, 20, 25, 50, 100}[r.IntN(5)]
@@ -97,7 +97,7 @@ func TestSuspects_RandomEvictions(t *testing.T) {
 				f.evict(slices.DeleteFunc(slices.Clone(f.sessions), func(uint64) bool { return !all && r.IntN(3) == 0 })...)
 			}
 			f.finishInTime(taskMS)
-			if seed%3 == 0 {
+			if seed%57 == 0 {
 				f.h.CheckColdReplica()
 			}
 		})

@@ -277,6 +277,10 @@ func (d *Dispatcher) claimSlots(g *SlotGroup, next nextTrial, n uint64) uint64 {
 		d.addHost(s)
 		d.touchSession(s)
 	}
+	if s.host.Open() { // it has taken what it can, and those suspects may keep its slots for long
+		s.claimed = max(s.claimed, 1)
+		return 0
+	}
 	if at := s.host.SinceMS + next.LengthMS; at > d.state.NowMS {
 		d.wakeForTrials(at)
 	}
