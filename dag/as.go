@@ -243,8 +243,8 @@ func describeValue(value []byte) string {
 	}
 }
 
-// PartitionOf returns the partition (fairness key) of a task with these options and the given input.
-// See the function PartitionOf.
+// PartitionOf returns the partition (fairness key) of a task with these options and the given
+// input. See the function PartitionOf.
 func (o *Options) PartitionOf(input []byte) string {
 	if o.PartitionAs == nil {
 		return PartitionOf(input, o.PartitionBy)

@@ -6,8 +6,8 @@ import (
 )
 
 // WithoutTypes returns an encoded graph without its As, also in child workflows: the form that
-// clusters below version 6 accept, in which conditions compare raw JSON. It returns nil if the graph
-// has no types, or if it depends on them, through As.Strict or KindPresent.
+// clusters below version 6 accept, in which conditions compare raw JSON. It returns nil if the
+// graph has no types, or if it depends on them, through As.Strict or KindPresent.
 //
 // It does not validate the graph, so it also serves for one that only its types push over a limit.
 func WithoutTypes(encoded []byte) []byte {

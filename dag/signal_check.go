@@ -63,7 +63,8 @@ func (r signalResolver) Document(e *Expr) (Document, error) {
 	return Bytes(null), nil
 }
 
-// checkTyped evaluates a condition that tests the signal's value, to find a value of the wrong type.
+// checkTyped evaluates a condition that tests the signal's value, to find a value of the wrong
+// type.
 func (r signalResolver) checkTyped(c *Condition) error {
 	var names []string
 	c.Of.Sources(nil, func(source *Expr, path []string) {

@@ -97,8 +97,8 @@ func (s *simplifier) pick(e *Expr) (Expr, error) {
 	return s.part(doc.Bytes(), e), nil
 }
 
-// part returns what a pick selects from the value of its operand. It copies the part, so that a List
-// does not keep all of doc alive.
+// part returns what a pick selects from the value of its operand. It copies the part, so that a
+// List does not keep all of doc alive.
 func (s *simplifier) part(doc []byte, pick *Expr) Expr {
 	if pick.As == nil {
 		return Const(bytes.Clone(Part(doc, pick.At)))

@@ -42,8 +42,8 @@ type diagnosis struct {
 	logged   bool
 }
 
-// schedule sets the time of the next examination. The pauses grow with the wait, and one examination
-// shortly precedes the deadline, whose error is not to wait for a request.
+// schedule sets the time of the next examination. The pauses grow with the wait, and one
+// examination shortly precedes the deadline, whose error is not to wait for a request.
 func (d *diagnosis) schedule(now time.Time) {
 	d.due = now.Add(max(firstDiagnosis, now.Sub(d.began)/4))
 	if d.reason != "" && !d.logged {
@@ -90,7 +90,8 @@ func (a *awaiter) diagnose() {
 	}
 }
 
-// beginRound returns the jobs whose examinations are most overdue. ok is false if a round is running.
+// beginRound returns the jobs whose examinations are most overdue. ok is false if a round is
+// running.
 func (a *awaiter) beginRound() (ids []string, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -156,7 +157,8 @@ func (a *awaiter) noteReason(id, reason string, denied bool) (log bool) {
 	return true
 }
 
-// whyStuck returns why no worker can run a job, or a job that it waits for. It returns "" if one can.
+// whyStuck returns why no worker can run a job, or a job that it waits for. It returns "" if one
+// can.
 func (c *Client) whyStuck(id string) (string, error) {
 	ctx, cancel := context.WithTimeout(c.life, firstDiagnosis)
 	defer cancel()

@@ -124,8 +124,8 @@ func identify(err error, all []declaredError) (code, details string) {
 	return code, details
 }
 
-// recognize returns the declared errors that have a code. Those that are types get their fields from
-// details, as far as these fit.
+// recognize returns the declared errors that have a code. Those that are types get their fields
+// from details, as far as these fit.
 func recognize(code string, details any) (found []error) {
 	for _, d := range declaredErrors() {
 		switch {

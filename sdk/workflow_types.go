@@ -15,9 +15,9 @@ import (
 // The cluster reads some values itself: those of conditions, subjects and fairness keys. A graph
 // names their Go types (dag.As), so that the cluster sees what a task would decode.
 
-// StrictConditions makes a job fail if a condition tests a field that a task's result lacks although
-// its Go type always writes it, as after the field was renamed in a deploy. By default the field
-// counts as zero, and the job's log and attempt history get a warning.
+// StrictConditions makes a job fail if a condition tests a field that a task's result lacks
+// although its Go type always writes it, as after the field was renamed in a deploy. By default the
+// field counts as zero, and the job's log and attempt history get a warning.
 //
 // The option covers nested workflows but not child jobs. It requires cluster version 6.
 func StrictConditions() WorkflowOption { return strictConditions{} }
@@ -120,8 +120,9 @@ func anyCase(pointer string) *dag.As {
 	return t
 }
 
-// splitGraph returns the two forms in which a graph is sent. A cluster below version 6 uses plain and
-// ignores typed, so the client need not know the version. typed is nil if there is only one form.
+// splitGraph returns the two forms in which a graph is sent. A cluster below version 6 uses plain
+// and ignores typed, so the client need not know the version. typed is nil if there is only one
+// form.
 func splitGraph(graph []byte) (plain, typed []byte) {
 	if !bytes.Contains(graph, []byte(`as":`)) {
 		return graph, nil
@@ -138,8 +139,8 @@ func splitGraph(graph []byte) (plain, typed []byte) {
 	return plain, graph
 }
 
-// encodeGraph encodes a graph and validates it by decoding the result, as the server does. It leaves
-// out the types if only they make the graph too large or too deep.
+// encodeGraph encodes a graph and validates it by decoding the result, as the server does. It
+// leaves out the types if only they make the graph too large or too deep.
 func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
 	data := dag.Encode(g)
 	checked, err := dag.Decode(data)

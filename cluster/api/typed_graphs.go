@@ -6,8 +6,8 @@ import (
 )
 
 // useTypedGraphs replaces the graphs of a request with their typed forms, if the cluster's version
-// allows them. It must precede authorization, which reads the graphs. Nothing else reads a typed form,
-// so a follower that is behind leaves the choice to the leader.
+// allows them. It must precede authorization, which reads the graphs. Nothing else reads a typed
+// form, so a follower that is behind leaves the choice to the leader.
 func (s *server) useTypedGraphs(msg any) {
 	use := func(graph, typed *[]byte) {
 		if len(*typed) > 0 && s.host.Machine().Version() >= fsm.VersionTypedValues {

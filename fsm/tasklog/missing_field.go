@@ -12,8 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// When a condition tests a field that a task's result lacks, the cluster adds a warning to the log of
-// the attempt that returned the result. The attempt has ended, so its warnings are its last lines.
+// When a condition tests a field that a task's result lacks, the cluster adds a warning to the log
+// of the attempt that returned the result. The attempt has ended, so its warnings are its last
+// lines.
 
 const (
 	warningPrefix = "fanfold: the result of step "

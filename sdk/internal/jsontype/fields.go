@@ -19,8 +19,8 @@ type Field struct {
 	Optional bool  // has the option omitempty or omitzero, where that has an effect
 
 	tagged bool
-	// shapeless is set by the tag fanfold:"shapeless", for a field that a type of the SDK has gained since
-	// fingerprints of that type were stored.
+	// shapeless is set by the tag fanfold:"shapeless", for a field that a type of the SDK has
+	// gained since fingerprints of that type were stored.
 	shapeless bool
 }
 

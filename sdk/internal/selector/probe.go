@@ -128,8 +128,8 @@ func (p *probe) document(names []string, quoted bool) []byte {
 	return doc
 }
 
-// search lists the places below at where doc has the sample and unset, the JSON of the struct's zero
-// value, does not.
+// search lists the places below at where doc has the sample and unset, the JSON of the struct's
+// zero value, does not.
 func (p *probe) search(doc, unset []byte, at Field) (places []Field) {
 	if last := len(at.Path) - 1; last >= 0 && !bytes.Equal(doc, unset) {
 		at.Path[last].Quoted = bytes.Equal(doc, marshal(string(p.want)))
@@ -159,8 +159,8 @@ func children(doc []byte) map[string]json.RawMessage {
 	return members
 }
 
-// withDecoder confirms a place, and adds how the struct's own decoder treats a member that is missing
-// or in another case.
+// withDecoder confirms a place, and adds how the struct's own decoder treats a member that is
+// missing or in another case.
 func (p *probe) withDecoder(at Field) Field {
 	at.Doubt = nil
 	if !jsontype.DecodesItself(p.owner) || len(at.Names) > 1 {

@@ -8,8 +8,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Outcomes finds the outcome that goes with the tasks of a compensation job. The zero value is ready
-// for the grants of one message, which it expects to be grouped by job.
+// Outcomes finds the outcome that goes with the tasks of a compensation job. The zero value is
+// ready for the grants of one message, which it expects to be grouped by job.
 type Outcomes struct {
 	job  fsm.JobID
 	last *apiv1.JobResult
