@@ -75,7 +75,7 @@ func repeatedStarts(e *evidence.Evidence, starts []Start, ttl time.Duration) evi
 			continue
 		}
 		life := lifeAt(e.Lives, before.At, func(l evidence.Life) bool { return l.PID == before.PID })
-		if !life.EndedBy(s.At) && !cutOff(e, before.At, s.At, ttl) {
+		if !life.EndedBy(s.At) && !life.StoppedBy(s.At) && !cutOff(e, before.At, s.At, ttl) {
 			v.Violate(fmt.Sprintf("the task of job %s started again %v after it had started in process %d of %s, which was alive",
 				s.Job, s.At.Sub(before.At).Round(time.Millisecond), before.PID, life.Worker))
 		}

@@ -58,6 +58,14 @@ func TestWorkers_OnlyFaultsExplainLosses(t *testing.T) {
 	}{
 		{"nothing happens", nil, func(h *workerHistory) { h.tick(100, 1) }},
 		{"a worker is killed", nil, func(h *workerHistory) { h.kill(5, 1); h.lease(5, 1); h.lose(6, 1); h.open(7, 1, 2); h.start(8, 2) }},
+		{"a worker shuts down slowly", nil, func(h *workerHistory) {
+			h.evidence.Lives[0].Stopped = h.time(5)
+			h.open(6, 2, 2)
+			h.lease(7, 2)
+			h.start(8, 2)
+			h.at(30, 2, func() { h.closeSession(1, false) })
+			h.kill(31, 1)
+		}},
 		{"a worker is cut off", nil, func(h *workerHistory) { h.fault(3, 20, false); h.lose(14, 1); h.start(21, 1) }},
 		{"a busy worker is lost", []string{"W1", "W2"}, func(h *workerHistory) { h.fault(3, 20, true); h.lose(7, 1); h.start(8, 1) }},
 		{"a worker is lost before it is killed", []string{"W1"}, func(h *workerHistory) { h.lose(4, 1); h.kill(5, 1) }},

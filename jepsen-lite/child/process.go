@@ -28,13 +28,14 @@ type Process struct {
 	// Log is the file that its output is appended to.
 	Log string
 
-	cmd    *exec.Cmd
-	stdin  io.Closer
-	killed atomic.Bool
-	began  time.Time
-	ended  atomic.Pointer[time.Time]
-	done   chan struct{}
-	err    error // exit status; valid after done is closed
+	cmd     *exec.Cmd
+	stdin   io.Closer
+	killed  atomic.Bool
+	began   time.Time
+	stopped atomic.Pointer[time.Time]
+	ended   atomic.Pointer[time.Time]
+	done    chan struct{}
+	err     error // exit status; valid after done is closed
 }
 
 // Start runs this executable with the given arguments and --with-parent. It appends the output to
@@ -80,13 +81,16 @@ func StartExecutable(executable, name, log string, args ...string) (*Process, er
 // PID returns the process ID, even after the process has exited.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Life returns when the process was started, and when it exited or was first told to. The end is
-// zero until then.
-func (p *Process) Life() (began, ended time.Time) {
+// Life returns when the process was started, when it was asked to stop, and when it exited or was
+// killed. A time that has not come is zero.
+func (p *Process) Life() (began, stopped, ended time.Time) {
+	if at := p.stopped.Load(); at != nil {
+		stopped = *at
+	}
 	if at := p.ended.Load(); at != nil {
 		ended = *at
 	}
-	return p.began, ended
+	return p.began, stopped, ended
 }
 
 // MarkEnded sets the end that Life returns, unless it is set.
@@ -116,7 +120,7 @@ func (p *Process) Kill() {
 // Stop asks the process to end and waits; when ctx ends first, it is killed.
 func (p *Process) Stop(ctx context.Context) error {
 	p.killed.Store(true)
-	p.MarkEnded()
+	p.stopped.CompareAndSwap(nil, new(time.Now()))
 	_ = p.stdin.Close()
 	select {
 	case <-p.done:

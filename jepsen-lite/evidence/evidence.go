@@ -120,11 +120,15 @@ type Fault struct {
 
 // Life is one process of a worker.
 type Life struct {
-	Worker string
-	PID    int
-	Began  time.Time
-	Ended  time.Time // when it exited or was told to; zero if it has not
+	Worker  string
+	PID     int
+	Began   time.Time
+	Stopped time.Time // when it was asked to shut down; zero if it was not
+	Ended   time.Time // when it exited or was killed; zero if it has not
 }
+
+// StoppedBy reports whether the process had been asked to shut down at a time.
+func (l Life) StoppedBy(at time.Time) bool { return !l.Stopped.IsZero() && !l.Stopped.After(at) }
 
 // EndedBy reports whether the process had ended at a time.
 func (l Life) EndedBy(at time.Time) bool { return !l.Ended.IsZero() && !l.Ended.After(at) }

@@ -133,8 +133,8 @@ func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error)
 	t.evidence.Duration = took
 	for _, w := range t.site.Workers {
 		for _, p := range w.Processes {
-			began, ended := p.Life()
-			t.evidence.Lives = append(t.evidence.Lives, evidence.Life{Worker: w.ID, PID: p.PID(), Began: began, Ended: ended})
+			began, stopped, ended := p.Life()
+			t.evidence.Lives = append(t.evidence.Lives, evidence.Life{Worker: w.ID, PID: p.PID(), Began: began, Stopped: stopped, Ended: ended})
 		}
 	}
 	if t.evidence.Output, err = t.readOutput(); err != nil {
