@@ -146,6 +146,11 @@ var scenarios = withSamples(map[string]scenario{
 		announce.Session = w.Do(c).Answers[0].Session
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: announce}})
 	},
+	"detach_sessions": func(w *fixture) []*fsmpb.Command {
+		w.startedJobs()
+		w.worker(scenarioSlots, "t")
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_DetachSessions{DetachSessions: &fsmpb.DetachSessions{}}})
+	},
 	"set_connected": func(w *fixture) []*fsmpb.Command {
 		w.worker(scenarioSlots, "t")
 		session := w.Last.Answers[0].Session
