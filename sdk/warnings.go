@@ -1,7 +1,10 @@
 package sdk
 
 import (
+	"context"
+	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 )
@@ -35,4 +38,180 @@ func (a *attempt) warn(message string, args ...any) {
 	if w := a.session.worker; w.local != w.cfg.Logger {
 		warnOnce(w.cfg.Logger, a.msg.Kind, message, append(args, "task", a.msg.Kind, "job", a.msg.Job)...)
 	}
+}
+
+// A job whose task no worker runs would make Await hang without a word. So the client asks the
+// cluster about the jobs that have been awaited for a while. One timer serves all of a client's
+// waiters, and it examines only a few per second, however many there are.
+
+const (
+	// firstDiagnosis is how long a job is awaited before it is examined, and how much later a reason
+	// is confirmed before it is logged. A worker that is starting or restarting causes no warning.
+	firstDiagnosis = 2 * time.Second
+	// minDiagnosed is the shortest timeout whose error is worth a request.
+	minDiagnosed      = 400 * time.Millisecond
+	diagnosesPerRound = 4
+	maxReasonsLogged  = 100
+	maxChildDepth     = 32
+)
+
+// diagnoses is the part of an awaiter that examines jobs. The awaiter's mutex guards it.
+type diagnoses struct {
+	timer     *time.Timer
+	due       time.Time // of the timer; zero: it is not set
+	notBefore time.Time // limits the rate of rounds
+	running   bool
+	denied    bool            // the client's token may not ask
+	logged    map[string]bool // reasons, since the client was last without waiters
+}
+
+// diagnosis is the part of a waiter that says why its job is stuck. The awaiter's mutex guards it.
+type diagnosis struct {
+	began    time.Time
+	deadline time.Time // zero: none
+	due      time.Time // of the next examination
+	reason   string    // "": none is known
+	since    time.Time // when the reason was first seen
+	logged   bool
+}
+
+// schedule sets the time of the next examination. The pauses grow with the wait, and one
+// examination shortly precedes the deadline, whose error is not to wait for a request.
+func (d *diagnosis) schedule(now time.Time) {
+	d.due = now.Add(max(firstDiagnosis, now.Sub(d.began)/4))
+	if d.reason != "" && !d.logged {
+		d.due = now.Add(firstDiagnosis)
+	}
+	if timeout := d.deadline.Sub(d.began); timeout >= minDiagnosed {
+		last := d.deadline.Add(-min(timeout/2, time.Second))
+		if last.After(now) && last.Before(d.due) {
+			d.due = last
+		}
+	}
+}
+
+// diagnoseAt makes a round start at the given time, unless one starts earlier. Precondition: mu is
+// held.
+func (a *awaiter) diagnoseAt(due time.Time) {
+	d := &a.diagnoses
+	if due.Before(d.notBefore) {
+		due = d.notBefore
+	}
+	switch {
+	case d.running || d.denied || !d.due.IsZero() && !due.Before(d.due):
+		return
+	case d.timer == nil:
+		d.timer = time.AfterFunc(time.Until(due), a.diagnose)
+	default:
+		d.timer.Reset(time.Until(due))
+	}
+	d.due = due
+}
+
+// diagnose is one round of examinations.
+func (a *awaiter) diagnose() {
+	ids, ok := a.beginRound()
+	if !ok {
+		return
+	}
+	defer a.endRound(len(ids))
+	for _, id := range ids {
+		reason, err := a.client.whyStuck(id)
+		if a.noteReason(id, reason, errors.Is(err, ErrDenied)) {
+			a.client.log.Warn("an awaited job cannot proceed; `fanfold explain` has the details", "job", id, "reason", reason)
+		}
+	}
+}
+
+// beginRound returns the jobs whose examinations are most overdue. ok is false if a round is
+// running.
+func (a *awaiter) beginRound() (ids []string, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.diagnoses.running {
+		return nil, false
+	}
+	a.diagnoses.running, a.diagnoses.due = true, time.Time{}
+	now := time.Now()
+	var dues []time.Time // of ids, ascending
+	for id, all := range a.waiting {
+		due := slices.MinFunc(all, func(x, y *waiter) int { return x.due.Compare(y.due) }).due
+		if i, _ := slices.BinarySearchFunc(dues, due, time.Time.Compare); i < diagnosesPerRound && !due.After(now) {
+			dues, ids = slices.Insert(dues, i, due), slices.Insert(ids, i, id)
+			dues, ids = dues[:min(len(dues), diagnosesPerRound)], ids[:min(len(ids), diagnosesPerRound)]
+		}
+	}
+	return ids, true
+}
+
+func (a *awaiter) endRound(examined int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	d := &a.diagnoses
+	d.running, d.notBefore = false, time.Now().Add(time.Duration(max(examined, 1))*time.Second/diagnosesPerRound)
+	if len(a.waiting) == 0 || a.client.life.Err() != nil {
+		d.logged = nil
+		return
+	}
+	var next time.Time
+	for _, all := range a.waiting {
+		for _, w := range all {
+			if next.IsZero() || w.due.Before(next) {
+				next = w.due
+			}
+		}
+	}
+	a.diagnoseAt(next)
+}
+
+// noteReason records the outcome of an examination, and reports whether to log it.
+func (a *awaiter) noteReason(id, reason string, denied bool) (log bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	d, now := &a.diagnoses, time.Now()
+	d.denied = d.denied || denied
+	for _, w := range a.waiting[id] {
+		if w.reason == "" {
+			w.since = now
+		}
+		w.reason = reason
+		if reason != "" && !w.logged && now.Sub(w.since) >= firstDiagnosis {
+			w.logged, log = true, true
+		}
+		w.schedule(now)
+	}
+	if !log || d.logged[reason] || len(d.logged) >= maxReasonsLogged {
+		return false
+	}
+	if d.logged == nil {
+		d.logged = make(map[string]bool)
+	}
+	d.logged[reason] = true
+	return true
+}
+
+// whyStuck returns why no worker can run a job, or a job that it waits for. It returns "" if one
+// can.
+func (c *Client) whyStuck(id string) (string, error) {
+	ctx, cancel := context.WithTimeout(c.life, firstDiagnosis)
+	defer cancel()
+	for range maxChildDepth {
+		e, err := c.Explain(ctx, id)
+		if err != nil || e.GetStale() {
+			return "", err
+		}
+		id = ""
+		for _, r := range e.GetReasons() {
+			switch r.GetCode() {
+			case "NO_WORKER", "DEADLOCK":
+				return r.GetText(), nil
+			case "WAITING", "AWAITING":
+				id = r.GetJob()
+			}
+		}
+		if id == "" {
+			break
+		}
+	}
+	return "", nil
 }

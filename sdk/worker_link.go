@@ -317,3 +317,82 @@ func (o *outage) ends() {
 		o.timer = nil
 	}
 }
+
+// A worker whose lease has run out cannot tell whether the cluster is down, and will keep its leases
+// for it, or is only out of its reach, and has given its tasks to others. Most tasks may run twice,
+// so they continue. Those that must not overlap with their successors stop.
+
+// renew extends the lease from the send time of an acknowledged message. Precondition: mu is held.
+func (s *session) renew(sent time.Time) {
+	s.leaseUntil = sent.Add(s.ttl)
+	left := time.Until(s.leaseUntil)
+	if s.lease == nil {
+		s.lease = time.AfterFunc(left, s.expire)
+		return
+	}
+	s.lease.Reset(left)
+}
+
+// leaseOver reports whether the lease has run out. Precondition: mu is held.
+func (s *session) leaseOver() bool { return !s.beatsPaused && !time.Now().Before(s.leaseUntil) }
+
+// expire runs when the lease runs out.
+func (s *session) expire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.leaseOver() {
+		return
+	}
+	s.releaseAllUnstarted()
+	stopped := 0
+	for _, a := range s.running {
+		if !a.msg.MayOverlap {
+			a.cancel(ErrLeaseLost)
+			stopped++
+		}
+	}
+	if len(s.running) > 0 {
+		s.log.Warn("no response from the cluster within the lease TTL: canceling the tasks that must not overlap",
+			"canceled", stopped, "continuing", len(s.running)-stopped)
+	}
+	if s.link != nil {
+		s.link.suspect()
+	}
+}
+
+// lostLease returns the report for an attempt whose handler has started, and that the worker gives
+// up because it could not reach the cluster.
+func lostLease(f *apiv1.Fence, t *apiv1.Task) *apiv1.Report {
+	r := released(f, t)
+	r.LeaseLost = true
+	return r
+}
+
+// keepUpload keeps an uploaded result until its report is acknowledged. The cluster deletes an
+// upload that no report has claimed for an hour, and an outage may last longer.
+func (s *session) keepUpload(a *attempt, result []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.runs(a) {
+		s.uploads[a.fence] = result
+	}
+}
+
+// uploadAgain replaces a report whose upload has expired. The old one stays in reports meanwhile,
+// so that the attempt counts as held.
+func (s *session) uploadAgain(old *apiv1.Report, result []byte) {
+	value, err := s.worker.client.value(s.life, result, true)
+	for errors.Is(err, context.DeadlineExceeded) && s.life.Err() == nil {
+		value, err = s.worker.client.value(s.life, result, true)
+	}
+	r := lostLease(old.Fence, old.Task)
+	if err == nil {
+		r = &apiv1.Report{Fence: old.Fence, Task: old.Task, Outcome: &apiv1.Report_Result{Result: value}}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f := fenceOf(old.Fence); s.reports[f] == old {
+		delete(s.uploads, f)
+		s.post(f, r)
+	}
+}

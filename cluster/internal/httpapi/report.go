@@ -124,7 +124,8 @@ func parseOutcome(doc json.RawMessage) (o outcome, err error) {
 func (r *reporter) reject(l lease, code, message string) {
 	r.rejected = append(r.rejected, rejection{l.String(), code, message})
 	if code != "STALE" && code != "CANCELED" {
-		r.failures = append(r.failures, outcome{Lease: &l, Error: &taskError{Type: errorInvalidReport, Message: "the worker's report was rejected: " + message}})
+		failure := &taskError{Type: errorInvalidReport, Message: "the worker's report was rejected: " + message}
+		r.failures = append(r.failures, outcome{Lease: &l, Error: failure})
 	}
 }
 
