@@ -210,7 +210,8 @@ func (n *Node) quickStatusOf(ctx context.Context, apiAddress string) (*apiv1.Clu
 	return n.statusOf(ctx, apiAddress)
 }
 
-// maxAPIClients limits the cache of API clients, because requests to add a node can name any address.
+// maxAPIClients limits the cache of API clients, because requests to add a node can name any
+// address.
 const maxAPIClients = 64
 
 // client returns the API client for an address. Clients are cached, because creating one sets up

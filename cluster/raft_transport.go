@@ -130,8 +130,8 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddr
 	return err
 }
 
-// InstallSnapshot sends a snapshot only in the request's term. In a later one, the state may include
-// entries of a term that the receiver does not know yet.
+// InstallSnapshot sends a snapshot only in the request's term. In a later one, the state may
+// include entries of a term that the receiver does not know yet.
 func (t *serialTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if args.Term != t.term() {

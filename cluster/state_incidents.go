@@ -68,9 +68,9 @@ func (n *Node) confirmIncidents(own []fsm.Incident, alive func()) error {
 	return nil
 }
 
-// yieldDisputed handles an internal error that other voters did not have, when they are no majority.
-// The quorum may need this node, so it keeps voting, as a diverged node does. As the leader, it
-// gives up leadership before it applies the entry.
+// yieldDisputed handles an internal error that other voters did not have, when they are no
+// majority. The quorum may need this node, so it keeps voting, as a diverged node does. As the
+// leader, it gives up leadership before it applies the entry.
 func (i *instance) yieldDisputed(ctx context.Context, index uint64, different []string, alive func()) error {
 	i.node.markDiverged(index, different) // guardTerm transfers leadership
 	alive()

@@ -88,7 +88,8 @@ func Version4Error(data []byte) error { return olderError(data, true) }
 func Version5Error(data []byte) error { return olderError(data, false) }
 
 // olderError decodes a graph as a release that lacks the fields of version 6. It renames those
-// fields, so that encoding/json rejects them at the same point, and restores the names in the error.
+// fields, so that encoding/json rejects them at the same point, and restores the names in the
+// error.
 func olderError(data []byte, version4 bool) error {
 	swap := make(map[string]string)
 	var texts []string

@@ -31,8 +31,8 @@
 //
 // # Sessions
 //
-// A session is attached, silent, disconnected or closed. Only an attached one gets tasks, and all but
-// a closed one keep their leases. Each transition needs evidence (liveness.go, and
+// A session is attached, silent, disconnected or closed. Only an attached one gets tasks, and all
+// but a closed one keep their leases. Each transition needs evidence (liveness.go, and
 // docs/internals/sessions.md for the worker's side):
 //
 //	any -> attached                  this leader has read a request of the worker

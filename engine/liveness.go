@@ -16,9 +16,10 @@ import (
 //
 // A leader that forgot its predecessor's observations would keep a dead worker's lease alive for as
 // long as leaders change. So the state stores since when each session that is not attached has been
-// silent, and the time of the newest entry tells the next leader how long that was. A stored silence
-// must be cleared before the worker is told that its lease is renewed, or the next leader could end
-// that lease early. Before fsm.VersionSilence, nothing is stored and each term starts with a full TTL.
+// silent, and the time of the newest entry tells the next leader how long that was. A stored
+// silence must be cleared before the worker is told that its lease is renewed, or the next leader
+// could end that lease early. Before fsm.VersionSilence, nothing is stored and each term starts
+// with a full TTL.
 
 const (
 	// livenessEvery is how often the loop checks the sessions. A session is closed up to this much
@@ -297,8 +298,8 @@ func (e *Engine) checkSessions(now time.Duration) {
 	}
 }
 
-// releaseUnsent requeues the tasks of a lost session that never left this leader, so that they count
-// no crash. That is safe only now, when no stream can send them any more.
+// releaseUnsent requeues the tasks of a lost session that never left this leader, so that they
+// count no crash. That is safe only now, when no stream can send them any more.
 func (e *Engine) releaseUnsent(sess *session) {
 	if !e.storesSilence() {
 		return

@@ -196,7 +196,8 @@ func (m *abandon) refuse(error) {}
 
 // catchUp reconciles the attempts that the worker holds with the session's leases in the state. It
 // runs after the stream was connected, so every grant is in the view or arrives through the outbox.
-// A grant that is in both is dropped from the outbox, whenever it arrives. index is that of the view.
+// A grant that is in both is dropped from the outbox, whenever it arrives. index is that of the
+// view.
 func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, index uint64, err error) {
 	v := s.e.cfg.Machine.View()
 	defer v.Close()

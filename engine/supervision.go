@@ -25,8 +25,8 @@ const (
 // supervision does for a worker without an SDK what an SDK does itself: it enforces timeouts, and
 // ends attempts that the worker would repeat forever. Such a worker starts each task on receipt.
 //
-// It is not replicated. A new leader counts from zero, and leaves attempts that it has not delivered
-// to the state machine's timer, so an attempt may fail late but never early.
+// It is not replicated. A new leader counts from zero, and leaves attempts that it has not
+// delivered to the state machine's timer, so an attempt may fail late but never early.
 type supervision struct {
 	mu         sync.Mutex // guards the fields below
 	deliveries map[fsm.Fence]*sentAttempt

@@ -151,9 +151,9 @@ func jobError(id string, state State, e *apiv1.TaskError) error {
 // JobOutcome tells a [Finally] task how its job ended: nil if all other steps have succeeded, and
 // otherwise the [*JobError] that Await returns.
 //
-// A compensation task ([WithUndo]) gets the error of the job that it compensates. That is nil for the
-// loser of a race, and for a child job that had succeeded. In other tasks JobOutcome returns nil, and
-// outside a task it panics.
+// A compensation task ([WithUndo]) gets the error of the job that it compensates. That is nil for
+// the loser of a race, and for a child job that had succeeded. In other tasks JobOutcome returns
+// nil, and outside a task it panics.
 func JobOutcome(ctx context.Context) error {
 	m := attemptOf(ctx, "JobOutcome").msg
 	o := m.GetOutcome()

@@ -74,8 +74,8 @@ func (j *Job[Out]) Existing() bool { return j.existing }
 // Await waits until the job finishes or ctx is done, and returns the job's result. It survives
 // failovers and has no default timeout. A failed or canceled job returns a [*JobError].
 //
-// If no worker can run the job for a few seconds, the client logs the reason once, and the error for
-// an expired ctx includes it.
+// If no worker can run the job for a few seconds, the client logs the reason once, and the error
+// for an expired ctx includes it.
 func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	var out Out
 	err := j.client.awaitInto(ctx, j.id, &out)
@@ -127,7 +127,8 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, err
 	return c.watch(ctx, id, false)
 }
 
-// watch implements Watch. With everyChange it also yields after changes that the status does not show.
+// watch implements Watch. With everyChange it also yields after changes that the status does not
+// show.
 func (c *Client) watch(ctx context.Context, id string, everyChange bool) iter.Seq2[*JobStatus, error] {
 	return func(yield func(*JobStatus, error) bool) {
 		ctx, cancel := c.untilClosed(ctx)

@@ -21,8 +21,8 @@ import (
 )
 
 // Signal is a typed message that a running workflow receives from outside, such as a human approval
-// or a payment confirmation. Senders and workflows are matched by its name, so they may be different
-// programs. Wait for one with [AwaitSignal], and send it with [Signal.Send].
+// or a payment confirmation. Senders and workflows are matched by its name, so they may be
+// different programs. Wait for one with [AwaitSignal], and send it with [Signal.Send].
 type Signal[T any] struct{ name string }
 
 // NewSignal declares a signal. It panics if the name is invalid.
@@ -115,10 +115,10 @@ func OrFail(d time.Duration) WaitOnly {
 	}
 }
 
-// About gives a wait a subject (a correlation key), such as an order number: a string or an integer.
-// Senders that know the subject but not the job use [ToSubject]. If several jobs wait for the same
-// subject, the one that has waited longest receives the signal. A [Codec] hides the subject from the
-// cluster, so with a codec senders must address the job.
+// About gives a wait a subject (a correlation key), such as an order number: a string or an
+// integer. Senders that know the subject but not the job use [ToSubject]. If several jobs wait for
+// the same subject, the one that has waited longest receives the signal. A [Codec] hides the
+// subject from the cluster, so with a codec senders must address the job.
 func About[K comparable](v Ref[K]) WaitOnly {
 	return about(v.at, (*K)(nil))
 }
@@ -131,7 +131,8 @@ func about(v anchor, typ any) WaitOnly {
 // Recipient is the address of a signal.
 type Recipient func(*apiv1.SendSignalRequest)
 
-// ToJob addresses a job by its ID. A child job has its own ID, and does not get its parent's signals.
+// ToJob addresses a job by its ID. A child job has its own ID, and does not get its parent's
+// signals.
 func ToJob(id string) Recipient { return func(q *apiv1.SendSignalRequest) { q.Id = id } }
 
 // ToJobKey addresses the job that was submitted with the given [JobKey].
@@ -145,9 +146,10 @@ func ToUnique(workflow, key string) Recipient {
 // ToSubject addresses the step that waits [About] a subject. If none is waiting, the signal is
 // buffered for a week.
 //
-// A step knows its subject by its JSON. If a type prints differently, as an enum with a String method
-// does, ToSubject sends the JSON when a workflow of this program waits for the signal about that type.
-// Otherwise it sends the printed text, for a step whose subject is such a string, and logs a warning.
+// A step knows its subject by its JSON. If a type prints differently, as an enum with a String
+// method does, ToSubject sends the JSON when a workflow of this program waits for the signal about
+// that type. Otherwise it sends the printed text, for a step whose subject is such a string, and
+// logs a warning.
 func ToSubject[K comparable](subject K) Recipient { return toSubject(subject) }
 
 // awaitedSubjects is the set of the subjectKeys in this program's workflows.

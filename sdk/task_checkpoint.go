@@ -63,8 +63,8 @@ func loadCheckpoint(ctx context.Context, v any) (bool, error) {
 //
 // name identifies the sub-step and must be the same in every attempt. In a loop, include the index:
 // a repeated name returns the first result without running fn, and logs a warning. A name has 1 to
-// 255 bytes, and a task may use 1,000 names. The size limits of [Save] apply. Sub-steps with different
-// names may run concurrently. Once panics outside a task.
+// 255 bytes, and a task may use 1,000 names. The size limits of [Save] apply. Sub-steps with
+// different names may run concurrently. Once panics outside a task.
 func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	var out T
 	err := runOnce(ctx, name, func() (any, error) { return fn(ctx) }, &out)
@@ -102,8 +102,8 @@ func runOnce(ctx context.Context, name string, fn func() (any, error), out any) 
 	return nil
 }
 
-// firstRepeat notes that Once has returned the result of a sub-step, and reports whether that is the
-// first time that the attempt has done so twice.
+// firstRepeat notes that Once has returned the result of a sub-step, and reports whether that is
+// the first time that the attempt has done so twice.
 func (k *savedState) firstRepeat(name string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -288,7 +288,8 @@ func (s *session) progressed(a *attempt, p *apiv1.Progress) {
 }
 
 // A handler is stuck if it is still running timeoutGrace after its timeout or its cancellation. Go
-// cannot stop a goroutine, so the handler keeps its slot, here and in the cluster, until it returns.
+// cannot stop a goroutine, so the handler keeps its slot, here and in the cluster, until it
+// returns.
 
 // ErrStuck means that all of a worker's slots for a queue are held by handlers that ignore their
 // timeout or cancellation. See [Worker.Healthy] and [WorkerConfig.ExitWhenStuck].

@@ -15,8 +15,9 @@ import (
 )
 
 // The leader takes a closed stream for a dead process. So a worker that suspects its stream, or
-// knows a better route, keeps using it until the leader has welcomed another. It also leaves a hello
-// open that got no answer, because the leader may have attached it (docs/internals/sessions.md).
+// knows a better route, keeps using it until the leader has welcomed another. It also leaves a
+// hello open that got no answer, because the leader may have attached it
+// (docs/internals/sessions.md).
 
 // maxUnanswered limits the hellos that are left open.
 const maxUnanswered = 3
@@ -318,9 +319,9 @@ func (o *outage) ends() {
 	}
 }
 
-// A worker whose lease has run out cannot tell whether the cluster is down, and will keep its leases
-// for it, or is only out of its reach, and has given its tasks to others. Most tasks may run twice,
-// so they continue. Those that must not overlap with their successors stop.
+// A worker whose lease has run out cannot tell whether the cluster is down, and will keep its
+// leases for it, or is only out of its reach, and has given its tasks to others. Most tasks may run
+// twice, so they continue. Those that must not overlap with their successors stop.
 
 // renew extends the lease from the send time of an acknowledged message. Precondition: mu is held.
 func (s *session) renew(sent time.Time) {

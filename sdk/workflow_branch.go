@@ -17,8 +17,8 @@ func isTrue(v anchor) dag.Condition {
 // SKIPPED.
 //
 // The cluster evaluates cond, so a [Codec] never encodes it. Take it from a task that returns a
-// bool, or select it with [Pick]; see also [Failed] and [StrictConditions]. A value that Go could not
-// decode as a bool fails the job. Clusters below version 6 compare the raw JSON instead.
+// bool, or select it with [Pick]; see also [Failed] and [StrictConditions]. A value that Go could
+// not decode as a bool fails the job. Clusters below version 6 compare the raw JSON instead.
 func If[In, Out any](cond Ref[bool], in Ref[In], yes, no Unit[In, Out]) Ref[Out] {
 	return Ref[Out]{at: addIf(caller(1), cond.at, in.at, yes.definition(), no.definition())}
 }

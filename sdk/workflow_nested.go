@@ -331,8 +331,8 @@ type planner interface{ plannedTasks() []*taskCore }
 
 func (p Plan[Out]) plannedTasks() []*taskCore { return p.tasks }
 
-// checkPlan warns about tasks of a plan that were declared after the given serial, which means while
-// the planning handler ran. Their handlers are probably closures, which no worker has.
+// checkPlan warns about tasks of a plan that were declared after the given serial, which means
+// while the planning handler ran. Their handlers are probably closures, which no worker has.
 func checkPlan(ctx context.Context, p planner, serial uint64) {
 	for _, core := range p.plannedTasks() {
 		if core.serial > serial && core.run != nil {

@@ -15,8 +15,8 @@ func Then[In, Out any](in Ref[In], u Unit[In, Out], opts ...StepOption) Ref[Out]
 }
 
 // ThenSettled is [Then] with error handling, like try/catch: a permanent failure of the task
-// becomes a value instead of failing the job. The result has either Value or Error set. To branch on
-// it, give [If] the result of [Failed], or [Switch] on its picked Error.Type.
+// becomes a value instead of failing the job. The result has either Value or Error set. To branch
+// on it, give [If] the result of [Failed], or [Switch] on its picked Error.Type.
 func ThenSettled[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOption) Ref[Settled[Out]] {
 	return Ref[Settled[Out]]{at: addSettled(in.at, caller(1), task.def, opts)}
 }
@@ -168,15 +168,15 @@ func addFinally(in anchor, at string, task *taskDef, opts []StepOption) {
 	}
 }
 
-// Again is continue-as-new: when all steps have finished and cond is true, the job restarts with next
-// as its input. Use it for loops and long-lived entities. in must be the workflow's input.
+// Again is continue-as-new: when all steps have finished and cond is true, the job restarts with
+// next as its input. Use it for loops and long-lived entities. in must be the workflow's input.
 //
 //	next := sdk.Then(sdk.Zip(cart, sdk.AwaitSignal(cart, Changed)), Apply)
 //	sdk.Again(cart, sdk.Pick(next, func(c *Cart) *bool { return &c.Open }), next)
 //
-// The job keeps its ID, its keys and its unconsumed signals. Everything else from the previous run is
-// deleted. The job's result is that of its last run, its timeout applies to each run, and tasks get a
-// new idempotency [Key] in each.
+// The job keeps its ID, its keys and its unconsumed signals. Everything else from the previous run
+// is deleted. The job's result is that of its last run, its timeout applies to each run, and tasks
+// get a new idempotency [Key] in each.
 //
 // A finished run is final: if the job or its parent fails later, only the last run is compensated.
 // [Finally] tasks run at the end of every run. The log and the attempts of recent runs are kept.

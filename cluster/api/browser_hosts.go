@@ -48,7 +48,8 @@ func (s *server) withBrowserHosts(next http.Handler) http.Handler {
 }
 
 // isBrowser reports whether a request has a header that browsers add. Only Origin is certain, and
-// accompanies every request that can change something. Over plain HTTP, a GET has no Sec-Fetch-Site.
+// accompanies every request that can change something. Over plain HTTP, a GET has no
+// Sec-Fetch-Site.
 func isBrowser(h http.Header) bool {
 	agent, language := h.Get("User-Agent"), h.Get("Accept-Language")
 	return h.Get("Origin") != "" || h.Get("Sec-Fetch-Site") != "" ||

@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// withCaller adds the caller's scope and identity to a worker's announcement, which may be nil. Even
-// a worker that announces nothing shows where its tasks run, and that can change their default
+// withCaller adds the caller's scope and identity to a worker's announcement, which may be nil.
+// Even a worker that announces nothing shows where its tasks run, and that can change their default
 // queue.
 func (s *server) withCaller(ctx context.Context, c *fsmpb.Announce) *fsmpb.Announce {
 	if s.host.Machine().Version() < fsm.VersionScopedDefaults {

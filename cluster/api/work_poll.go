@@ -16,8 +16,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Each poll reconnects the session and gets what the state has and the worker lacks, so requests may
-// be lost, repeated or sent to different nodes.
+// Each poll reconnects the session and gets what the state has and the worker lacks, so requests
+// may be lost, repeated or sent to different nodes.
 
 // pollWaitMax keeps a long poll well below the 60 s after which stock proxies give up.
 const pollWaitMax = 30 * time.Second

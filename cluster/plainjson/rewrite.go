@@ -13,8 +13,8 @@ import (
 // documents are the bytes fields that hold a JSON document. The others hold IDs and checksums.
 var documents = map[protoreflect.Name]bool{"graph": true, "inline": true, "data": true, "input": true, "result": true}
 
-// appendMessage appends a valid JSON object in the form that protojson expects for a message of type
-// d.
+// appendMessage appends a valid JSON object in the form that protojson expects for a message of
+// type d.
 func appendMessage(out []byte, d protoreflect.MessageDescriptor, object gjson.Result) ([]byte, error) {
 	out = append(out, '{')
 	start := len(out)

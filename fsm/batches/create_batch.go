@@ -67,8 +67,8 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	return kernel.Answer{Job: id, Batch: b.state}
 }
 
-// sameSettings reports whether the settings of the command c repeat the stored ones. Graphs count as
-// equal if they differ only in their types, which the first request may have predated.
+// sameSettings reports whether the settings of the command c repeat the stored ones. Graphs count
+// as equal if they differ only in their types, which the first request may have predated.
 func (t Tx) sameSettings(stored, settings []byte, c *fsmpb.CreateBatch) bool {
 	if same := bytes.Equal(stored, settings); same || !t.Since(meta.VersionTypedValues) {
 		return same

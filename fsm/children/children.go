@@ -50,8 +50,8 @@ func (c Checker) checkRetried(j *kernel.Job) {
 	}
 }
 
-// CheckJob verifies Many.Live for each step of a job that waits for child jobs, and the job's record
-// of retried members.
+// CheckJob verifies Many.Live for each step of a job that waits for child jobs, and the job's
+// record of retried members.
 func (c Checker) CheckJob(j *kernel.Job) {
 	c.checkRetried(j)
 	if !j.Plan.Graph.Parental() || c.M.Version() < kernel.VersionFamily {

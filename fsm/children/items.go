@@ -103,8 +103,8 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 	}
 }
 
-// mayAdd reports whether the disks and the quotas allow another child job. A quota always allows the
-// first child, because the parent counts toward it too and could otherwise never finish.
+// mayAdd reports whether the disks and the quotas allow another child job. A quota always allows
+// the first child, because the parent counts toward it too and could otherwise never finish.
 func (t Tx) mayAdd(j *kernel.Job, m *Many) bool {
 	return !t.DiskPaused() && (m.Live == 0 || !t.AtQuota(j.Namespace))
 }

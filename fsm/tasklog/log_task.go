@@ -224,9 +224,9 @@ func decodeLogChunk(b []byte) *logChunk {
 	return c
 }
 
-// RunEnded deletes the log of a run before its job continues as new, before VersionPastRuns. Every run reuses the same
-// keys, so a scan would step over the tombstones of all earlier runs. A short log is therefore read
-// key by key.
+// RunEnded deletes the log of a run before its job continues as new, before VersionPastRuns. Every
+// run reuses the same keys, so a scan would step over the tombstones of all earlier runs. A short
+// log is therefore read key by key.
 func (t Tx) RunEnded(j *kernel.Job) {
 	if !j.Logged || t.Since(meta.VersionPastRuns) {
 		return

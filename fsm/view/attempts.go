@@ -59,10 +59,10 @@ type AttemptFilter struct {
 	EarlierRuns bool
 }
 
-// Attempts returns up to limit attempts of a job's tasks, ordered by run, step, shard and time. For each
-// task these are the unsuccessful attempts that are kept (the first one and the latest 31), the
-// successful one, and the running one. The page starts after the given token, and next is zero on
-// the last page.
+// Attempts returns up to limit attempts of a job's tasks, ordered by run, step, shard and time. For
+// each task these are the unsuccessful attempts that are kept (the first one and the latest 31),
+// the successful one, and the running one. The page starts after the given token, and next is zero
+// on the last page.
 func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, limit int) (all []AttemptView, next AttemptToken, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)

@@ -92,7 +92,8 @@ func leases(all []event) []evidence.Verdict {
 // expiries checks, by the leader's clock, that no session expires early. A new leader has not seen
 // earlier heartbeats, so the TTL counts from the later of the session's start and the term's start.
 // The time of Raft's first entry stands for the latter, because it precedes all that the leader
-// does. Earlier terms count too, up to their last entry, if the session ended each of them detached.
+// does. Earlier terms count too, up to their last entry, if the session ended each of them
+// detached.
 //
 // A session that disconnected from the current leader gets only a short grace period, which the
 // tests of sdk/sdktest check.

@@ -11,9 +11,9 @@ const perRound = 16
 
 // Pacer admits the calls that thousands of workers and clients make at once after a failover. Go
 // runs goroutines in order and without priorities, so Raft's heartbeats would queue behind all of
-// them, and the new leader would lose its lease. A Pacer keeps that queue short. It counts rounds of
-// the scheduler rather than time, so the pace is whatever the processors sustain, and an idle node
-// adds no delay. It is safe for concurrent use.
+// them, and the new leader would lose its lease. A Pacer keeps that queue short. It counts rounds
+// of the scheduler rather than time, so the pace is whatever the processors sustain, and an idle
+// node adds no delay. It is safe for concurrent use.
 type Pacer struct{ turns chan struct{} }
 
 // NewPacer returns a pacer with no call waiting.

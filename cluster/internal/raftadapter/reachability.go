@@ -9,7 +9,8 @@ import (
 // Reachability tracks which followers did not answer the leader's last heartbeat.
 //
 // Raft's own observations of heartbeats name no term, and come from goroutines that outlive theirs.
-// A call of an earlier term that times out would mark a follower as lost for all of the current one.
+// A call of an earlier term that times out would mark a follower as lost for all of the current
+// one.
 type Reachability struct {
 	term func() uint64
 

@@ -106,7 +106,8 @@ func StoppingJobs(t *txn.Tx, top record.JobID) []record.JobID {
 	return slices.DeleteFunc(JobsWithRevokedLeases(t), func(id record.JobID) bool { return !InFamily(t, id, top) })
 }
 
-// JobsWithRevokedLeases lists all jobs of which a worker still runs a canceled or timed-out attempt.
+// JobsWithRevokedLeases lists all jobs of which a worker still runs a canceled or timed-out
+// attempt.
 func JobsWithRevokedLeases(t *txn.Tx) []record.JobID { return t.M.JobsWithRevokedLeases() }
 
 // claimForRetry is called when a user retries j, which has not been reopened yet. If j is not the

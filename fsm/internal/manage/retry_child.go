@@ -96,8 +96,8 @@ func compensatedBeside(a Ancestry, p, child *job.Job, history []dag.StepHistory,
 	return false
 }
 
-// RetryRoot returns the job whose retry resumes j together with its ancestors: the highest one up to
-// which all have ended and still need j. That may be j. running reports that the parent of root
+// RetryRoot returns the job whose retry resumes j together with its ancestors: the highest one up
+// to which all have ended and still need j. That may be j. running reports that the parent of root
 // needs it too, and has not ended.
 func RetryRoot(a Ancestry, j *job.Job) (root *job.Job, running bool) {
 	for p := attachedParent(a, j); p != nil && refuseUnneeded(a, j, j, p) == nil; p = attachedParent(a, j) {

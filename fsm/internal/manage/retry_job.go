@@ -41,8 +41,8 @@ func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// Reopen is the retry of a child job by its parent. The child may even have succeeded, if the parent
-// has compensated it since (workflow.Compensated).
+// Reopen is the retry of a child job by its parent. The child may even have succeeded, if the
+// parent has compensated it since (workflow.Compensated).
 func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	r := mayReopen(t, j)
 	if r == nil {

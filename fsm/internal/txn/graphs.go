@@ -38,8 +38,8 @@ func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 }
 
 // CheckNames rejects new queue or task names that would exceed dispatch.MaxNames, because names
-// stay in memory forever. From VersionNameReserve on, a namespace with few names may exceed it. A new
-// name that is listed twice counts twice, so near the limit it may reject slightly early.
+// stay in memory forever. From VersionNameReserve on, a namespace with few names may exceed it. A
+// new name that is listed twice counts twice, so near the limit it may reject slightly early.
 func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refusal {
 	unknown := func(names []string, ids map[[2]string]uint32) (n int) {
 		for _, name := range names {

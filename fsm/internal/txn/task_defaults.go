@@ -37,7 +37,8 @@ func (d *Declarations) In(namespace string) func(task string) (dag.Options, bool
 	}
 }
 
-// ForQueues is like In, but finds the defaults for a step that names the given queue, or "" for none.
+// ForQueues is like In, but finds the defaults for a step that names the given queue, or "" for
+// none.
 func (d *Declarations) ForQueues(namespace string) func(task, queue string) (dag.Options, bool) {
 	return func(task, queue string) (dag.Options, bool) {
 		name := [2]string{namespace, task}
@@ -72,8 +73,8 @@ func (m *Env) DefaultsChanged(kinds []*dispatch.Kind) {
 	m.PublishDefaults(m.Declarations(), kinds)
 }
 
-// PublishDefaults replaces the current Declarations by a copy of base, which may be nil, updated with
-// the defaults of kinds.
+// PublishDefaults replaces the current Declarations by a copy of base, which may be nil, updated
+// with the defaults of kinds.
 func (m *Env) PublishDefaults(base *Declarations, kinds []*dispatch.Kind) {
 	next := &Declarations{Options: map[[2]string]dag.Options{}, scoped: map[[2]string][]scopedOptions{}}
 	if base != nil {

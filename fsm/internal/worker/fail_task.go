@@ -259,8 +259,8 @@ func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsm
 	workflow.Abort(t, j, job.CauseFailed, record.JobCanceled)
 }
 
-// truncateError returns a copy of e that is cut to the sizes that are stored. Details cannot be cut,
-// so it drops those that are too long.
+// truncateError returns a copy of e that is cut to the sizes that are stored. Details cannot be
+// cut, so it drops those that are too long.
 func truncateError(t *txn.Tx, e *fsmpb.Error) *fsmpb.Error {
 	stored := &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255),
 		Message: refusal.Truncate(e.GetMessage(), 4<<10), Stack: refusal.Truncate(e.GetStack(), 16<<10)}

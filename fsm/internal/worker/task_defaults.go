@@ -97,8 +97,8 @@ func declareV5(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag
 	m.DefaultsChanged(changed)
 }
 
-// servedQueue returns a task's default queue after a session has declared one. A new queue is ignored
-// unless the session serves it.
+// servedQueue returns a task's default queue after a session has declared one. A new queue is
+// ignored unless the session serves it.
 func servedQueue(m *txn.Env, s *dispatch.Session, k *dispatch.Kind, old, declared string) string {
 	switch {
 	case declared == "" || declared == old || m.Serves(s, declared):

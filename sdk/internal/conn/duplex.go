@@ -111,9 +111,9 @@ func (s *duplexBody) reason(err error) error {
 }
 
 // watch ends the stream, or calls its OnSilence, if its node stops responding; otherwise a network
-// partition would hold it open for the minutes that TCP takes to give up. A stream that was active is
-// pinged as soon as it falls silent. An idle one, of which there may be thousands, is pinged only
-// occasionally.
+// partition would hold it open for the minutes that TCP takes to give up. A stream that was active
+// is pinged as soon as it falls silent. An idle one, of which there may be thousands, is pinged
+// only occasionally.
 func (s *duplexBody) watch(stability *Stability, ping func(context.Context) error) {
 	ticker := time.NewTicker(busyCheck)
 	defer ticker.Stop()

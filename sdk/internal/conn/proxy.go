@@ -132,9 +132,9 @@ func (r *Router) noteStream(p *path, responded bool) {
 	}
 }
 
-// NoteFailure records a transport error at base. The router moves on, unless base is a proxy and the
-// only configured address: a search could then find nothing better, and might itself hit a frozen
-// node.
+// NoteFailure records a transport error at base. The router moves on, unless base is a proxy and
+// the only configured address: a search could then find nothing better, and might itself hit a
+// frozen node.
 func (r *Router) NoteFailure(base string) {
 	if onlyProxy := r.Proxied(base) && len(r.cfg.URLs) == 1 && r.cfg.URLs[0] == base; !onlyProxy {
 		r.Forget(base)

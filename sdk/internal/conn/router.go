@@ -4,9 +4,9 @@
 // detects proxies and unresponsive nodes. [NewHTTPClient] returns the HTTP client that carries the
 // requests, with a kind of connection for each kind of call.
 //
-// Nodes are identified by base URL. An address that the user did not configure is used only after it
-// has proved to belong to the same cluster. The package makes API calls only through the functions
-// in [Config], which spares it the compile time of the generated client.
+// Nodes are identified by base URL. An address that the user did not configure is used only after
+// it has proved to belong to the same cluster. The package makes API calls only through the
+// functions in [Config], which spares it the compile time of the generated client.
 package conn
 
 import (

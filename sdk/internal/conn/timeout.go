@@ -9,9 +9,10 @@ import (
 )
 
 // A process whose goroutines are all computing reads a response only after each of them has had its
-// turn, which can take seconds. Timers skip that queue, so an ordinary timeout would blame a healthy
-// node. The timeouts here also count rounds of the scheduler. An idle process waits exactly as long
-// as it was told to, and a starved or suspended one as much longer as it needs to see a response.
+// turn, which can take seconds. Timers skip that queue, so an ordinary timeout would blame a
+// healthy node. The timeouts here also count rounds of the scheduler. An idle process waits exactly
+// as long as it was told to, and a starved or suspended one as much longer as it needs to see a
+// response.
 
 // timeoutRounds is several times the number of rounds that a request on a new connection takes.
 const timeoutRounds = 32

@@ -19,8 +19,8 @@ const (
 
 var errReplaced = errors.New("sdk: the node is not responding, and another node is the leader")
 
-// TryTimeout limits one try of a call, so that a hung node does not use up the caller's deadline. The
-// node may still apply the change, which is why every call is idempotent.
+// TryTimeout limits one try of a call, so that a hung node does not use up the caller's deadline.
+// The node may still apply the change, which is why every call is idempotent.
 const TryTimeout = 5 * time.Second
 
 // Try runs the nth try of a call to base, counting from 0. It cancels f's context after timeout, or

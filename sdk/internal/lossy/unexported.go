@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Unexported lists the unexported fields that values of t lose in JSON, as Type.field. It leaves out
-// those that are evidently not data: fields with the tag json:"-", locks, functions, channels, and
-// the state of protobuf messages.
+// Unexported lists the unexported fields that values of t lose in JSON, as Type.field. It leaves
+// out those that are evidently not data: fields with the tag json:"-", locks, functions, channels,
+// and the state of protobuf messages.
 func Unexported(t reflect.Type) (fields []string) {
 	seen := map[reflect.Type]bool{}
 	var visit func(t reflect.Type)

@@ -77,7 +77,8 @@ func (r *runner) outdated(in *input, done *record, editsInputs bool) bool {
 	return !r.in.deleted(in, done.Stamps) && len(r.watch(in).Stale(done.Read, r.journal.outputs)) > 0
 }
 
-// editsInputs reports whether several inputs have succeeded, and each changed while its command ran.
+// editsInputs reports whether several inputs have succeeded, and each changed while its command
+// ran.
 func (r *runner) editsInputs() bool {
 	all := slices.Collect(maps.Values(r.journal.records))
 	return len(all) > 1 && !slices.ContainsFunc(all, func(done *record) bool { return !done.Edited })

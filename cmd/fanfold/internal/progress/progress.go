@@ -181,8 +181,8 @@ func (b Bar) render(width int, colour bool) string {
 	return label + full + empty + cut(numbers, width-len(label)-cells)
 }
 
-// cut shortens text to at most width bytes of whole characters. No character takes more columns than
-// it has bytes, so the line cannot wrap.
+// cut shortens text to at most width bytes of whole characters. No character takes more columns
+// than it has bytes, so the line cannot wrap.
 func cut(text string, width int) string {
 	end := max(0, min(len(text), width))
 	for end > 0 && end < len(text) && !utf8.RuneStart(text[end]) {

@@ -17,7 +17,8 @@ import (
 // do, because the line may redirect it to its output.
 const ReportFD = 9
 
-// stageLine starts the report of a stage that has failed. The exit code, a comma and the program follow.
+// stageLine starts the report of a stage that has failed. The exit code, a comma and the program
+// follow.
 const stageLine = "reporter:stage:"
 
 // brokenPipe is the exit code of a stage that was still writing when the next one had finished.
@@ -150,7 +151,8 @@ func (w *rewriter) call(s *syntax.Stmt, c *syntax.CallExpr, last, piped bool) {
 }
 
 // script instruments the argument of sh -c. The outer shell's expansions within double quotes are
-// replaced by tokens meanwhile. Unquoted ones would be split into words, so they leave it unchanged.
+// replaced by tokens meanwhile. Unquoted ones would be split into words, so they leave it
+// unchanged.
 func (w *rewriter) script(word *syntax.Word, last bool) {
 	var text strings.Builder
 	var expansions []string

@@ -131,7 +131,8 @@ func (c *Config) selectFiles(w *resume.Watch) (_ shipment, err error) {
 	return files, nil
 }
 
-// ship uploads the files of a job, and fails if they are not the versions that this run started with.
+// ship uploads the files of a job, and fails if they are not the versions that this run started
+// with.
 func (s *session) ship(ctx context.Context, job string) error {
 	if len(s.files) == 0 {
 		return nil
