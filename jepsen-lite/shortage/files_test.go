@@ -34,10 +34,20 @@ func TestFiles_TooManyWorkersAreRejected(t *testing.T) {
 	}
 	s.start(s.nodes...)
 	log := &watchedLog{text: "too many workers"}
+	cfg := sdk.WorkerConfig{Slots: 4, LeaseTTL: time.Minute, Logger: slog.New(slog.NewTextHandler(log, nil))}
 	for range workers {
-		s.work(sdk.WorkerConfig{Slots: 4, LeaseTTL: time.Minute, Logger: slog.New(slog.NewTextHandler(log, nil))}, produce)
+		s.work(cfg, produce)
 	}
-	s.until("a worker has logged why it is rejected", log.seen.Load)
+	// A worker warns only once, and on a starved machine it may have had no response by then.
+	another := time.Tick(5 * time.Second)
+	s.until("a worker has logged why it is rejected", func() bool {
+		select {
+		case <-another:
+			s.work(cfg, produce)
+		default:
+		}
+		return log.seen.Load()
+	})
 	s.shows("workers and waiting clients", "doctor")
 
 	// The inputs make the stores open new files, under two leaders.
