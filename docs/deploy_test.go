@@ -21,7 +21,7 @@ func TestDeploy_RulesAndDashboardNameWhatIsServed(t *testing.T) {
 		}
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
-			if !slices.Contains(page, name) {
+			if !slices.Contains(page, strings.TrimSuffix(name, "_bucket")) { // a histogram's series
 				t.Errorf("%s asks for %s, which docs/metrics.md does not have", file, name)
 			}
 		}
@@ -39,7 +39,7 @@ func TestDeploy_EachAlertIsExplainedAndTested(t *testing.T) {
 		if !strings.HasSuffix(strings.TrimSpace(rule), "/docs/alerts.md#"+strings.ToLower(name)) {
 			t.Errorf("%s does not lead to its section of docs/alerts.md", name)
 		}
-		if !strings.Contains(tests, `{alertname="`+name+`"}`) {
+		if !strings.Contains(tests, `{alertname="`+name+`"`) {
 			t.Errorf("no test of deploy/fanfold-alerts_test.yml expects %s", name)
 		}
 	}

@@ -45,7 +45,7 @@ var inner = map[string]string{
 	"fsm/internal/submit":          "",
 	"fsm/internal/txn": "MaxRangeBytes MaxRangeItems MaxTimerWork MaxTimersPerEntry maxCachedJobs maxCachedSteps " +
 		"maxFloors maxHeldTasks maxIdle maxOperationCost maxRecentIDs maxRecentIncidents maxReleasedJobs",
-	"fsm/internal/worker":   "maxGrants maxPauseMS maxQueues maxSpeculationItems maxTTLMS minTTLMS minTrialMS",
+	"fsm/internal/worker":   "maxGrants maxPauseMS maxQueues maxReportMS maxSpeculationItems maxTTLMS minTTLMS minTrialMS",
 	"fsm/internal/workflow": "maxFailureKinds maxFailureText maxRunKeys maxStepsDeletedByKey minRunIntervalMS",
 	"fsm/kernel":            "maxLoadedInputs maxBatches maxFeed maxScale maxSharedChanges minInputsForIterator",
 	"fsm/queues":            "purgeKeysMax purgeStepsMax quotaMax retireMax",
@@ -60,7 +60,7 @@ var inner = map[string]string{
 		"timeoutMinMS",
 	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxFlights maxLogMessage " +
 		"maxChildDepth maxMessage maxPolls maxReasonsLogged maxReportBytes maxReports maxSessionLog maxTaskLog maxWrapped " +
-		"minDiagnosed overridesMax",
+		"maxUnanswered minDiagnosed overridesMax",
 	"sdk/internal/conn": "streamFailuresMax",
 }
 

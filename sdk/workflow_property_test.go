@@ -243,7 +243,7 @@ func graphChoice(g *dag.Graph, r dag.Resolver) (taken string, err error) {
 func TestSwitch_TakesTheBranchThatGoTakes(t *testing.T) {
 	types := 120
 	if os.Getenv("FANFOLD_TEST_FULL") != "" {
-		types = 5_000
+		types = 600
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)

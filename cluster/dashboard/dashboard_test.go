@@ -522,7 +522,7 @@ func submit(t *testing.T, at, page string, form url.Values) (int, string, string
 }
 
 // control is a button of a template, in a form of its own or of the template for all.
-var control = regexp.MustCompile(`(?:button \$f |name="do" value=)"([a-z.]+)"`)
+var control = regexp.MustCompile(`(?:button \$f |name="do" value=)"([a-z.-]+)"`)
 
 // Each action has a control on some page, and each control an action.
 func TestActions_HaveTheirControls(t *testing.T) {

@@ -85,8 +85,8 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.instance }} is off by {{ $value }} seconds.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldclockoff
-      # A ServiceMonitor or PodMonitor renames Fanfold's label namespace to exported_namespace.
       - alert: FanfoldQueueWithoutWorkers
+        # A ServiceMonitor or PodMonitor renames Fanfold's label namespace to exported_namespace.
         expr: |
           max by (job, namespace, exported_namespace, queue) (fanfold_queue_oldest_wait_seconds) > 120
           unless max by (job, namespace, exported_namespace, queue) (fanfold_queue_slots) > 0

@@ -23,6 +23,8 @@ import (
 var notGenerated = map[string]string{
 	"only the cluster creates such steps, which it does in the histories":        "StepKind.compensate",
 	"it only rejects plans, which TestScope_HoldsForPlans in cluster/api covers": "Options.PlanScope",
+	"they describe Go types, and the tests of package sdk compare them with Go itself": "Op.as Expr.As Options.PartitionAs " +
+		"As.Path As.Kind As.Zero As.Written As.Strict Member.Exact Member.Except Member.Nullable Member.Quoted Member.Required Member.Default",
 }
 
 func TestGenerator_ProducesEveryKindOptionAndCommand(t *testing.T) {

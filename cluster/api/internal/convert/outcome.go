@@ -4,9 +4,11 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
+
+// compensationSuffix ends the workflow name of every compensation job.
+const compensationSuffix = ".undo"
 
 // Outcomes finds the outcome that goes with the tasks of a compensation job. The zero value is
 // ready for the grants of one message, which it expects to be grouped by job.
@@ -18,7 +20,7 @@ type Outcomes struct {
 // Of returns Assignment.outcome for a grant. It is nil unless the workflow has the name of a
 // compensation job, and has no state if the compensated job cannot be read.
 func (o *Outcomes) Of(m *fsm.Machine, g *fsm.Grant) *apiv1.JobResult {
-	if !strings.HasSuffix(g.Workflow, kernel.UndoSuffix) {
+	if !strings.HasSuffix(g.Workflow, compensationSuffix) {
 		return nil
 	}
 	if o.last == nil || o.job != g.Task.Job {
