@@ -93,7 +93,6 @@ func (d *Dispatcher) addHost(s *Session) {
 func (d *Dispatcher) matchTrials() {
 	d.work.Visits += len(d.trialHosts)
 	for _, s := range d.trialHosts {
-		s.claimed = 0
 		if s.host.Running() && d.trialIsOver(s) {
 			s.host.EndTrial()
 			d.touchSession(s)
@@ -120,7 +119,9 @@ func (d *Dispatcher) matchTrials() {
 		if s.host.Running() && !s.Away {
 			d.wakeForTrials(s.host.UntilMS)
 		}
-		if s.claimed == 0 && s.host.Release() {
+		claimed := s.claimed
+		s.claimed = 0 // it is not stored, so it must not outlast this call
+		if claimed == 0 && s.host.Release() {
 			d.touchSession(s)
 			d.lookAtQueuesOf(s)
 		}
