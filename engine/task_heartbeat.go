@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"math"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
@@ -38,14 +37,17 @@ func (b *progressBoard) hasHeartbeats() bool {
 }
 
 // expired returns a TimeOutTask command for each attempt that has missed its heartbeat, and stops
-// tracking it. After a pause of this process, timeouts are restarted as in sessions.expired.
-func (b *progressBoard) expired(session uint64, now, gap time.Duration) (cmds []*fsmpb.Command) {
+// tracking it. After a pause of this process, timeouts are restarted as in sessions.expired. They
+// stand still while this node holds up a request of the worker.
+func (b *progressBoard) expired(session uint64, now, gap time.Duration, held bool) (cmds []*fsmpb.Command) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for f, p := range b.heartbeats {
 		switch {
 		case gap > p.limit/2:
 			p.lastHeard = now
+		case held:
+			p.lastHeard = min(now, p.lastHeard+gap)
 		case now-p.lastHeard > p.limit:
 			delete(b.heartbeats, f)
 			cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{
@@ -72,11 +74,7 @@ func (e *Engine) loadTaskHeartbeats(v *fsm.View) error {
 // timeOutAttempts proposes a timeout for each attempt that has missed its heartbeat.
 func (e *Engine) timeOutAttempts(now, gap time.Duration) {
 	for _, sess := range e.sessions.byID {
-		unheard := gap
-		if sess.waiting.Load() > 0 {
-			unheard = math.MaxInt64
-		}
-		for _, cmd := range sess.progress.expired(sess.id, now, unheard) {
+		for _, cmd := range sess.progress.expired(sess.id, now, gap, sess.waiting.Load() > 0) {
 			e.cfg.Logger.Info("attempt missed its heartbeat timeout", "session", sess.id, "task", cmd.GetTimeOutTask().GetTask())
 			e.enqueue(sess.namespace, cmd)
 		}

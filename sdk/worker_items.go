@@ -106,6 +106,7 @@ func (b *itemBatch) attempt(i int) *attempt {
 	o.msg.TickMs = m.TickMs
 	o.msg.Open = m.Open
 	o.msg.Undone = m.Undone
+	o.msg.Outcome = m.Outcome
 	a := &o.attempt
 	o.in = itemContext{b.owner.ctx, a}
 	a.session = b.owner.session

@@ -98,7 +98,8 @@ func TestPlain_ARepeatedFirstPollFindsItsSession(t *testing.T) {
 	if again.Session != lost.Session || len(again.Tasks) != 1 || again.Tasks[0].Lease != lost.Tasks[0].Lease {
 		t.Errorf("%+v, then %+v", lost, again)
 	}
-	if first("v", key).Session == lost.Session || first("w", key+"x").Session == lost.Session || first("w", "1").Session == first("w", "1").Session {
+	short := first("w", "1")
+	if first("v", key).Session == lost.Session || first("w", key+"x").Session == lost.Session || first("w", "1").Session == short.Session {
 		t.Error("two workers share a session")
 	}
 }

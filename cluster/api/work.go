@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/capacity"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -55,7 +56,11 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	if err != nil {
 		return err
 	}
-	defer w.detach()
+	transfer := transferOf(ctx)
+	defer w.detach(transfer)
+	if transfer != nil { // the heartbeats behind a message that waits for memory are not read
+		transfer.OnWait = func() func() { return eng.Hold(w.out.Session()) }
+	}
 	send := w.watchSends(stream.Send)
 	if err := send(&apiv1.WorkResponse{Welcome: welcome}); err != nil {
 		return err
@@ -81,8 +86,8 @@ func (w *workerConn) watchSends(send func(*apiv1.WorkResponse) error) func(*apiv
 }
 
 // detach ends a Work stream. A worker that has stopped reading may only be busy.
-func (w *workerConn) detach() {
-	if w.stalled {
+func (w *workerConn) detach(transfer *capacity.Transfer) {
+	if w.stalled || transfer != nil && transfer.Aborted() {
 		w.out.Abandon()
 	} else {
 		w.out.Detach()

@@ -128,6 +128,9 @@ func (m *messages) reserve() {
 	}
 	if size > smallBytes {
 		m.transfer.ReleaseRequest() // waiting while holding memory could deadlock
+		if m.transfer.OnWait != nil {
+			defer m.transfer.OnWait()()
+		}
 		m.transfer.reserveRequest(m.ctx, size, math.MaxInt64)
 		m.since, m.piece = time.Now(), 0
 	}

@@ -53,6 +53,10 @@ type Transfer struct {
 	shared bool // the connection is HTTP/2
 
 	in, out atomic.Int64 // reserved bytes
+	aborted atomic.Bool
+	// OnWait, if set, is called before a message of a stream waits for memory, and its result after.
+	// Set it only while the body is not being read.
+	OnWait func() (done func())
 
 	mu    sync.Mutex // guards ended; held while abort uses the ResponseWriter
 	ended bool
@@ -79,10 +83,14 @@ func (t *Transfer) abort() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.ended {
+		t.aborted.Store(true)
 		control, past := http.NewResponseController(t.ResponseWriter), time.Unix(1, 0)
 		_, _ = control.SetReadDeadline(past), control.SetWriteDeadline(past)
 	}
 }
+
+// Aborted reports whether this node has ended the transfer to free its memory.
+func (t *Transfer) Aborted() bool { return t.aborted.Load() }
 
 // reserveRequest reserves the memory for a message, and reports whether there was room in time.
 func (t *Transfer) reserveRequest(ctx context.Context, size int64, wait time.Duration) bool {
