@@ -45,6 +45,11 @@ func (c *resultCache) key(in *input, read resume.Snapshot) string {
 	if c == nil || !read.Complete() || !c.runner.shared.Start.Complete() {
 		return ""
 	}
+	for _, path := range in.values {
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			return "" // its version leaves out .git, which a command for a directory may well read
+		}
+	}
 	key := fmt.Sprintf("%q %t %s", c.runner.fixedArgs(in), in.target != "", read.Sum())
 	if c.runner.in.bucket {
 		key += in.listed

@@ -16,8 +16,13 @@ import (
 
 // observer finds the shared files that the commands write. Its fields are guarded by runner.mu.
 type observer struct {
-	sharedChanged bool
-	edited        []string // inputs with output whose files changed while their commands ran
+	sharedStale   bool // a shared dependency has changed since the last run
+	sharedChanged bool // one has changed during this run
+	// rewritten are existing files, other than the input, that changed while an input's command ran.
+	// If some command changed none of its files, they may not be outputs.
+	rewritten  []string
+	sawNoWrite bool
+	edited     []string // inputs with output whose files changed while their commands ran
 }
 
 // watchShared starts to track what the command names whatever the input.
@@ -45,9 +50,11 @@ func (r *runner) watch(in *input) *resume.Watch {
 // checkShared records the shared versions of this run, and marks the earlier results as stale if
 // they differ. It returns the names that do.
 func (r *runner) checkShared() (changed []string, err error) {
+	r.shared.Ignore(slices.Collect(maps.Keys(r.journal.outputs)))
 	if r.journal.shared != nil {
 		changed = r.shared.Stale(r.journal.shared, r.journal.outputs)
 	}
+	r.sharedStale = changed != nil
 	if !r.journal.existed {
 		return nil, nil // see recordShared
 	}
@@ -84,7 +91,7 @@ func (r *runner) editsInputs() bool {
 	return len(all) > 1 && !slices.ContainsFunc(all, func(done *record) bool { return !done.Edited })
 }
 
-// observe is called after a local command has ended. It records the files that the command wrote,
+// observe is called after a command has ended. It records the files that the command wrote,
 // and fills in the versions of result. steady reports that no dependency has changed meanwhile. An
 // error means that the command's output cannot be trusted.
 func (r *runner) observe(in *input, w *resume.Watch, printed bool, result *record) (steady bool, err error) {
@@ -115,8 +122,25 @@ func (r *runner) observe(in *input, w *resume.Watch, printed bool, result *recor
 	if result.Edited {
 		r.edited = append(r.edited, in.String())
 	}
+	r.sawNoWrite = r.sawNoWrite || changed == nil
+	for _, name := range changed {
+		if w.Start[name] != "" && !w.IsInput(name) {
+			r.rewritten = append(r.rewritten, name)
+		}
+	}
 	r.sharedChanged = r.sharedChanged || sharedChanged
 	return changed == nil && !r.sharedChanged, r.noteWritten(written)
+}
+
+// observeShared is observe for a command that has no other files on this machine.
+func (r *runner) observeShared() error {
+	if err := r.verifyShared(); err != nil {
+		return err
+	}
+	written := r.shared.Look(false)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.noteWritten(written)
 }
 
 // verifyShared returns the error that ends the run if a script has changed.
@@ -126,6 +150,7 @@ func (r *runner) verifyShared() error {
 
 func (r *runner) noteWritten(names []string) error {
 	if added := r.journal.outputs.Add(names); added != nil {
+		r.shared.Ignore(added)
 		return r.journal.append(event{Written: added})
 	}
 	return nil
@@ -136,11 +161,14 @@ func (r *runner) noteWritten(names []string) error {
 func (r *runner) finishObserving() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.Remote || r.journal.file == nil {
+	if r.journal.file == nil {
 		return nil
 	}
 	err := r.noteWritten(r.shared.Look(true))
 	if warning := r.shared.Doubtful(r.journal.outputs); warning != "" && r.shared.Verify() == nil {
+		fmt.Fprintln(r.Err, warning)
+	}
+	if warning := resume.Doubt(r.rewritten); warning != "" && r.sawNoWrite {
 		fmt.Fprintln(r.Err, warning)
 	}
 	if len(r.edited) > 0 && !r.editsInputs() {

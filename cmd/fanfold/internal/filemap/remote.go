@@ -36,8 +36,8 @@ type remoteExecutor struct {
 	address string
 	command []byte
 
-	read     map[*input]resume.Snapshot // the versions that the job's commands run with
-	outdated map[*input]bool            // the job has an older version of these files
+	read     map[*input]*resume.Watch // the versions that the job's commands run with
+	outdated map[*input]bool          // the job has an older version of these files
 	cancel   context.CancelFunc
 	working  sync.WaitGroup
 }
@@ -47,7 +47,7 @@ func newRemoteExecutor(client *sdk.Client, r *runner) (*remoteExecutor, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &remoteExecutor{client: client, runner: r, address: address, read: map[*input]resume.Snapshot{}, outdated: map[*input]bool{}}
+	e := &remoteExecutor{client: client, runner: r, address: address, read: map[*input]*resume.Watch{}, outdated: map[*input]bool{}}
 	if e.store, err = data.Open(address); err != nil {
 		return nil, exit.With(exit.Usage, "", err)
 	}
@@ -90,12 +90,12 @@ func (e *remoteExecutor) submit(ctx context.Context, id string, list []*input, o
 	return err
 }
 
-// stamp identifies the present versions of all that an input's result depends on.
+// stamp identifies the present versions of the files that only an input's command names.
 func (e *remoteExecutor) stamp(in *input) string {
 	if e.read[in] == nil {
-		e.read[in] = e.runner.watch(in).Start
+		e.read[in] = e.runner.watch(in)
 	}
-	stamp := e.runner.shared.Start.Sum() + e.read[in].Sum()
+	stamp := e.read[in].Start.Sum()
 	if e.runner.in.bucket {
 		stamp += in.listed
 	}
@@ -120,7 +120,7 @@ func (e *remoteExecutor) stageInputs(ctx context.Context, id string, list []*inp
 	all.SetLimit(maxUploads)
 	for _, in := range list {
 		e.stamp(in)
-		read := e.read[in]
+		read := e.read[in].Start
 		all.Go(func() error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -171,7 +171,7 @@ func (e *remoteExecutor) reopen(ctx context.Context, id string, doc []byte) (key
 	for _, p := range parcels {
 		keys = append(keys, p.Name)
 		// The stamp of release 0.3 is the input's own.
-		if in := e.runner.in.byKey[p.Name]; in != nil && e.stamp(in) != p.Stamp && p.Stamp != in.listed {
+		if in := e.runner.in.byKey[p.Name]; in != nil && (e.stamp(in) != p.Stamp && p.Stamp != in.listed || e.runner.sharedStale) {
 			e.outdated[in] = true
 		}
 	}
@@ -258,10 +258,22 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 		return nil, nil // damaged: the input is recomputed
 	}
 	in := e.runner.in.byKey[r.Name]
-	if in == nil || e.outdated[in] || e.runner.succeeded(in) {
+	if in == nil || e.runner.succeeded(in) {
 		return nil, nil
 	}
-	if err := e.runner.verifyShared(); err != nil { // the workers may see the same files
+	// Without an upload, the command may have edited a file on a disk that this machine shares.
+	inPlace := !e.runner.in.files && r.Size == 0 && r.Error == "" && !e.runner.sharedStale
+	if e.outdated[in] && !inPlace {
+		return nil, nil
+	}
+	e.stamp(in)
+	result, steady := &record{Read: e.read[in].Start, Stamps: []string{in.listed}}, true
+	if e.runner.in.files { // the command has read the uploaded copy
+		err = e.runner.observeShared()
+	} else {
+		steady, err = e.runner.observe(in, e.read[in], r.Size > 0, result)
+	}
+	if err != nil {
 		return nil, err
 	}
 	e.runner.log.add(r.N, r.End, r.Args)
@@ -269,10 +281,6 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 	if r.Error != "" {
 		e.runner.fail(in, r.End, r.Printed, errors.New(r.Error))
 		return nil, nil
-	}
-	result := &record{Read: e.read[in]}
-	if e.runner.in.files {
-		result.Stamps = []string{in.listed}
 	}
 	stdout, whole, err := e.runner.fetchOutput(ctx, in, result, func(to io.Writer) (int64, bool, error) {
 		n, sum, err := copySum(to, content)
@@ -289,7 +297,7 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 			_, err = stdout.WriteString(r.Printed)
 		}
 	}
-	if err == nil {
+	if err == nil && steady {
 		err = e.runner.cache.put(ctx, e.runner.cache.key(in, result.Read), output)
 	}
 	if err != nil {

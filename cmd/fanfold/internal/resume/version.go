@@ -78,11 +78,15 @@ func (v *Versions) OfAll(paths []string) string {
 	return digest(sum)
 }
 
-// file returns a hash of a file's content, or of its metadata if it is large or unreadable. The
-// metadata includes the inode and change time, which a tool cannot preserve.
-func (v *Versions) file(path string, info fs.FileInfo, budget *int64) string {
+// metadataOf includes the inode and change time, which a tool cannot preserve.
+func metadataOf(info fs.FileInfo) string {
 	inode, changed := identity(info)
-	metadata := fmt.Sprint(info.Size(), info.ModTime().UnixNano(), inode, changed.UnixNano())
+	return fmt.Sprint(info.Size(), info.ModTime().UnixNano(), inode, changed.UnixNano())
+}
+
+// file returns a hash of a file's content, or of its metadata if it is large or unreadable.
+func (v *Versions) file(path string, info fs.FileInfo, budget *int64) string {
+	metadata := metadataOf(info)
 	if !v.Exact && info.Size() > min(smallFile, *budget) {
 		return digestOf(metadata)
 	}
@@ -94,6 +98,7 @@ func (v *Versions) file(path string, info fs.FileInfo, budget *int64) string {
 	if ok {
 		return version
 	}
+	_, changed := identity(info)
 	old := time.Since(changed) > settled
 	file, err := os.Open(path)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -78,6 +79,10 @@ type Watch struct {
 	Start  Snapshot
 	pinned map[string]pin // by name
 
+	// members has the versions at Start of the files below its directories, if there is no parent.
+	members Snapshot
+	outputs sync.Map // the names given to Ignore
+
 	mu       sync.Mutex // guards nextLook
 	nextLook time.Time
 }
@@ -117,7 +122,40 @@ func start(w *Watch) *Watch {
 	w.Names = w.analyze()
 	w.pinned = map[string]pin{}
 	w.Start = w.snapshot(w.Names, w.pinned)
+	if w.parent == nil {
+		w.members = w.below(slices.Collect(maps.Keys(w.Start)))
+	}
 	return w
+}
+
+// below returns the metadata of the files below those of the names that are directories.
+func (w *Watch) below(names []string) Snapshot {
+	files := Snapshot{}
+	for _, dir := range names {
+		Walk(dir, func(path string, info fs.FileInfo) {
+			if info.Mode().IsRegular() {
+				files[name(path)] = metadataOf(info)
+			}
+		})
+	}
+	return files
+}
+
+// Ignore makes the watches from ForInput skip the directories among some outputs, which would
+// otherwise be examined for every input as they grow.
+func (w *Watch) Ignore(outputs []string) {
+	for _, name := range outputs {
+		if info, err := os.Stat(name); err == nil && info.IsDir() {
+			w.outputs.Store(name, true)
+		}
+	}
+}
+
+func (w *Watch) ignored(path string) (ok bool) {
+	if w.parent != nil {
+		_, ok = w.parent.outputs.Load(name(path))
+	}
+	return ok
 }
 
 // analyze merges the names of the commands. Globs make the result depend on the present files.
@@ -160,7 +198,7 @@ func (w *Watch) snapshot(names shell.Names, pinned map[string]pin) Snapshot {
 			}
 		}
 		info, err := os.Stat(path)
-		if err != nil || info.IsDir() && !input && (use&(shell.Operand|shell.Module) == 0 || w.surrounds(path)) {
+		if err != nil || info.IsDir() && !input && (use&(shell.Operand|shell.Module) == 0 || w.ignored(path) || w.surrounds(path)) {
 			continue
 		}
 		add(path, w.versions.of(path, info))
@@ -206,8 +244,9 @@ func (w *Watch) Verify() error {
 	return nil
 }
 
-// Look returns the names that have changed since Start. Unless always is set, it returns nothing
-// while calls have taken over a twentieth of the time, because directories may be large.
+// Look returns the names that have changed since Start, and the modified files below them. Unless
+// always is set, it returns nothing while calls have taken over a twentieth of the time, because
+// directories may be large.
 func (w *Watch) Look(always bool) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -216,6 +255,12 @@ func (w *Watch) Look(always bool) []string {
 		return nil
 	}
 	changed := w.Start.Changed(w.Now())
+	now := w.below(changed)
+	for _, name := range slices.Sorted(maps.Keys(now)) {
+		if before := w.members[name]; before != "" && before != now[name] {
+			changed = append(changed, name)
+		}
+	}
 	w.nextLook = began.Add(20 * time.Since(began))
 	return changed
 }
@@ -261,11 +306,20 @@ func (o Outputs) Add(names []string) (added []string) {
 // somebody else may have changed it. Otherwise it returns "".
 func (w *Watch) Doubtful(outputs Outputs) string {
 	var files []string
-	for _, name := range slices.Sorted(maps.Keys(w.Start)) {
-		if info, err := os.Stat(name); outputs[name] && err == nil && !info.IsDir() {
+	for name := range outputs {
+		if w.Start[name] != "" || w.members[name] != "" {
 			files = append(files, name)
 		}
 	}
+	return Doubt(files)
+}
+
+// Doubt returns the warning for the regular files among some that changed during a run, or "".
+func Doubt(names []string) string {
+	files := slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool {
+		info, err := os.Stat(name)
+		return err != nil || info.IsDir()
+	})
 	if len(files) == 0 {
 		return ""
 	}

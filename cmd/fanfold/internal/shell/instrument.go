@@ -130,7 +130,7 @@ func (w *rewriter) call(s *syntax.Stmt, c *syntax.CallExpr, last, piped bool) {
 	after := "fanfold_code=$?; "
 	if piped {
 		name, harmless := "a command", strconv.Itoa(brokenPipe)
-		if programName.MatchString(words[0]) {
+		if programName.MatchString(words[0]) && !expansion.MatchString(words[0]) {
 			name = words[0]
 		}
 		if grep {
@@ -157,7 +157,7 @@ func (w *rewriter) script(word *syntax.Word, last bool) {
 	var text strings.Builder
 	var expansions []string
 	literal := func(part syntax.WordPart) {
-		value, _ := expand.Literal(nil, &syntax.Word{Parts: []syntax.WordPart{part}}) // fails only for expansions
+		value, _ := expand.Literal(new(expand.Config), &syntax.Word{Parts: []syntax.WordPart{part}}) // fails only for expansions
 		text.WriteString(value)
 	}
 	for _, part := range word.Parts {

@@ -49,6 +49,8 @@ var (
 	interpreter = regexp.MustCompile(`^(python[\d.]*|pypy\d*|perl|ruby|node|php|lua[\d.]*|Rscript|julia|tclsh|source|\.)$`)
 	// scriptByOption lists the programs whose option -f names a script.
 	scriptByOption = []string{"awk", "gawk", "mawk", "sed", "jq"}
+	// ownVariables are set by each shell, whatever its environment.
+	ownVariables = []string{"_", "PWD", "OLDPWD", "SHLVL"}
 	// wrappers run their first operand.
 	wrappers = []string{"env", "exec", "nice", "nohup", "time", "command"}
 	readers  = []string{
@@ -69,7 +71,7 @@ func Analyze(args []string) Names {
 		}
 	}
 	slices.Sort(a.Variables)
-	a.Variables = slices.Compact(a.Variables)
+	a.Variables = slices.DeleteFunc(slices.Compact(a.Variables), func(name string) bool { return slices.Contains(ownVariables, name) })
 	return a.Names
 }
 
@@ -254,7 +256,14 @@ func (a *analyzer) module(name string) {
 	top, _, _ := strings.Cut(name, ".")
 	for _, dir := range append(filepath.SplitList(a.variable("PYTHONPATH")), "") {
 		a.add(filepath.Join(dir, top+".py"), Module)
-		a.add(filepath.Join(dir, top), Module)
+		path := filepath.Join(dir, strings.ReplaceAll(name, ".", "/"))
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(a.dirs[len(a.dirs)-1], path)
+		}
+		_, fileErr := os.Stat(path + ".py")
+		if _, mainErr := os.Stat(filepath.Join(path, "__main__.py")); mainErr == nil || fileErr == nil && top != name {
+			a.add(filepath.Join(dir, top), Module)
+		}
 	}
 }
 

@@ -62,7 +62,7 @@ func TestAnalyze_FindsAFileHoweverItIsSpelled(t *testing.T) {
 			t.Errorf("%s: the use is %07b, want %07b", line, got, want)
 		}
 	}
-	if got := Analyze(Args(`sed "s/$/ $TAG ${B:-c}/" | awk '{ print $1, ENVIRON["C"] }'`)).Variables; !slices.Equal(got, []string{"B", "C", "TAG"}) {
+	if got := Analyze(Args(`sed "s/$/ $TAG ${B:-c} $_ $PWD/" | awk '{ print $1, ENVIRON["C"] }'`)).Variables; !slices.Equal(got, []string{"B", "C", "TAG"}) {
 		t.Errorf("the variables are %q", got)
 	}
 	for line, want := range map[string]bool{"cat a | grep b > c": true, "sed s/a/b/ c": true, "sed -i s/a/b/ c": false, "sh a": false, "cat $(./a)": false} {
@@ -110,6 +110,7 @@ func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
 		{"sh -c 'exit 3' | cut -f1", 0, "sh"},
 		{"cat | false | cat && true", 0, "false"},
 		{"{ false | cat; } 2>&1", 0, "false"},
+		{`bash -o pipefail -c "${PROGRAM:-cat} | grep x"`, 0, ""},
 		{"yes | head -1", 0, ""},
 		{"cat <<E | grep x\nx\nE", 0, ""},
 	} {

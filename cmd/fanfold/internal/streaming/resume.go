@@ -27,11 +27,11 @@ func (c *Config) watch() dependencies {
 		all:      resume.NewWatch(versions, c.Files, c.Spec.Env, slices.Concat(mappers, reducers)...),
 		reducing: resume.NewWatch(versions, c.Files, c.Spec.Env, reducers...),
 	}
-	// A declared file belongs to both phases unless only the reducer names it.
+	// A declared file belongs to both phases unless it is a script of the reducer alone.
 	mapped := resume.NewWatch(versions, nil, nil, mappers...).Names.Paths
 	files := slices.DeleteFunc(slices.Clone(c.Files), func(path string) bool {
 		path = filepath.Clean(path)
-		return d.reducing.Names.Paths[path] != 0 && mapped[path] == 0
+		return d.reducing.Names.Paths[path].Code() && mapped[path] == 0
 	})
 	d.mapping = resume.NewWatch(versions, files, c.Spec.Env, mappers...)
 	return d
