@@ -111,6 +111,9 @@ type costMeter struct {
 }
 
 func newCostMeter(t *testing.T) costMeter {
+	if testing.Short() {
+		t.Skip("the race detector, which runs the short tests, changes what is allocated")
+	}
 	w := upgraded(t)
 	client := &http.Client{Transport: &http.Transport{Protocols: unencryptedHTTP2()}}
 	t.Cleanup(client.CloseIdleConnections)
