@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -151,12 +152,25 @@ func newDeployment(t *testing.T) *deployment {
 	return (&deployment{t: t}).another()
 }
 
+// A deployment's ports are unused while its nodes are stopped, so they lie below those that other
+// tests take at random, and each is given out once.
+var (
+	firstDeployPort = 10_000 + os.Getpid()%16*500
+	deployPorts     atomic.Int32
+)
+
 // another returns a deployment with its own ports.
 func (d *deployment) another() *deployment {
 	t := d.t
-	free, err := child.Ports(10)
-	if err != nil {
-		t.Fatal(err)
+	var free []string
+	for len(free) < 10 {
+		port := firstDeployPort + int(deployPorts.Add(1))
+		if port >= 20_000 {
+			t.Fatal("no loopback port is free")
+		}
+		if address := fmt.Sprint("127.0.0.1:", port); child.Free(address) {
+			free = append(free, address)
+		}
 	}
 	return &deployment{t: t, free: free, here: map[string]string{}, ended: make(chan error, len(free))}
 }
