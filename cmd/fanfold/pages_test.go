@@ -224,7 +224,18 @@ func scriptPeers(ts *testscript.TestScript, _ bool, args []string) {
 // servers PEERS COMMAND...: starts every peer the way COMMAND starts the first, on free ports and
 // with data in $WORK. It waits until the first reaches all others, and sets $FANFOLD_ALL to their
 // addresses.
-func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
+func scriptServers(ts *testscript.TestScript, _ bool, args []string) {
+	// Another process may take a port between its choice and the start of its node.
+	for range 3 {
+		if startServers(ts, args) {
+			return
+		}
+	}
+	ts.Fatalf("other processes keep taking the nodes' ports")
+}
+
+// startServers returns false, and leaves no node or data behind, if a port was taken.
+func startServers(ts *testscript.TestScript, args []string) bool {
 	page := strings.Split(args[0], ",")
 	ports, err := child.Ports(2 * len(page))
 	ts.Check(err)
@@ -236,6 +247,8 @@ func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
 		here = append(here, id+"="+ports[2*i]+"/"+ports[2*i+1])
 	}
 	first := strings.Fields(page[0])
+	var stops []func()
+	exited := make(chan string, len(page)) // what a node has logged
 	for i := range page {
 		own := strings.NewReplacer(first[0], strings.Fields(page[i])[0], first[1], ports[2*i], first[2], ports[2*i+1],
 			"/var/lib/fanfold", ts.MkAbs(strings.Fields(page[i])[0]), "PEERS", strings.Join(here, ","))
@@ -247,11 +260,21 @@ func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
 			command = append(command, arg)
 		}
 		cmd := exec.Command(fanfold(ts), command...)
+		var log strings.Builder
+		cmd.Stderr = &log
 		ts.Check(cmd.Start())
-		ts.Defer(func() {
-			_ = cmd.Process.Kill()
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
 			_ = cmd.Wait()
-		})
+			exited <- log.String()
+		}()
+		stop := func() {
+			_ = cmd.Process.Kill()
+			<-ended
+		}
+		stops = append(stops, stop)
+		ts.Defer(stop)
 		ts.Value("servers").(map[string]*os.Process)[ports[2*i+1]] = cmd.Process
 		all = append(all, ports[2*i+1])
 	}
@@ -259,10 +282,23 @@ func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv("FANFOLD_ALL", strings.Join(all, ","))
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		if ts.Exec("fanfold", "cluster", "status") == nil && strings.Count(ts.ReadFile("stdout"), " true ") == len(page) {
-			return
+			return true
+		}
+		select {
+		case log := <-exited:
+			if !strings.Contains(log, "address already in use") {
+				ts.Fatalf("a node has exited:\n%s", log)
+			}
+			for i, stop := range stops {
+				stop()
+				ts.Check(os.RemoveAll(ts.MkAbs(strings.Fields(page[i])[0])))
+			}
+			return false
+		default:
 		}
 	}
 	ts.Fatalf("the nodes do not find each other")
+	return false
 }
 
 // crash [ADDRESS]: kills the node at an address, or the one that serves the browser's page.
