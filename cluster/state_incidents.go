@@ -95,8 +95,8 @@ func (p incidentPoll) confirmed() bool { return 2*p.same > p.voters }
 
 // pollIncidents asks the voters for their outcome of the entry at which this node had the errors in
 // own. It returns when a majority agrees, all have answered, or confirmWait has passed. That time
-// starts anew while a voter is catching up, and while this node has no leader: it holds nothing up
-// then, and the partition that hides the voters must not decide the matter.
+// is reset while a voter is catching up. It is also reset while this node has no leader: waiting
+// then blocks nothing, and a partition that hides the voters must not decide the outcome.
 func (i *instance) pollIncidents(ctx context.Context, own []fsm.Incident, alive func()) (poll incidentPoll) {
 	var asking sync.WaitGroup
 	defer asking.Wait()

@@ -177,7 +177,7 @@ func (w *world) cut(from int, both bool, to ...int) (mend func()) {
 }
 
 // splitLeader cuts the leader and one more node off from the others.
-func (w *world) splitLeader(with int) (mend func()) {
+func (w *world) splitLeader(with int) (heal func()) {
 	leader := slices.IndexFunc(w.nodes, (*node).leads)
 	if leader < 0 {
 		return func() {}

@@ -14,7 +14,8 @@ import (
 // A result depends on what the command names whatever the input, which runner.shared tracks, and on
 // what it names once its input is filled in. Package resume has the rules.
 
-// observer finds the shared files that the commands write. Its fields are guarded by runner.mu.
+// observer holds the changes to dependencies that a run has seen. sharedStale is set before any
+// command starts, and the other fields are guarded by runner.mu.
 type observer struct {
 	sharedStale   bool // a shared dependency has changed since the last run
 	sharedChanged bool // one has changed during this run

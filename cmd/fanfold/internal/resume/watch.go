@@ -65,7 +65,7 @@ func (s Snapshot) Complete() bool {
 // dependency. The targets of redirections are known from the syntax. Other files are observed: one
 // that changes while the command runs counts as its output, unless it is pinned. A file is pinned
 // if the command cannot have written it: a script, or an operand of programs that only read. If a
-// pinned file changes, the run must fail.
+// pinned file changes, other than data that only grows, the run must fail.
 type Watch struct {
 	Names           shell.Names
 	versions        *Versions
@@ -79,7 +79,7 @@ type Watch struct {
 	Start  Snapshot
 	pinned map[string]pin // by name
 
-	// members has the versions at Start of the files below its directories, if there is no parent.
+	// members has the metadata at Start of the files below its directories, if there is no parent.
 	members Snapshot
 	outputs sync.Map // the names given to Ignore
 
@@ -234,7 +234,8 @@ func (w *Watch) surrounds(dir string) bool {
 	})
 }
 
-// Verify returns an error if a pinned file differs from its version in Start.
+// Verify returns an error if a pinned file differs from its version in Start, unless it is data
+// that has only grown.
 func (w *Watch) Verify() error {
 	for name, p := range w.pinned {
 		if w.versions.Of(p.path) != w.Start[name] && !(p.mayGrow && w.versions.appended(p.path, p.size, w.Start[name])) {
