@@ -4114,6 +4114,7 @@ type CompleteTask struct {
 	Fence         *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
 	Task          *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
 	Result        *Value                 `protobuf:"bytes,4,opt,name=result,proto3" json:"result,omitempty"`
+	Replies       []*Reply               `protobuf:"bytes,70,rep,name=replies,proto3" json:"replies,omitempty"` // since version 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4176,6 +4177,74 @@ func (x *CompleteTask) GetResult() *Value {
 	return nil
 }
 
+func (x *CompleteTask) GetReplies() []*Reply {
+	if x != nil {
+		return x.Replies
+	}
+	return nil
+}
+
+// Reply answers a request (SendSignal.request).
+type Reply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       []byte                 `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`     // its 16-byte ID
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`         // a JSON document
+	Rejection     *Error                 `protobuf:"bytes,3,opt,name=rejection,proto3" json:"rejection,omitempty"` // instead of value
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reply) Reset() {
+	*x = Reply{}
+	mi := &file_fsmpb_command_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reply) ProtoMessage() {}
+
+func (x *Reply) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reply.ProtoReflect.Descriptor instead.
+func (*Reply) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Reply) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *Reply) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Reply) GetRejection() *Error {
+	if x != nil {
+		return x.Rejection
+	}
+	return nil
+}
+
 // CompleteItems is CompleteTask for consecutive map items that one session leased as a range. Since
 // version 4.
 type CompleteItems struct {
@@ -4190,7 +4259,7 @@ type CompleteItems struct {
 
 func (x *CompleteItems) Reset() {
 	*x = CompleteItems{}
-	mi := &file_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsmpb_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4202,7 +4271,7 @@ func (x *CompleteItems) String() string {
 func (*CompleteItems) ProtoMessage() {}
 
 func (x *CompleteItems) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[40]
+	mi := &file_fsmpb_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4215,7 +4284,7 @@ func (x *CompleteItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteItems.ProtoReflect.Descriptor instead.
 func (*CompleteItems) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{40}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CompleteItems) GetSession() uint64 {
@@ -4267,7 +4336,7 @@ type FailTask struct {
 
 func (x *FailTask) Reset() {
 	*x = FailTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsmpb_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4348,7 @@ func (x *FailTask) String() string {
 func (*FailTask) ProtoMessage() {}
 
 func (x *FailTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[41]
+	mi := &file_fsmpb_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4361,7 @@ func (x *FailTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailTask.ProtoReflect.Descriptor instead.
 func (*FailTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{41}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FailTask) GetSession() uint64 {
@@ -4385,7 +4454,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsmpb_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4397,7 +4466,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[42]
+	mi := &file_fsmpb_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4410,7 +4479,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{42}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Error) GetType() string {
@@ -4463,7 +4532,7 @@ type ReleaseTask struct {
 
 func (x *ReleaseTask) Reset() {
 	*x = ReleaseTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsmpb_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4475,7 +4544,7 @@ func (x *ReleaseTask) String() string {
 func (*ReleaseTask) ProtoMessage() {}
 
 func (x *ReleaseTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[43]
+	mi := &file_fsmpb_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4488,7 +4557,7 @@ func (x *ReleaseTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseTask.ProtoReflect.Descriptor instead.
 func (*ReleaseTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{43}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReleaseTask) GetSession() uint64 {
@@ -4539,7 +4608,7 @@ type TimeOutTask struct {
 
 func (x *TimeOutTask) Reset() {
 	*x = TimeOutTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsmpb_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4551,7 +4620,7 @@ func (x *TimeOutTask) String() string {
 func (*TimeOutTask) ProtoMessage() {}
 
 func (x *TimeOutTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[44]
+	mi := &file_fsmpb_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4564,7 +4633,7 @@ func (x *TimeOutTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeOutTask.ProtoReflect.Descriptor instead.
 func (*TimeOutTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{44}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TimeOutTask) GetSession() uint64 {
@@ -4606,7 +4675,7 @@ type StartRedrive struct {
 
 func (x *StartRedrive) Reset() {
 	*x = StartRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsmpb_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4687,7 @@ func (x *StartRedrive) String() string {
 func (*StartRedrive) ProtoMessage() {}
 
 func (x *StartRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[45]
+	mi := &file_fsmpb_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4700,7 @@ func (x *StartRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRedrive.ProtoReflect.Descriptor instead.
 func (*StartRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{45}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StartRedrive) GetId() []byte {
@@ -4705,7 +4774,7 @@ type DeadFilter struct {
 
 func (x *DeadFilter) Reset() {
 	*x = DeadFilter{}
-	mi := &file_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsmpb_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4717,7 +4786,7 @@ func (x *DeadFilter) String() string {
 func (*DeadFilter) ProtoMessage() {}
 
 func (x *DeadFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[46]
+	mi := &file_fsmpb_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4730,7 +4799,7 @@ func (x *DeadFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadFilter.ProtoReflect.Descriptor instead.
 func (*DeadFilter) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{46}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DeadFilter) GetWorkflow() string {
@@ -4786,7 +4855,7 @@ type StopRedrive struct {
 
 func (x *StopRedrive) Reset() {
 	*x = StopRedrive{}
-	mi := &file_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsmpb_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +4867,7 @@ func (x *StopRedrive) String() string {
 func (*StopRedrive) ProtoMessage() {}
 
 func (x *StopRedrive) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[47]
+	mi := &file_fsmpb_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4811,7 +4880,7 @@ func (x *StopRedrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopRedrive.ProtoReflect.Descriptor instead.
 func (*StopRedrive) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{47}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StopRedrive) GetId() []byte {
@@ -4839,7 +4908,7 @@ type DiscardJob struct {
 
 func (x *DiscardJob) Reset() {
 	*x = DiscardJob{}
-	mi := &file_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsmpb_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4851,7 +4920,7 @@ func (x *DiscardJob) String() string {
 func (*DiscardJob) ProtoMessage() {}
 
 func (x *DiscardJob) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[48]
+	mi := &file_fsmpb_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4864,7 +4933,7 @@ func (x *DiscardJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscardJob.ProtoReflect.Descriptor instead.
 func (*DiscardJob) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{48}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DiscardJob) GetJob() []byte {
@@ -4892,7 +4961,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4904,7 +4973,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[49]
+	mi := &file_fsmpb_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4917,7 +4986,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{49}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PutChunk) GetBlob() []byte {
@@ -4955,7 +5024,7 @@ type HashState struct {
 
 func (x *HashState) Reset() {
 	*x = HashState{}
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4967,7 +5036,7 @@ func (x *HashState) String() string {
 func (*HashState) ProtoMessage() {}
 
 func (x *HashState) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[50]
+	mi := &file_fsmpb_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +5049,7 @@ func (x *HashState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashState.ProtoReflect.Descriptor instead.
 func (*HashState) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{50}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HashState) GetFrom() []byte {
@@ -5007,7 +5076,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5019,7 +5088,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[51]
+	mi := &file_fsmpb_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5032,7 +5101,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{51}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *InitCluster) GetId() []byte {
@@ -5053,7 +5122,7 @@ type FinishUpgrade struct {
 
 func (x *FinishUpgrade) Reset() {
 	*x = FinishUpgrade{}
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5065,7 +5134,7 @@ func (x *FinishUpgrade) String() string {
 func (*FinishUpgrade) ProtoMessage() {}
 
 func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[52]
+	mi := &file_fsmpb_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5078,7 +5147,7 @@ func (x *FinishUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgrade.ProtoReflect.Descriptor instead.
 func (*FinishUpgrade) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{52}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FinishUpgrade) GetVersion() uint32 {
@@ -5099,7 +5168,7 @@ type SetDiskPause struct {
 
 func (x *SetDiskPause) Reset() {
 	*x = SetDiskPause{}
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5111,7 +5180,7 @@ func (x *SetDiskPause) String() string {
 func (*SetDiskPause) ProtoMessage() {}
 
 func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[53]
+	mi := &file_fsmpb_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5124,7 +5193,7 @@ func (x *SetDiskPause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDiskPause.ProtoReflect.Descriptor instead.
 func (*SetDiskPause) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{53}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SetDiskPause) GetPaused() bool {
@@ -5154,7 +5223,7 @@ type SetQueue struct {
 
 func (x *SetQueue) Reset() {
 	*x = SetQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5166,7 +5235,7 @@ func (x *SetQueue) String() string {
 func (*SetQueue) ProtoMessage() {}
 
 func (x *SetQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[54]
+	mi := &file_fsmpb_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5179,7 +5248,7 @@ func (x *SetQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueue.ProtoReflect.Descriptor instead.
 func (*SetQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{54}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SetQueue) GetNamespace() string {
@@ -5255,7 +5324,7 @@ type Limit struct {
 
 func (x *Limit) Reset() {
 	*x = Limit{}
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5267,7 +5336,7 @@ func (x *Limit) String() string {
 func (*Limit) ProtoMessage() {}
 
 func (x *Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[55]
+	mi := &file_fsmpb_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5280,7 +5349,7 @@ func (x *Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limit.ProtoReflect.Descriptor instead.
 func (*Limit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{55}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Limit) GetNamespace() string {
@@ -5350,7 +5419,7 @@ type SetLimit struct {
 
 func (x *SetLimit) Reset() {
 	*x = SetLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5362,7 +5431,7 @@ func (x *SetLimit) String() string {
 func (*SetLimit) ProtoMessage() {}
 
 func (x *SetLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[56]
+	mi := &file_fsmpb_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5375,7 +5444,7 @@ func (x *SetLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimit.ProtoReflect.Descriptor instead.
 func (*SetLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{56}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetLimit) GetLimit() *Limit {
@@ -5395,7 +5464,7 @@ type DeleteLimit struct {
 
 func (x *DeleteLimit) Reset() {
 	*x = DeleteLimit{}
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5407,7 +5476,7 @@ func (x *DeleteLimit) String() string {
 func (*DeleteLimit) ProtoMessage() {}
 
 func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[57]
+	mi := &file_fsmpb_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5420,7 +5489,7 @@ func (x *DeleteLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLimit.ProtoReflect.Descriptor instead.
 func (*DeleteLimit) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{57}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeleteLimit) GetLimit() *Limit {
@@ -5446,7 +5515,7 @@ type SaveTask struct {
 
 func (x *SaveTask) Reset() {
 	*x = SaveTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5458,7 +5527,7 @@ func (x *SaveTask) String() string {
 func (*SaveTask) ProtoMessage() {}
 
 func (x *SaveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[58]
+	mi := &file_fsmpb_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5540,7 @@ func (x *SaveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveTask.ProtoReflect.Descriptor instead.
 func (*SaveTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{58}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SaveTask) GetSession() uint64 {
@@ -5534,7 +5603,7 @@ type LogTask struct {
 
 func (x *LogTask) Reset() {
 	*x = LogTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5546,7 +5615,7 @@ func (x *LogTask) String() string {
 func (*LogTask) ProtoMessage() {}
 
 func (x *LogTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[59]
+	mi := &file_fsmpb_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5559,7 +5628,7 @@ func (x *LogTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTask.ProtoReflect.Descriptor instead.
 func (*LogTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{59}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LogTask) GetSession() uint64 {
@@ -5588,7 +5657,7 @@ type TaskLines struct {
 
 func (x *TaskLines) Reset() {
 	*x = TaskLines{}
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5600,7 +5669,7 @@ func (x *TaskLines) String() string {
 func (*TaskLines) ProtoMessage() {}
 
 func (x *TaskLines) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[60]
+	mi := &file_fsmpb_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5613,7 +5682,7 @@ func (x *TaskLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLines.ProtoReflect.Descriptor instead.
 func (*TaskLines) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{60}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *TaskLines) GetFence() *Fence {
@@ -5655,7 +5724,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5667,7 +5736,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[61]
+	mi := &file_fsmpb_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5680,7 +5749,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{61}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LogLine) GetTimeMs() int64 {
@@ -5719,7 +5788,7 @@ type WebhookName struct {
 
 func (x *WebhookName) Reset() {
 	*x = WebhookName{}
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5731,7 +5800,7 @@ func (x *WebhookName) String() string {
 func (*WebhookName) ProtoMessage() {}
 
 func (x *WebhookName) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5744,7 +5813,7 @@ func (x *WebhookName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookName.ProtoReflect.Descriptor instead.
 func (*WebhookName) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *WebhookName) GetNamespace() string {
@@ -5809,7 +5878,7 @@ type SetWebhook struct {
 
 func (x *SetWebhook) Reset() {
 	*x = SetWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5821,7 +5890,7 @@ func (x *SetWebhook) String() string {
 func (*SetWebhook) ProtoMessage() {}
 
 func (x *SetWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5834,7 +5903,7 @@ func (x *SetWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhook.ProtoReflect.Descriptor instead.
 func (*SetWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetWebhook) GetName() *WebhookName {
@@ -5893,7 +5962,7 @@ type WebhookSource struct {
 
 func (x *WebhookSource) Reset() {
 	*x = WebhookSource{}
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5905,7 +5974,7 @@ func (x *WebhookSource) String() string {
 func (*WebhookSource) ProtoMessage() {}
 
 func (x *WebhookSource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5918,7 +5987,7 @@ func (x *WebhookSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookSource.ProtoReflect.Descriptor instead.
 func (*WebhookSource) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *WebhookSource) GetScheme() string {
@@ -5998,7 +6067,7 @@ type WebhookEndpoint struct {
 
 func (x *WebhookEndpoint) Reset() {
 	*x = WebhookEndpoint{}
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6010,7 +6079,7 @@ func (x *WebhookEndpoint) String() string {
 func (*WebhookEndpoint) ProtoMessage() {}
 
 func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6023,7 +6092,7 @@ func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookEndpoint.ProtoReflect.Descriptor instead.
 func (*WebhookEndpoint) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *WebhookEndpoint) GetUrl() string {
@@ -6071,7 +6140,7 @@ type ChangeWebhook struct {
 
 func (x *ChangeWebhook) Reset() {
 	*x = ChangeWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6083,7 +6152,7 @@ func (x *ChangeWebhook) String() string {
 func (*ChangeWebhook) ProtoMessage() {}
 
 func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6096,7 +6165,7 @@ func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeWebhook.ProtoReflect.Descriptor instead.
 func (*ChangeWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ChangeWebhook) GetName() *WebhookName {
@@ -6130,7 +6199,7 @@ type ReceiveWebhook struct {
 
 func (x *ReceiveWebhook) Reset() {
 	*x = ReceiveWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6142,7 +6211,7 @@ func (x *ReceiveWebhook) String() string {
 func (*ReceiveWebhook) ProtoMessage() {}
 
 func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6155,7 +6224,7 @@ func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveWebhook.ProtoReflect.Descriptor instead.
 func (*ReceiveWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReceiveWebhook) GetNamespace() string {
@@ -6218,7 +6287,7 @@ type DeliveryRef struct {
 
 func (x *DeliveryRef) Reset() {
 	*x = DeliveryRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6230,7 +6299,7 @@ func (x *DeliveryRef) String() string {
 func (*DeliveryRef) ProtoMessage() {}
 
 func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6243,7 +6312,7 @@ func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryRef.ProtoReflect.Descriptor instead.
 func (*DeliveryRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeliveryRef) GetEndpoint() uint64 {
@@ -6274,7 +6343,7 @@ type ReportDelivery struct {
 
 func (x *ReportDelivery) Reset() {
 	*x = ReportDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6286,7 +6355,7 @@ func (x *ReportDelivery) String() string {
 func (*ReportDelivery) ProtoMessage() {}
 
 func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6299,7 +6368,7 @@ func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportDelivery.ProtoReflect.Descriptor instead.
 func (*ReportDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReportDelivery) GetDelivery() *DeliveryRef {
@@ -6350,7 +6419,7 @@ type ReplayDelivery struct {
 
 func (x *ReplayDelivery) Reset() {
 	*x = ReplayDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6362,7 +6431,7 @@ func (x *ReplayDelivery) String() string {
 func (*ReplayDelivery) ProtoMessage() {}
 
 func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6375,7 +6444,7 @@ func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDelivery.ProtoReflect.Descriptor instead.
 func (*ReplayDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReplayDelivery) GetNamespace() string {
@@ -6417,7 +6486,7 @@ type PauseQueue struct {
 
 func (x *PauseQueue) Reset() {
 	*x = PauseQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6429,7 +6498,7 @@ func (x *PauseQueue) String() string {
 func (*PauseQueue) ProtoMessage() {}
 
 func (x *PauseQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6442,7 +6511,7 @@ func (x *PauseQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueue.ProtoReflect.Descriptor instead.
 func (*PauseQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PauseQueue) GetNamespace() string {
@@ -6469,7 +6538,7 @@ type ResumeQueue struct {
 
 func (x *ResumeQueue) Reset() {
 	*x = ResumeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6481,7 +6550,7 @@ func (x *ResumeQueue) String() string {
 func (*ResumeQueue) ProtoMessage() {}
 
 func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6494,7 +6563,7 @@ func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueue.ProtoReflect.Descriptor instead.
 func (*ResumeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ResumeQueue) GetNamespace() string {
@@ -6522,7 +6591,7 @@ type DrainQueue struct {
 
 func (x *DrainQueue) Reset() {
 	*x = DrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6534,7 +6603,7 @@ func (x *DrainQueue) String() string {
 func (*DrainQueue) ProtoMessage() {}
 
 func (x *DrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6547,7 +6616,7 @@ func (x *DrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueue.ProtoReflect.Descriptor instead.
 func (*DrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DrainQueue) GetNamespace() string {
@@ -6574,7 +6643,7 @@ type UndrainQueue struct {
 
 func (x *UndrainQueue) Reset() {
 	*x = UndrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6586,7 +6655,7 @@ func (x *UndrainQueue) String() string {
 func (*UndrainQueue) ProtoMessage() {}
 
 func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6599,7 +6668,7 @@ func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainQueue.ProtoReflect.Descriptor instead.
 func (*UndrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *UndrainQueue) GetNamespace() string {
@@ -6627,7 +6696,7 @@ type PurgeQueue struct {
 
 func (x *PurgeQueue) Reset() {
 	*x = PurgeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6639,7 +6708,7 @@ func (x *PurgeQueue) String() string {
 func (*PurgeQueue) ProtoMessage() {}
 
 func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6652,7 +6721,7 @@ func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueue.ProtoReflect.Descriptor instead.
 func (*PurgeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PurgeQueue) GetNamespace() string {
@@ -6679,7 +6748,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6691,7 +6760,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6704,7 +6773,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -6725,7 +6794,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6737,7 +6806,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6750,7 +6819,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -6780,7 +6849,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6792,7 +6861,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6805,7 +6874,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -6846,13 +6915,14 @@ type SendSignal struct {
 	// Signal-with-start, instead of an address: the signal goes to the job that holds this
 	// submission's unique key, which is created if there is none.
 	Start         *SubmitJob `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
+	Request       bool       `protobuf:"varint,12,opt,name=request,proto3" json:"request,omitempty"` // the sender waits for a reply; requires key. Since version 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6864,7 +6934,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6877,7 +6947,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -6957,6 +7027,13 @@ func (x *SendSignal) GetStart() *SubmitJob {
 	return nil
 }
 
+func (x *SendSignal) GetRequest() bool {
+	if x != nil {
+		return x.Request
+	}
+	return false
+}
+
 // CreateLink creates a single-use approval link. Its holder can send the job one of the listed
 // answers as a signal, in the name of the link's addressee.
 type CreateLink struct {
@@ -6976,7 +7053,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6988,7 +7065,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7001,7 +7078,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -7078,7 +7155,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7090,7 +7167,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7103,7 +7180,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Choice) GetLabel() string {
@@ -7132,7 +7209,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7144,7 +7221,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7157,7 +7234,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -7197,7 +7274,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7209,7 +7286,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7222,7 +7299,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SetToken) GetName() string {
@@ -7284,7 +7361,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7296,7 +7373,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7309,7 +7386,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -7330,7 +7407,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7342,7 +7419,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7355,7 +7432,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -7689,12 +7766,17 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\aTaskRef\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xb1\x01\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xe2\x01\n" +
 	"\fCompleteTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12-\n" +
-	"\x06result\x18\x04 \x01(\v2\x15.fanfold.fsm.v1.ValueR\x06result\"\x9d\x01\n" +
+	"\x06result\x18\x04 \x01(\v2\x15.fanfold.fsm.v1.ValueR\x06result\x12/\n" +
+	"\areplies\x18F \x03(\v2\x15.fanfold.fsm.v1.ReplyR\areplies\"l\n" +
+	"\x05Reply\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x123\n" +
+	"\trejection\x18\x03 \x01(\v2\x15.fanfold.fsm.v1.ErrorR\trejection\"\x9d\x01\n" +
 	"\rCompleteItems\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -7894,7 +7976,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\tRetention\x12\x15\n" +
 	"\x06age_ms\x18\x01 \x01(\x03R\x05ageMs\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x14\n" +
-	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xa0\x02\n" +
+	"\x05bytes\x18\x03 \x01(\x04R\x05bytes\"\xba\x02\n" +
 	"\n" +
 	"SendSignal\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
@@ -7908,7 +7990,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x03key\x18\t \x01(\tR\x03key\x12\x0e\n" +
 	"\x02by\x18\n" +
 	" \x01(\tR\x02by\x12/\n" +
-	"\x05start\x18\v \x01(\v2\x19.fanfold.fsm.v1.SubmitJobR\x05start\"\xf1\x01\n" +
+	"\x05start\x18\v \x01(\v2\x19.fanfold.fsm.v1.SubmitJobR\x05start\x12\x18\n" +
+	"\arequest\x18\f \x01(\bR\arequest\"\xf1\x01\n" +
 	"\n" +
 	"CreateLink\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
@@ -7983,7 +8066,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),              // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),             // 1: fanfold.fsm.v1.Overlap
@@ -8030,63 +8113,64 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*Fence)(nil),            // 42: fanfold.fsm.v1.Fence
 	(*TaskRef)(nil),          // 43: fanfold.fsm.v1.TaskRef
 	(*CompleteTask)(nil),     // 44: fanfold.fsm.v1.CompleteTask
-	(*CompleteItems)(nil),    // 45: fanfold.fsm.v1.CompleteItems
-	(*FailTask)(nil),         // 46: fanfold.fsm.v1.FailTask
-	(*Error)(nil),            // 47: fanfold.fsm.v1.Error
-	(*ReleaseTask)(nil),      // 48: fanfold.fsm.v1.ReleaseTask
-	(*TimeOutTask)(nil),      // 49: fanfold.fsm.v1.TimeOutTask
-	(*StartRedrive)(nil),     // 50: fanfold.fsm.v1.StartRedrive
-	(*DeadFilter)(nil),       // 51: fanfold.fsm.v1.DeadFilter
-	(*StopRedrive)(nil),      // 52: fanfold.fsm.v1.StopRedrive
-	(*DiscardJob)(nil),       // 53: fanfold.fsm.v1.DiscardJob
-	(*PutChunk)(nil),         // 54: fanfold.fsm.v1.PutChunk
-	(*HashState)(nil),        // 55: fanfold.fsm.v1.HashState
-	(*InitCluster)(nil),      // 56: fanfold.fsm.v1.InitCluster
-	(*FinishUpgrade)(nil),    // 57: fanfold.fsm.v1.FinishUpgrade
-	(*SetDiskPause)(nil),     // 58: fanfold.fsm.v1.SetDiskPause
-	(*SetQueue)(nil),         // 59: fanfold.fsm.v1.SetQueue
-	(*Limit)(nil),            // 60: fanfold.fsm.v1.Limit
-	(*SetLimit)(nil),         // 61: fanfold.fsm.v1.SetLimit
-	(*DeleteLimit)(nil),      // 62: fanfold.fsm.v1.DeleteLimit
-	(*SaveTask)(nil),         // 63: fanfold.fsm.v1.SaveTask
-	(*LogTask)(nil),          // 64: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),        // 65: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),          // 66: fanfold.fsm.v1.LogLine
-	(*WebhookName)(nil),      // 67: fanfold.fsm.v1.WebhookName
-	(*SetWebhook)(nil),       // 68: fanfold.fsm.v1.SetWebhook
-	(*WebhookSource)(nil),    // 69: fanfold.fsm.v1.WebhookSource
-	(*WebhookEndpoint)(nil),  // 70: fanfold.fsm.v1.WebhookEndpoint
-	(*ChangeWebhook)(nil),    // 71: fanfold.fsm.v1.ChangeWebhook
-	(*ReceiveWebhook)(nil),   // 72: fanfold.fsm.v1.ReceiveWebhook
-	(*DeliveryRef)(nil),      // 73: fanfold.fsm.v1.DeliveryRef
-	(*ReportDelivery)(nil),   // 74: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),   // 75: fanfold.fsm.v1.ReplayDelivery
-	(*PauseQueue)(nil),       // 76: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),      // 77: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),       // 78: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),     // 79: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),       // 80: fanfold.fsm.v1.PurgeQueue
-	(*SetBudget)(nil),        // 81: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),           // 82: fanfold.fsm.v1.Budget
-	(*Retention)(nil),        // 83: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),       // 84: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),       // 85: fanfold.fsm.v1.CreateLink
-	(*Choice)(nil),           // 86: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),          // 87: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),         // 88: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),      // 89: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),   // 90: fanfold.fsm.v1.SetNodeRemoved
-	nil,                      // 91: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                      // 92: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                      // 93: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                      // 94: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                      // 95: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),      // 96: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),       // 97: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),      // 98: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),      // 99: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),       // 100: fanfold.fsm.v1.PurgeBatch
-	(*Unique)(nil),           // 101: fanfold.fsm.v1.Unique
+	(*Reply)(nil),            // 45: fanfold.fsm.v1.Reply
+	(*CompleteItems)(nil),    // 46: fanfold.fsm.v1.CompleteItems
+	(*FailTask)(nil),         // 47: fanfold.fsm.v1.FailTask
+	(*Error)(nil),            // 48: fanfold.fsm.v1.Error
+	(*ReleaseTask)(nil),      // 49: fanfold.fsm.v1.ReleaseTask
+	(*TimeOutTask)(nil),      // 50: fanfold.fsm.v1.TimeOutTask
+	(*StartRedrive)(nil),     // 51: fanfold.fsm.v1.StartRedrive
+	(*DeadFilter)(nil),       // 52: fanfold.fsm.v1.DeadFilter
+	(*StopRedrive)(nil),      // 53: fanfold.fsm.v1.StopRedrive
+	(*DiscardJob)(nil),       // 54: fanfold.fsm.v1.DiscardJob
+	(*PutChunk)(nil),         // 55: fanfold.fsm.v1.PutChunk
+	(*HashState)(nil),        // 56: fanfold.fsm.v1.HashState
+	(*InitCluster)(nil),      // 57: fanfold.fsm.v1.InitCluster
+	(*FinishUpgrade)(nil),    // 58: fanfold.fsm.v1.FinishUpgrade
+	(*SetDiskPause)(nil),     // 59: fanfold.fsm.v1.SetDiskPause
+	(*SetQueue)(nil),         // 60: fanfold.fsm.v1.SetQueue
+	(*Limit)(nil),            // 61: fanfold.fsm.v1.Limit
+	(*SetLimit)(nil),         // 62: fanfold.fsm.v1.SetLimit
+	(*DeleteLimit)(nil),      // 63: fanfold.fsm.v1.DeleteLimit
+	(*SaveTask)(nil),         // 64: fanfold.fsm.v1.SaveTask
+	(*LogTask)(nil),          // 65: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),        // 66: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),          // 67: fanfold.fsm.v1.LogLine
+	(*WebhookName)(nil),      // 68: fanfold.fsm.v1.WebhookName
+	(*SetWebhook)(nil),       // 69: fanfold.fsm.v1.SetWebhook
+	(*WebhookSource)(nil),    // 70: fanfold.fsm.v1.WebhookSource
+	(*WebhookEndpoint)(nil),  // 71: fanfold.fsm.v1.WebhookEndpoint
+	(*ChangeWebhook)(nil),    // 72: fanfold.fsm.v1.ChangeWebhook
+	(*ReceiveWebhook)(nil),   // 73: fanfold.fsm.v1.ReceiveWebhook
+	(*DeliveryRef)(nil),      // 74: fanfold.fsm.v1.DeliveryRef
+	(*ReportDelivery)(nil),   // 75: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),   // 76: fanfold.fsm.v1.ReplayDelivery
+	(*PauseQueue)(nil),       // 77: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),      // 78: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),       // 79: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),     // 80: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),       // 81: fanfold.fsm.v1.PurgeQueue
+	(*SetBudget)(nil),        // 82: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),           // 83: fanfold.fsm.v1.Budget
+	(*Retention)(nil),        // 84: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),       // 85: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),       // 86: fanfold.fsm.v1.CreateLink
+	(*Choice)(nil),           // 87: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),          // 88: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),         // 89: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),      // 90: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),   // 91: fanfold.fsm.v1.SetNodeRemoved
+	nil,                      // 92: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                      // 93: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                      // 94: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                      // 95: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                      // 96: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),      // 97: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),       // 98: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),      // 99: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),      // 100: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),       // 101: fanfold.fsm.v1.PurgeBatch
+	(*Unique)(nil),           // 102: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -8097,130 +8181,132 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	32,  // 5: fanfold.fsm.v1.Command.open_session:type_name -> fanfold.fsm.v1.OpenSession
 	37,  // 6: fanfold.fsm.v1.Command.close_session:type_name -> fanfold.fsm.v1.CloseSession
 	44,  // 7: fanfold.fsm.v1.Command.complete_task:type_name -> fanfold.fsm.v1.CompleteTask
-	46,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
-	48,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
-	54,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
-	55,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
+	47,  // 8: fanfold.fsm.v1.Command.fail_task:type_name -> fanfold.fsm.v1.FailTask
+	49,  // 9: fanfold.fsm.v1.Command.release_task:type_name -> fanfold.fsm.v1.ReleaseTask
+	55,  // 10: fanfold.fsm.v1.Command.put_chunk:type_name -> fanfold.fsm.v1.PutChunk
+	56,  // 11: fanfold.fsm.v1.Command.hash_state:type_name -> fanfold.fsm.v1.HashState
 	38,  // 12: fanfold.fsm.v1.Command.drain_session:type_name -> fanfold.fsm.v1.DrainSession
-	56,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
+	57,  // 13: fanfold.fsm.v1.Command.init_cluster:type_name -> fanfold.fsm.v1.InitCluster
 	39,  // 14: fanfold.fsm.v1.Command.set_prefetch:type_name -> fanfold.fsm.v1.SetPrefetch
 	40,  // 15: fanfold.fsm.v1.Command.set_connected:type_name -> fanfold.fsm.v1.SetConnected
-	57,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
+	58,  // 16: fanfold.fsm.v1.Command.finish_upgrade:type_name -> fanfold.fsm.v1.FinishUpgrade
 	26,  // 17: fanfold.fsm.v1.Command.start_job:type_name -> fanfold.fsm.v1.StartJob
 	17,  // 18: fanfold.fsm.v1.Command.set_zones:type_name -> fanfold.fsm.v1.SetZones
 	33,  // 19: fanfold.fsm.v1.Command.announce:type_name -> fanfold.fsm.v1.Announce
-	59,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
-	61,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
-	62,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	81,  // 23: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	76,  // 24: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	77,  // 25: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	78,  // 26: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	79,  // 27: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	80,  // 28: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	60,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
+	62,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
+	63,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
+	82,  // 23: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	77,  // 24: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	78,  // 25: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	79,  // 26: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	80,  // 27: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	81,  // 28: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
 	16,  // 29: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
 	19,  // 30: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
 	20,  // 31: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
 	21,  // 32: fanfold.fsm.v1.Command.trigger_schedule:type_name -> fanfold.fsm.v1.TriggerSchedule
 	22,  // 33: fanfold.fsm.v1.Command.backfill_schedule:type_name -> fanfold.fsm.v1.BackfillSchedule
-	50,  // 34: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
-	52,  // 35: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
-	53,  // 36: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
-	49,  // 37: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	96,  // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	97,  // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	98,  // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	99,  // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	100, // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	68,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	71,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	72,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	74,  // 46: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	75,  // 47: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
-	63,  // 48: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	64,  // 49: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
-	88,  // 50: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	89,  // 51: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	51,  // 34: fanfold.fsm.v1.Command.start_redrive:type_name -> fanfold.fsm.v1.StartRedrive
+	53,  // 35: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
+	54,  // 36: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
+	50,  // 37: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
+	97,  // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	98,  // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	99,  // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	100, // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	101, // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	69,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	72,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	73,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	75,  // 46: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	76,  // 47: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	64,  // 48: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
+	65,  // 49: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	89,  // 50: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	90,  // 51: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	11,  // 52: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	90,  // 53: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	91,  // 53: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
 	41,  // 54: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
-	58,  // 55: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
+	59,  // 55: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
 	8,   // 56: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
 	10,  // 57: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
-	84,  // 58: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	85,  // 59: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	87,  // 60: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	85,  // 58: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	86,  // 59: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	88,  // 60: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
 	27,  // 61: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
 	28,  // 62: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
 	29,  // 63: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
 	30,  // 64: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
 	31,  // 65: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	45,  // 66: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	46,  // 66: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
 	7,   // 67: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
 	9,   // 68: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
 	13,  // 69: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
 	12,  // 70: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	101, // 71: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	91,  // 72: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	92,  // 73: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	102, // 71: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	92,  // 72: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	93,  // 73: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
 	12,  // 74: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
 	0,   // 75: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
 	1,   // 76: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
 	18,  // 77: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
 	42,  // 78: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
 	43,  // 79: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	93,  // 80: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	94,  // 80: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
 	12,  // 81: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
 	35,  // 82: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
 	36,  // 83: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	94,  // 84: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	95,  // 84: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
 	33,  // 85: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
 	34,  // 86: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
 	7,   // 87: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
 	42,  // 88: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
 	43,  // 89: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
 	12,  // 90: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	42,  // 91: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 92: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 93: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 94: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	47,  // 95: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	42,  // 96: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 97: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 98: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 99: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	51,  // 100: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	95,  // 101: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	83,  // 102: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	83,  // 103: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	83,  // 104: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	82,  // 105: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 106: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 107: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	60,  // 108: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	60,  // 109: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	42,  // 110: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 111: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	65,  // 112: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	42,  // 113: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 114: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	66,  // 115: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	67,  // 116: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	69,  // 117: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
-	70,  // 118: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
-	67,  // 119: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	4,   // 120: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
-	12,  // 121: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	73,  // 122: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	73,  // 123: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	82,  // 124: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	14,  // 125: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	86,  // 126: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	127, // [127:127] is the sub-list for method output_type
-	127, // [127:127] is the sub-list for method input_type
-	127, // [127:127] is the sub-list for extension type_name
-	127, // [127:127] is the sub-list for extension extendee
-	0,   // [0:127] is the sub-list for field type_name
+	45,  // 91: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	48,  // 92: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	42,  // 93: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 94: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 95: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 96: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	48,  // 97: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	42,  // 98: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 99: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 100: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 101: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	52,  // 102: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	96,  // 103: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	84,  // 104: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	84,  // 105: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	84,  // 106: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	83,  // 107: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 108: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 109: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	61,  // 110: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	61,  // 111: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	42,  // 112: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 113: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	66,  // 114: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	42,  // 115: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 116: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	67,  // 117: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	68,  // 118: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	70,  // 119: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
+	71,  // 120: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
+	68,  // 121: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	4,   // 122: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
+	12,  // 123: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	74,  // 124: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	74,  // 125: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	83,  // 126: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	14,  // 127: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	87,  // 128: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	129, // [129:129] is the sub-list for method output_type
+	129, // [129:129] is the sub-list for method input_type
+	129, // [129:129] is the sub-list for extension type_name
+	129, // [129:129] is the sub-list for extension extendee
+	0,   // [0:129] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -8299,8 +8385,8 @@ func file_fsmpb_command_proto_init() {
 	}
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[26].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[54].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[62].OneofWrappers = []any{
+	file_fsmpb_command_proto_msgTypes[55].OneofWrappers = []any{}
+	file_fsmpb_command_proto_msgTypes[63].OneofWrappers = []any{
 		(*WebhookName_Source)(nil),
 		(*WebhookName_Endpoint)(nil),
 	}
@@ -8310,7 +8396,7 @@ func file_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   91,
+			NumMessages:   92,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -131,6 +131,7 @@ const (
 	Unique_EXISTING Unique_Conflict = 0 // the submission returns the job that holds the key
 	Unique_REPLACE  Unique_Conflict = 1 // the holder is canceled, and the submission takes its place
 	Unique_REJECT   Unique_Conflict = 2 // the submission is rejected with EXISTS
+	Unique_WAIT     Unique_Conflict = 3 // the job waits for the key behind those submitted before it; since version 6
 )
 
 // Enum value maps for Unique_Conflict.
@@ -139,11 +140,13 @@ var (
 		0: "EXISTING",
 		1: "REPLACE",
 		2: "REJECT",
+		3: "WAIT",
 	}
 	Unique_Conflict_value = map[string]int32{
 		"EXISTING": 0,
 		"REPLACE":  1,
 		"REJECT":   2,
+		"WAIT":     3,
 	}
 )
 
@@ -181,7 +184,7 @@ type Unique struct {
 	Derived    bool                   `protobuf:"varint,2,opt,name=derived,proto3" json:"derived,omitempty"` // the key was derived from the input, and never conflicts with an explicit key
 	Mode       Unique_Mode            `protobuf:"varint,3,opt,name=mode,proto3,enum=fanfold.fsm.v1.Unique_Mode" json:"mode,omitempty"`
 	Scope      Unique_Scope           `protobuf:"varint,4,opt,name=scope,proto3,enum=fanfold.fsm.v1.Unique_Scope" json:"scope,omitempty"`                                // only for UNIQUE
-	OnConflict Unique_Conflict        `protobuf:"varint,5,opt,name=on_conflict,json=onConflict,proto3,enum=fanfold.fsm.v1.Unique_Conflict" json:"on_conflict,omitempty"` // for UNIQUE, and except for REPLACE also for THROTTLE
+	OnConflict Unique_Conflict        `protobuf:"varint,5,opt,name=on_conflict,json=onConflict,proto3,enum=fanfold.fsm.v1.Unique_Conflict" json:"on_conflict,omitempty"` // for UNIQUE, and as EXISTING or REJECT also for THROTTLE
 	// Required for THROTTLE and DEBOUNCE. With UNIQUE, the longest time that the key is held; 0 = no
 	// limit.
 	PeriodMs int64 `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
@@ -189,7 +192,9 @@ type Unique struct {
 	// by_value, since version 2, is a derived key that is the same for equal values, however they are
 	// encoded. key is then derived from the encoding, because jobs from before version 2 hold that
 	// one.
-	ByValue       string `protobuf:"bytes,8,opt,name=by_value,json=byValue,proto3" json:"by_value,omitempty"`
+	ByValue string `protobuf:"bytes,8,opt,name=by_value,json=byValue,proto3" json:"by_value,omitempty"`
+	// With WAIT or REJECT: the key belongs to this scope instead of the job's workflow. Since version 6.
+	SharedScope   string `protobuf:"bytes,9,opt,name=shared_scope,json=sharedScope,proto3" json:"shared_scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -276,6 +281,13 @@ func (x *Unique) GetMaxMs() int64 {
 func (x *Unique) GetByValue() string {
 	if x != nil {
 		return x.ByValue
+	}
+	return ""
+}
+
+func (x *Unique) GetSharedScope() string {
+	if x != nil {
+		return x.SharedScope
 	}
 	return ""
 }
@@ -630,7 +642,7 @@ var File_fsmpb_unique_proto protoreflect.FileDescriptor
 
 const file_fsmpb_unique_proto_rawDesc = "" +
 	"\n" +
-	"\x12fsmpb/unique.proto\x12\x0efanfold.fsm.v1\"\xdb\x03\n" +
+	"\x12fsmpb/unique.proto\x12\x0efanfold.fsm.v1\"\x88\x04\n" +
 	"\x06Unique\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\aderived\x18\x02 \x01(\bR\aderived\x12/\n" +
@@ -640,7 +652,8 @@ const file_fsmpb_unique_proto_rawDesc = "" +
 	"onConflict\x12\x1b\n" +
 	"\tperiod_ms\x18\x06 \x01(\x03R\bperiodMs\x12\x15\n" +
 	"\x06max_ms\x18\a \x01(\x03R\x05maxMs\x12\x19\n" +
-	"\bby_value\x18\b \x01(\tR\abyValue\"?\n" +
+	"\bby_value\x18\b \x01(\tR\abyValue\x12!\n" +
+	"\fshared_scope\x18\t \x01(\tR\vsharedScope\"?\n" +
 	"\x04Mode\x12\n" +
 	"\n" +
 	"\x06UNIQUE\x10\x00\x12\f\n" +
@@ -651,12 +664,13 @@ const file_fsmpb_unique_proto_rawDesc = "" +
 	"\n" +
 	"UNTIL_DONE\x10\x00\x12\x11\n" +
 	"\rUNTIL_SUCCESS\x10\x01\x12\x0f\n" +
-	"\vUNTIL_START\x10\x02\"1\n" +
+	"\vUNTIL_START\x10\x02\";\n" +
 	"\bConflict\x12\f\n" +
 	"\bEXISTING\x10\x00\x12\v\n" +
 	"\aREPLACE\x10\x01\x12\n" +
 	"\n" +
-	"\x06REJECT\x10\x02\"\xc9\x02\n" +
+	"\x06REJECT\x10\x02\x12\b\n" +
+	"\x04WAIT\x10\x03\"\xc9\x02\n" +
 	"\vCreateBatch\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\fR\x05batch\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +

@@ -74,6 +74,11 @@ import "encoding/binary"
 //	43 i                                   sequence number from which subjects have an index
 //	44 <queue u64> <seq u64>               signal buffered for a job, in a queue of its inbox
 //	45 <hash>                              index of a subject: first and count of its signals and waiting steps
+//	46 r <hash>                            request, and its outcome
+//	46 b <queue u64> <seq u64>             request among the signals in a queue of an inbox
+//	46 c <job> <hash>                      request that the job's current run has consumed and not answered
+//	47 q <hash> <place u64>                job that is queued for a unique key
+//	47 j <job>                             the place of such a job
 //	50 <version u32>                       worker version that unfinished jobs are pinned to
 //	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source
@@ -135,6 +140,8 @@ const (
 	TagLetters   = 0x43
 	TagBuffered  = 0x44
 	TagSubject   = 0x45
+	TagRequest   = 0x46
+	TagKeyQueue  = 0x47
 
 	TagBound = 0x50
 

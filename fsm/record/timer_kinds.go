@@ -35,6 +35,8 @@ const (
 	DutySignalKey  Duty = 42 // expires a signal's deduplication key; ref.Job is the key's hash
 	DutySignals    Duty = 60 // delivers the buffered signals of job ref.Job to its waiting steps
 	DutySubject    Duty = 61 // delivers the buffered signals of a subject; ref.Job is its hash
+	DutyRequest    Duty = 62 // deletes the outcome of a request; ref.Job is its ID
+	DutyKeyTurn    Duty = 63 // starts job ref.Job, which has got the unique key that it was queued for
 	DutyUndo       Duty = 43 // starts or continues compensation for job ref.Job; see package undo
 	DutyMany       Duty = 44 // advances step ref, which runs child jobs
 	DutyBind       Duty = 45 // pins the children of job ref.Job to its version, from this step and item on

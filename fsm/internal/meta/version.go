@@ -80,6 +80,9 @@ const (
 	VersionErrorDetails = Version6 // errors keep their details, and a parent keeps the cause of its child's failure
 	VersionTypedValues  = Version6 // graphs, plans and task defaults describe the Go types of their values (dag.As)
 
+	VersionRequests = Version6 // a signal may be a request, which a task's report answers
+	VersionKeyOrder = Version6 // the conflict policy WAIT, shared scopes, and keys of child jobs
+
 	VersionPlanLists      = Version6 // the lists of a dynamic workflow's plan are counted before it is decoded
 	VersionNameReserve    = Version6 // small namespaces may add names after others have reached the limit
 	VersionScopedDefaults = Version6 // a scoped worker's task defaults apply only in its queues, and changes are audited

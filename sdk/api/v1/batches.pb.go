@@ -25,18 +25,23 @@ const (
 
 // Unique configures deduplication. A key is scoped to the job's namespace and workflow (or task).
 type Unique struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Mode       string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`                               // unique (also ""), throttle, debounce, keep-latest
-	Key        string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`                                 // "" = derived from the input
-	Derived    bool                   `protobuf:"varint,3,opt,name=derived,proto3" json:"derived,omitempty"`                        // the caller has derived the key from the input
-	Scope      string                 `protobuf:"bytes,4,opt,name=scope,proto3" json:"scope,omitempty"`                             // unique: until-done (also ""), until-success, until-start
-	OnConflict string                 `protobuf:"bytes,5,opt,name=on_conflict,json=onConflict,proto3" json:"on_conflict,omitempty"` // existing (also ""), replace, reject; throttle has no replace
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Mode    string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`        // unique (also ""), throttle, debounce, keep-latest
+	Key     string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`          // "" = derived from the input
+	Derived bool                   `protobuf:"varint,3,opt,name=derived,proto3" json:"derived,omitempty"` // the caller has derived the key from the input
+	Scope   string                 `protobuf:"bytes,4,opt,name=scope,proto3" json:"scope,omitempty"`      // unique: until-done (also ""), until-success, until-start
+	// existing (also ""), replace, reject, or from cluster version 6 wait, which runs the jobs of a key
+	// one at a time in order of submission. Throttle has only existing and reject.
+	OnConflict string `protobuf:"bytes,5,opt,name=on_conflict,json=onConflict,proto3" json:"on_conflict,omitempty"`
 	// unique: the longest that the key is held; throttle: the window; debounce: the delay
 	PeriodMs int64 `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
 	MaxMs    int64 `protobuf:"varint,7,opt,name=max_ms,json=maxMs,proto3" json:"max_ms,omitempty"` // debounce: the longest delay after the first submission
 	// For a derived key, the key derived from the input's canonical value. If it is "", the server
 	// derives it, unless the input is a blob.
-	ByValue       string `protobuf:"bytes,8,opt,name=by_value,json=byValue,proto3" json:"by_value,omitempty"`
+	ByValue string `protobuf:"bytes,8,opt,name=by_value,json=byValue,proto3" json:"by_value,omitempty"`
+	// With wait or reject: all workflows of the namespace that name this scope share their keys. From
+	// cluster version 6.
+	SharedScope   string `protobuf:"bytes,9,opt,name=shared_scope,json=sharedScope,proto3" json:"shared_scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -127,12 +132,21 @@ func (x *Unique) GetByValue() string {
 	return ""
 }
 
+func (x *Unique) GetSharedScope() string {
+	if x != nil {
+		return x.SharedScope
+	}
+	return ""
+}
+
 // UniqueStatus is the current state of a job's unique key.
 type UniqueStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Unique        *Unique                `protobuf:"bytes,1,opt,name=unique,proto3" json:"unique,omitempty"`
 	Holds         bool                   `protobuf:"varint,2,opt,name=holds,proto3" json:"holds,omitempty"`                      // the job currently holds the key
-	WaitsFor      string                 `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // keep-latest: the job that must finish first
+	WaitsFor      string                 `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // the job that holds the key, if this one waits for it
+	Waiting       uint64                 `protobuf:"varint,4,opt,name=waiting,proto3" json:"waiting,omitempty"`                  // jobs that are queued for the key with the policy wait
+	Ahead         uint64                 `protobuf:"varint,5,opt,name=ahead,proto3" json:"ahead,omitempty"`                      // at most this many of them come before this job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,6 +200,20 @@ func (x *UniqueStatus) GetWaitsFor() string {
 		return x.WaitsFor
 	}
 	return ""
+}
+
+func (x *UniqueStatus) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *UniqueStatus) GetAhead() uint64 {
+	if x != nil {
+		return x.Ahead
+	}
+	return 0
 }
 
 type BatchCallback struct {
@@ -1457,7 +1485,7 @@ var File_v1_batches_proto protoreflect.FileDescriptor
 const file_v1_batches_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/batches.proto\x12\n" +
-	"fanfold.v1\"\xce\x01\n" +
+	"fanfold.v1\"\xf1\x01\n" +
 	"\x06Unique\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -1467,11 +1495,14 @@ const file_v1_batches_proto_rawDesc = "" +
 	"onConflict\x12\x1b\n" +
 	"\tperiod_ms\x18\x06 \x01(\x03R\bperiodMs\x12\x15\n" +
 	"\x06max_ms\x18\a \x01(\x03R\x05maxMs\x12\x19\n" +
-	"\bby_value\x18\b \x01(\tR\abyValue\"m\n" +
+	"\bby_value\x18\b \x01(\tR\abyValue\x12!\n" +
+	"\fshared_scope\x18\t \x01(\tR\vsharedScope\"\x9d\x01\n" +
 	"\fUniqueStatus\x12*\n" +
 	"\x06unique\x18\x01 \x01(\v2\x12.fanfold.v1.UniqueR\x06unique\x12\x14\n" +
 	"\x05holds\x18\x02 \x01(\bR\x05holds\x12\x1b\n" +
-	"\twaits_for\x18\x03 \x01(\tR\bwaitsFor\"w\n" +
+	"\twaits_for\x18\x03 \x01(\tR\bwaitsFor\x12\x18\n" +
+	"\awaiting\x18\x04 \x01(\x04R\awaiting\x12\x14\n" +
+	"\x05ahead\x18\x05 \x01(\x04R\x05ahead\"w\n" +
 	"\rBatchCallback\x12\x14\n" +
 	"\x05graph\x18\x01 \x01(\fR\x05graph\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1b\n" +

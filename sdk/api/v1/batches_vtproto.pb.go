@@ -49,6 +49,13 @@ func (m *Unique) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.SharedScope) > 0 {
+		i -= len(m.SharedScope)
+		copy(dAtA[i:], m.SharedScope)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.SharedScope)))
+		i--
+		dAtA[i] = 0x4a
+	}
 	if len(m.ByValue) > 0 {
 		i -= len(m.ByValue)
 		copy(dAtA[i:], m.ByValue)
@@ -139,6 +146,10 @@ func (m *Unique) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.MaxMs))
 	}
 	l = len(m.ByValue)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.SharedScope)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
@@ -393,6 +404,38 @@ func (m *Unique) UnmarshalVT(dAtA []byte) error {
 			}
 			m.ByValue = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 9:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field SharedScope", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.SharedScope = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -431,6 +474,9 @@ func (m *Unique) ValidUTF8() bool {
 		return false
 	}
 	if !utf8.ValidString(m.GetByValue()) {
+		return false
+	}
+	if !utf8.ValidString(m.GetSharedScope()) {
 		return false
 	}
 	return true

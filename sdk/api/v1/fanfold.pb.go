@@ -131,6 +131,7 @@ type SubmitResult struct {
 	// Why no worker can run the job yet: no connected worker offers one of its tasks or serves one of
 	// its queues. Each note suggests the closest name.
 	Notes         []string `protobuf:"bytes,4,rep,name=notes,proto3" json:"notes,omitempty"`
+	Request       string   `protobuf:"bytes,5,opt,name=request,proto3" json:"request,omitempty"` // if the job's signal is a request: its ID, for AwaitReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -191,6 +192,13 @@ func (x *SubmitResult) GetNotes() []string {
 		return x.Notes
 	}
 	return nil
+}
+
+func (x *SubmitResult) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
 }
 
 type AwaitJobsRequest struct {
@@ -537,6 +545,215 @@ func (x *TaskError) GetCause() string {
 	return ""
 }
 
+// Reply answers a request that the job, or one of its ancestors, has consumed. The first reply to a
+// request counts, and others are ignored.
+type Reply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       string                 `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`     // the field "request" in the result of the step that consumed it
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`         // a JSON document
+	Rejection     *TaskError             `protobuf:"bytes,3,opt,name=rejection,proto3" json:"rejection,omitempty"` // instead of value: its type, message and details reach the caller
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reply) Reset() {
+	*x = Reply{}
+	mi := &file_v1_fanfold_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reply) ProtoMessage() {}
+
+func (x *Reply) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reply.ProtoReflect.Descriptor instead.
+func (*Reply) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Reply) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *Reply) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *Reply) GetRejection() *TaskError {
+	if x != nil {
+		return x.Rejection
+	}
+	return nil
+}
+
+type AwaitReplyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Request       string                 `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"` // from SendSignalResponse or SubmitResult
+	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	WaitMs        int64                  `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"` // at most 30 s
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitReplyRequest) Reset() {
+	*x = AwaitReplyRequest{}
+	mi := &file_v1_fanfold_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitReplyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitReplyRequest) ProtoMessage() {}
+
+func (x *AwaitReplyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitReplyRequest.ProtoReflect.Descriptor instead.
+func (*AwaitReplyRequest) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AwaitReplyRequest) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
+}
+
+func (x *AwaitReplyRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *AwaitReplyRequest) GetWaitMs() int64 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+// AwaitReplyResponse is the state of a request. An outcome is kept for 24 hours.
+type AwaitReplyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// PENDING, REPLIED, REJECTED, UNANSWERED (the run that consumed it ended without a reply) or
+	// DROPPED (no step has consumed it, and none will).
+	State         string     `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	Value         []byte     `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`         // REPLIED
+	Rejection     *TaskError `protobuf:"bytes,3,opt,name=rejection,proto3" json:"rejection,omitempty"` // REJECTED
+	Id            string     `protobuf:"bytes,4,opt,name=id,proto3" json:"id,omitempty"`               // the job that consumed or dropped it; "": none has
+	Reason        string     `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`       // UNANSWERED, DROPPED: why, as text that may change
+	Index         uint64     `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitReplyResponse) Reset() {
+	*x = AwaitReplyResponse{}
+	mi := &file_v1_fanfold_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitReplyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitReplyResponse) ProtoMessage() {}
+
+func (x *AwaitReplyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitReplyResponse.ProtoReflect.Descriptor instead.
+func (*AwaitReplyResponse) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *AwaitReplyResponse) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *AwaitReplyResponse) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *AwaitReplyResponse) GetRejection() *TaskError {
+	if x != nil {
+		return x.Rejection
+	}
+	return nil
+}
+
+func (x *AwaitReplyResponse) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AwaitReplyResponse) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *AwaitReplyResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type GetJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -550,7 +767,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[8]
+	mi := &file_v1_fanfold_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -562,7 +779,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[8]
+	mi := &file_v1_fanfold_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -575,7 +792,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{8}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetJobRequest) GetId() string {
@@ -624,7 +841,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[9]
+	mi := &file_v1_fanfold_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -636,7 +853,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[9]
+	mi := &file_v1_fanfold_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -649,7 +866,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{9}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetJobResponse) GetJob() *JobStatus {
@@ -718,7 +935,7 @@ type JobStatus struct {
 
 func (x *JobStatus) Reset() {
 	*x = JobStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[10]
+	mi := &file_v1_fanfold_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +947,7 @@ func (x *JobStatus) String() string {
 func (*JobStatus) ProtoMessage() {}
 
 func (x *JobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[10]
+	mi := &file_v1_fanfold_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +960,7 @@ func (x *JobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStatus.ProtoReflect.Descriptor instead.
 func (*JobStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{10}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JobStatus) GetId() string {
@@ -998,7 +1215,7 @@ type UndoStatus struct {
 
 func (x *UndoStatus) Reset() {
 	*x = UndoStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[11]
+	mi := &file_v1_fanfold_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +1227,7 @@ func (x *UndoStatus) String() string {
 func (*UndoStatus) ProtoMessage() {}
 
 func (x *UndoStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[11]
+	mi := &file_v1_fanfold_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +1240,7 @@ func (x *UndoStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndoStatus.ProtoReflect.Descriptor instead.
 func (*UndoStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{11}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UndoStatus) GetState() string {
@@ -1092,7 +1309,7 @@ type StepStatus struct {
 
 func (x *StepStatus) Reset() {
 	*x = StepStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[12]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1104,7 +1321,7 @@ func (x *StepStatus) String() string {
 func (*StepStatus) ProtoMessage() {}
 
 func (x *StepStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[12]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1117,7 +1334,7 @@ func (x *StepStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepStatus.ProtoReflect.Descriptor instead.
 func (*StepStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{12}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StepStatus) GetName() string {
@@ -1302,7 +1519,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[13]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1531,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[13]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1544,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{13}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListJobsRequest) GetNamespace() string {
@@ -1454,7 +1671,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[14]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1466,7 +1683,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[14]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1479,7 +1696,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{14}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobStatus {
@@ -1525,7 +1742,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[15]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1537,7 +1754,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[15]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1550,7 +1767,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListTasksRequest) GetId() string {
@@ -1613,7 +1830,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1842,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1855,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListTasksResponse) GetTasks() []*TaskStatus {
@@ -1683,7 +1900,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1912,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1925,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TaskStatus) GetStep() string {
@@ -1808,7 +2025,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +2037,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +2050,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -1874,7 +2091,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2103,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2116,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchJobResponse) GetJob() *JobStatus {
@@ -1927,7 +2144,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +2156,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +2169,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelJobRequest) GetId() string {
@@ -1986,7 +2203,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1998,7 +2215,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2011,7 +2228,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelJobResponse) GetState() string {
@@ -2038,7 +2255,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2267,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2280,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2090,7 +2307,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2319,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2332,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RetryJobResponse) GetState() string {
@@ -2144,7 +2361,7 @@ type StartJobRequest struct {
 
 func (x *StartJobRequest) Reset() {
 	*x = StartJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2156,7 +2373,7 @@ func (x *StartJobRequest) String() string {
 func (*StartJobRequest) ProtoMessage() {}
 
 func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2169,7 +2386,7 @@ func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobRequest.ProtoReflect.Descriptor instead.
 func (*StartJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StartJobRequest) GetId() string {
@@ -2210,7 +2427,7 @@ type StartJobResponse struct {
 
 func (x *StartJobResponse) Reset() {
 	*x = StartJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2222,7 +2439,7 @@ func (x *StartJobResponse) String() string {
 func (*StartJobResponse) ProtoMessage() {}
 
 func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2235,7 +2452,7 @@ func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobResponse.ProtoReflect.Descriptor instead.
 func (*StartJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StartJobResponse) GetState() string {
@@ -2262,7 +2479,7 @@ type PurgeJobRequest struct {
 
 func (x *PurgeJobRequest) Reset() {
 	*x = PurgeJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2491,7 @@ func (x *PurgeJobRequest) String() string {
 func (*PurgeJobRequest) ProtoMessage() {}
 
 func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2504,7 @@ func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobRequest.ProtoReflect.Descriptor instead.
 func (*PurgeJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PurgeJobRequest) GetId() string {
@@ -2313,7 +2530,7 @@ type PurgeJobResponse struct {
 
 func (x *PurgeJobResponse) Reset() {
 	*x = PurgeJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2325,7 +2542,7 @@ func (x *PurgeJobResponse) String() string {
 func (*PurgeJobResponse) ProtoMessage() {}
 
 func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2338,7 +2555,7 @@ func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobResponse.ProtoReflect.Descriptor instead.
 func (*PurgeJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PurgeJobResponse) GetIndex() uint64 {
@@ -2362,7 +2579,7 @@ type PutChunkRequest struct {
 
 func (x *PutChunkRequest) Reset() {
 	*x = PutChunkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2591,7 @@ func (x *PutChunkRequest) String() string {
 func (*PutChunkRequest) ProtoMessage() {}
 
 func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2604,7 @@ func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkRequest.ProtoReflect.Descriptor instead.
 func (*PutChunkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutChunkRequest) GetBlob() []byte {
@@ -2427,7 +2644,7 @@ type PutChunkResponse struct {
 
 func (x *PutChunkResponse) Reset() {
 	*x = PutChunkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +2656,7 @@ func (x *PutChunkResponse) String() string {
 func (*PutChunkResponse) ProtoMessage() {}
 
 func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +2669,7 @@ func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkResponse.ProtoReflect.Descriptor instead.
 func (*PutChunkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PutChunkResponse) GetIndex() uint64 {
@@ -2482,7 +2699,7 @@ type ReadValueRequest struct {
 
 func (x *ReadValueRequest) Reset() {
 	*x = ReadValueRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2711,7 @@ func (x *ReadValueRequest) String() string {
 func (*ReadValueRequest) ProtoMessage() {}
 
 func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2724,7 @@ func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueRequest.ProtoReflect.Descriptor instead.
 func (*ReadValueRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadValueRequest) GetId() string {
@@ -2635,7 +2852,7 @@ type ReadValueResponse struct {
 
 func (x *ReadValueResponse) Reset() {
 	*x = ReadValueResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2864,7 @@ func (x *ReadValueResponse) String() string {
 func (*ReadValueResponse) ProtoMessage() {}
 
 func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2877,7 @@ func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueResponse.ProtoReflect.Descriptor instead.
 func (*ReadValueResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ReadValueResponse) GetData() []byte {
@@ -2681,7 +2898,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2910,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2923,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Task) GetJob() []byte {
@@ -2750,7 +2967,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2979,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2992,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WorkRequest) GetHello() *Hello {
@@ -2851,7 +3068,7 @@ type PollWorkRequest struct {
 
 func (x *PollWorkRequest) Reset() {
 	*x = PollWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2863,7 +3080,7 @@ func (x *PollWorkRequest) String() string {
 func (*PollWorkRequest) ProtoMessage() {}
 
 func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2876,7 +3093,7 @@ func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollWorkRequest.ProtoReflect.Descriptor instead.
 func (*PollWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PollWorkRequest) GetHello() *Hello {
@@ -2927,7 +3144,7 @@ type SendWorkRequest struct {
 
 func (x *SendWorkRequest) Reset() {
 	*x = SendWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3156,7 @@ func (x *SendWorkRequest) String() string {
 func (*SendWorkRequest) ProtoMessage() {}
 
 func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3169,7 @@ func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendWorkRequest.ProtoReflect.Descriptor instead.
 func (*SendWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SendWorkRequest) GetSession() uint64 {
@@ -2996,7 +3213,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3225,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3238,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TaskLog) GetFence() *Fence {
@@ -3082,7 +3299,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3094,7 +3311,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3107,7 +3324,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Hello) GetSession() uint64 {
@@ -3232,7 +3449,7 @@ type QueueSlots struct {
 
 func (x *QueueSlots) Reset() {
 	*x = QueueSlots{}
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3461,7 @@ func (x *QueueSlots) String() string {
 func (*QueueSlots) ProtoMessage() {}
 
 func (x *QueueSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3474,7 @@ func (x *QueueSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSlots.ProtoReflect.Descriptor instead.
 func (*QueueSlots) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *QueueSlots) GetQueue() string {
@@ -3288,7 +3505,7 @@ type TaskKind struct {
 
 func (x *TaskKind) Reset() {
 	*x = TaskKind{}
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3517,7 @@ func (x *TaskKind) String() string {
 func (*TaskKind) ProtoMessage() {}
 
 func (x *TaskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3530,7 @@ func (x *TaskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskKind.ProtoReflect.Descriptor instead.
 func (*TaskKind) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TaskKind) GetName() string {
@@ -3350,6 +3567,9 @@ type Report struct {
 	// With release: the handler had started, and the worker gave up because it could not reach the
 	// cluster. A task with a crash limit of 1 does not run again.
 	LeaseLost bool `protobuf:"varint,6,opt,name=lease_lost,json=leaseLost,proto3" json:"lease_lost,omitempty"`
+	// With result: replies that commit together with it. At most 1,000, and 256 KiB in total. From
+	// cluster version 6.
+	Replies []*Reply `protobuf:"bytes,70,rep,name=replies,proto3" json:"replies,omitempty"`
 	// Instead of an outcome: the results of items that came in one assignment, starting at task. At
 	// most 128 JSON documents and 256 KiB in total.
 	Items         [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
@@ -3359,7 +3579,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3371,7 +3591,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3384,7 +3604,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Report) GetFence() *Fence {
@@ -3442,6 +3662,13 @@ func (x *Report) GetLeaseLost() bool {
 	return false
 }
 
+func (x *Report) GetReplies() []*Reply {
+	if x != nil {
+		return x.Replies
+	}
+	return nil
+}
+
 func (x *Report) GetItems() [][]byte {
 	if x != nil {
 		return x.Items
@@ -3491,7 +3718,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3730,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3743,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Failure) GetError() *TaskError {
@@ -3588,7 +3815,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3827,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3840,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WorkResponse) GetWelcome() *Welcome {
@@ -3669,7 +3896,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3908,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3921,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Welcome) GetSession() uint64 {
@@ -3793,7 +4020,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3805,7 +4032,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3818,7 +4045,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Assignment) GetFence() *Fence {
@@ -3988,7 +4215,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4000,7 +4227,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4013,7 +4240,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Ack) GetFence() *Fence {
@@ -4062,7 +4289,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4074,7 +4301,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4087,7 +4314,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Revoke) GetFence() *Fence {
@@ -4122,7 +4349,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4361,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4374,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListWorkersRequest) GetNamespace() string {
@@ -4181,7 +4408,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4420,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4433,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -4249,7 +4476,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4261,7 +4488,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4274,7 +4501,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Worker) GetSession() uint64 {
@@ -4399,7 +4626,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4638,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4651,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -4451,7 +4678,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4463,7 +4690,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4476,7 +4703,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -4506,7 +4733,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4518,7 +4745,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4531,7 +4758,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ClusterStatusRequest) GetBrief() bool {
@@ -4568,7 +4795,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4807,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4820,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -4664,7 +4891,7 @@ type NodeConnections struct {
 
 func (x *NodeConnections) Reset() {
 	*x = NodeConnections{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4903,7 @@ func (x *NodeConnections) String() string {
 func (*NodeConnections) ProtoMessage() {}
 
 func (x *NodeConnections) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4916,7 @@ func (x *NodeConnections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConnections.ProtoReflect.Descriptor instead.
 func (*NodeConnections) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *NodeConnections) GetOpen() uint64 {
@@ -4765,7 +4992,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4777,7 +5004,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4790,7 +5017,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -5044,7 +5271,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5283,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5296,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -5114,7 +5341,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5126,7 +5353,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5139,7 +5366,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -5189,7 +5416,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5201,7 +5428,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5214,7 +5441,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -5259,7 +5486,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5271,7 +5498,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5284,7 +5511,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Node) GetId() string {
@@ -5403,7 +5630,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5642,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5655,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -5695,7 +5922,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5934,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5947,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -5760,7 +5987,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5772,7 +5999,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5785,7 +6012,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -5804,7 +6031,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5816,7 +6043,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5829,7 +6056,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -5847,7 +6074,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5859,7 +6086,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5872,7 +6099,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 type TransferLeadershipRequest struct {
@@ -5884,7 +6111,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5896,7 +6123,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5909,7 +6136,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -5927,7 +6154,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5939,7 +6166,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5952,7 +6179,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 type FinishUpgradeRequest struct {
@@ -5963,7 +6190,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +6202,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +6215,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -6001,7 +6228,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6013,7 +6240,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6026,7 +6253,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -6044,7 +6271,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6056,7 +6283,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6069,7 +6296,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 type HashStateResponse struct {
@@ -6082,7 +6309,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6094,7 +6321,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6107,7 +6334,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -6134,7 +6361,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6146,7 +6373,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6159,7 +6386,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -6188,7 +6415,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6200,7 +6427,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6213,7 +6440,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -6254,12 +6481,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04jobs\x18\x01 \x03(\v2\x0f.fanfold.v1.JobR\x04jobs\"^\n" +
 	"\x12SubmitJobsResponse\x122\n" +
 	"\aresults\x18\x01 \x03(\v2\x18.fanfold.v1.SubmitResultR\aresults\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"}\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x97\x01\n" +
 	"\fSubmitResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bexisting\x18\x02 \x01(\bR\bexisting\x12+\n" +
 	"\x05error\x18\x03 \x01(\v2\x15.fanfold.v1.ErrorInfoR\x05error\x12\x14\n" +
-	"\x05notes\x18\x04 \x03(\tR\x05notes\"B\n" +
+	"\x05notes\x18\x04 \x03(\tR\x05notes\x12\x18\n" +
+	"\arequest\x18\x05 \x01(\tR\arequest\"B\n" +
 	"\x10AwaitJobsRequest\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\"Z\n" +
@@ -6284,7 +6512,22 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04step\x18\x04 \x01(\tR\x04step\x12\x14\n" +
 	"\x05shard\x18\x05 \x01(\x04R\x05shard\x12\x18\n" +
 	"\adetails\x18\x06 \x01(\tR\adetails\x12\x14\n" +
-	"\x05cause\x18\a \x01(\tR\x05cause\"\xb2\x01\n" +
+	"\x05cause\x18\a \x01(\tR\x05cause\"l\n" +
+	"\x05Reply\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\tR\arequest\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x123\n" +
+	"\trejection\x18\x03 \x01(\v2\x15.fanfold.v1.TaskErrorR\trejection\"d\n" +
+	"\x11AwaitReplyRequest\x12\x18\n" +
+	"\arequest\x18\x01 \x01(\tR\arequest\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x17\n" +
+	"\await_ms\x18\x03 \x01(\x03R\x06waitMs\"\xb3\x01\n" +
+	"\x12AwaitReplyResponse\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x123\n" +
+	"\trejection\x18\x03 \x01(\v2\x15.fanfold.v1.TaskErrorR\trejection\x12\x0e\n" +
+	"\x02id\x18\x04 \x01(\tR\x02id\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x14\n" +
+	"\x05index\x18\x06 \x01(\x04R\x05index\"\xb2\x01\n" +
 	"\rGetJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x129\n" +
@@ -6547,7 +6790,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bTaskKind\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05types\x18\x02 \x01(\tR\x05types\x12\x1a\n" +
-	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\x91\x02\n" +
+	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\xbe\x02\n" +
 	"\x06Report\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12+\n" +
@@ -6555,7 +6798,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\v2\x13.fanfold.v1.FailureH\x00R\afailure\x12\x1a\n" +
 	"\arelease\x18\x05 \x01(\bH\x00R\arelease\x12\x1d\n" +
 	"\n" +
-	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12\x14\n" +
+	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12+\n" +
+	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
 	"\aoutcome\"\x84\x02\n" +
 	"\aFailure\x12+\n" +
@@ -6821,7 +7065,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x8c;\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xd9;\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -6850,6 +7094,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06SetMap\x12\x19.fanfold.v1.SetMapRequest\x1a\x1a.fanfold.v1.SetMapResponse\x12K\n" +
 	"\n" +
 	"SendSignal\x12\x1d.fanfold.v1.SendSignalRequest\x1a\x1e.fanfold.v1.SendSignalResponse\x12K\n" +
+	"\n" +
+	"AwaitReply\x12\x1d.fanfold.v1.AwaitReplyRequest\x1a\x1e.fanfold.v1.AwaitReplyResponse\x12K\n" +
 	"\n" +
 	"CreateLink\x12\x1d.fanfold.v1.CreateLinkRequest\x1a\x1e.fanfold.v1.CreateLinkResponse\x12E\n" +
 	"\bPurgeJob\x12\x1b.fanfold.v1.PurgeJobRequest\x1a\x1c.fanfold.v1.PurgeJobResponse\x12E\n" +
@@ -6948,7 +7194,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -6958,515 +7204,523 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*AwaitJobsResponse)(nil),          // 5: fanfold.v1.AwaitJobsResponse
 	(*JobResult)(nil),                  // 6: fanfold.v1.JobResult
 	(*TaskError)(nil),                  // 7: fanfold.v1.TaskError
-	(*GetJobRequest)(nil),              // 8: fanfold.v1.GetJobRequest
-	(*GetJobResponse)(nil),             // 9: fanfold.v1.GetJobResponse
-	(*JobStatus)(nil),                  // 10: fanfold.v1.JobStatus
-	(*UndoStatus)(nil),                 // 11: fanfold.v1.UndoStatus
-	(*StepStatus)(nil),                 // 12: fanfold.v1.StepStatus
-	(*ListJobsRequest)(nil),            // 13: fanfold.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),           // 14: fanfold.v1.ListJobsResponse
-	(*ListTasksRequest)(nil),           // 15: fanfold.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),          // 16: fanfold.v1.ListTasksResponse
-	(*TaskStatus)(nil),                 // 17: fanfold.v1.TaskStatus
-	(*WatchJobRequest)(nil),            // 18: fanfold.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),           // 19: fanfold.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),           // 20: fanfold.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),          // 21: fanfold.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),            // 22: fanfold.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),           // 23: fanfold.v1.RetryJobResponse
-	(*StartJobRequest)(nil),            // 24: fanfold.v1.StartJobRequest
-	(*StartJobResponse)(nil),           // 25: fanfold.v1.StartJobResponse
-	(*PurgeJobRequest)(nil),            // 26: fanfold.v1.PurgeJobRequest
-	(*PurgeJobResponse)(nil),           // 27: fanfold.v1.PurgeJobResponse
-	(*PutChunkRequest)(nil),            // 28: fanfold.v1.PutChunkRequest
-	(*PutChunkResponse)(nil),           // 29: fanfold.v1.PutChunkResponse
-	(*ReadValueRequest)(nil),           // 30: fanfold.v1.ReadValueRequest
-	(*ReadValueResponse)(nil),          // 31: fanfold.v1.ReadValueResponse
-	(*Task)(nil),                       // 32: fanfold.v1.Task
-	(*WorkRequest)(nil),                // 33: fanfold.v1.WorkRequest
-	(*PollWorkRequest)(nil),            // 34: fanfold.v1.PollWorkRequest
-	(*SendWorkRequest)(nil),            // 35: fanfold.v1.SendWorkRequest
-	(*TaskLog)(nil),                    // 36: fanfold.v1.TaskLog
-	(*Hello)(nil),                      // 37: fanfold.v1.Hello
-	(*QueueSlots)(nil),                 // 38: fanfold.v1.QueueSlots
-	(*TaskKind)(nil),                   // 39: fanfold.v1.TaskKind
-	(*Report)(nil),                     // 40: fanfold.v1.Report
-	(*Failure)(nil),                    // 41: fanfold.v1.Failure
-	(*WorkResponse)(nil),               // 42: fanfold.v1.WorkResponse
-	(*Welcome)(nil),                    // 43: fanfold.v1.Welcome
-	(*Assignment)(nil),                 // 44: fanfold.v1.Assignment
-	(*Ack)(nil),                        // 45: fanfold.v1.Ack
-	(*Revoke)(nil),                     // 46: fanfold.v1.Revoke
-	(*ListWorkersRequest)(nil),         // 47: fanfold.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 48: fanfold.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 49: fanfold.v1.Worker
-	(*ListQueuesRequest)(nil),          // 50: fanfold.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 51: fanfold.v1.ListQueuesResponse
-	(*ClusterStatusRequest)(nil),       // 52: fanfold.v1.ClusterStatusRequest
-	(*NodeDisk)(nil),                   // 53: fanfold.v1.NodeDisk
-	(*NodeConnections)(nil),            // 54: fanfold.v1.NodeConnections
-	(*ClusterStatusResponse)(nil),      // 55: fanfold.v1.ClusterStatusResponse
-	(*SharedLimit)(nil),                // 56: fanfold.v1.SharedLimit
-	(*InternalError)(nil),              // 57: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 58: fanfold.v1.ReleasedTask
-	(*Node)(nil),                       // 59: fanfold.v1.Node
-	(*Counters)(nil),                   // 60: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 61: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 62: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 63: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 64: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 65: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 66: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 67: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 68: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 69: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 70: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 71: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 72: fanfold.v1.NodeHashResponse
-	nil,                                // 73: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 74: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 75: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 76: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 77: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 78: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 79: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 80: fanfold.v1.ErrorInfo
-	(Consistency)(0),                   // 81: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 82: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 83: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 84: fanfold.v1.Activity
-	(*Progress)(nil),                   // 85: fanfold.v1.Progress
-	(*Fence)(nil),                      // 86: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 87: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 88: fanfold.v1.LogLine
-	(*Value)(nil),                      // 89: fanfold.v1.Value
-	(*RunningTask)(nil),                // 90: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 91: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 92: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 93: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 94: fanfold.v1.GetHistoryRequest
-	(*RetryNowRequest)(nil),            // 95: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 96: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 97: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 98: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 99: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 100: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 101: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 102: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 103: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 104: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 105: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 106: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 107: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 108: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 109: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 110: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 111: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 112: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 113: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 114: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 115: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 116: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 117: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 118: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 119: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 120: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 121: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 122: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 123: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 124: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 125: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 126: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 127: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 128: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 129: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 130: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 131: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 132: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 133: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 134: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 135: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 136: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 137: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 138: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 139: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 140: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 141: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 142: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 143: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 144: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 145: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 146: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 147: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 148: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 149: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 150: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 151: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 152: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 153: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 154: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 155: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 156: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 157: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 158: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 159: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 160: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 161: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 162: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 163: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 164: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 165: fanfold.v1.GetHistoryResponse
-	(*RetryNowResponse)(nil),           // 166: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 167: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 168: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 169: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 170: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 171: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 172: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 173: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 174: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 175: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 176: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 177: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 178: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 179: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 180: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 181: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 182: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 183: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 184: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 185: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 186: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 187: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 188: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 189: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 190: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 191: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 192: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 193: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 194: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 195: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 196: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 197: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 198: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 199: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 200: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 201: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 202: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 203: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 204: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 205: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 206: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 207: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 208: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 209: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 210: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 211: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 212: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 213: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 214: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 215: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 216: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 217: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 218: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 219: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 220: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 221: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 222: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 223: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 224: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 225: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 226: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 227: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 228: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 229: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 230: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 231: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 232: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 233: fanfold.v1.DeleteNamespaceResponse
+	(*Reply)(nil),                      // 8: fanfold.v1.Reply
+	(*AwaitReplyRequest)(nil),          // 9: fanfold.v1.AwaitReplyRequest
+	(*AwaitReplyResponse)(nil),         // 10: fanfold.v1.AwaitReplyResponse
+	(*GetJobRequest)(nil),              // 11: fanfold.v1.GetJobRequest
+	(*GetJobResponse)(nil),             // 12: fanfold.v1.GetJobResponse
+	(*JobStatus)(nil),                  // 13: fanfold.v1.JobStatus
+	(*UndoStatus)(nil),                 // 14: fanfold.v1.UndoStatus
+	(*StepStatus)(nil),                 // 15: fanfold.v1.StepStatus
+	(*ListJobsRequest)(nil),            // 16: fanfold.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),           // 17: fanfold.v1.ListJobsResponse
+	(*ListTasksRequest)(nil),           // 18: fanfold.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),          // 19: fanfold.v1.ListTasksResponse
+	(*TaskStatus)(nil),                 // 20: fanfold.v1.TaskStatus
+	(*WatchJobRequest)(nil),            // 21: fanfold.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),           // 22: fanfold.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),           // 23: fanfold.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),          // 24: fanfold.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),            // 25: fanfold.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),           // 26: fanfold.v1.RetryJobResponse
+	(*StartJobRequest)(nil),            // 27: fanfold.v1.StartJobRequest
+	(*StartJobResponse)(nil),           // 28: fanfold.v1.StartJobResponse
+	(*PurgeJobRequest)(nil),            // 29: fanfold.v1.PurgeJobRequest
+	(*PurgeJobResponse)(nil),           // 30: fanfold.v1.PurgeJobResponse
+	(*PutChunkRequest)(nil),            // 31: fanfold.v1.PutChunkRequest
+	(*PutChunkResponse)(nil),           // 32: fanfold.v1.PutChunkResponse
+	(*ReadValueRequest)(nil),           // 33: fanfold.v1.ReadValueRequest
+	(*ReadValueResponse)(nil),          // 34: fanfold.v1.ReadValueResponse
+	(*Task)(nil),                       // 35: fanfold.v1.Task
+	(*WorkRequest)(nil),                // 36: fanfold.v1.WorkRequest
+	(*PollWorkRequest)(nil),            // 37: fanfold.v1.PollWorkRequest
+	(*SendWorkRequest)(nil),            // 38: fanfold.v1.SendWorkRequest
+	(*TaskLog)(nil),                    // 39: fanfold.v1.TaskLog
+	(*Hello)(nil),                      // 40: fanfold.v1.Hello
+	(*QueueSlots)(nil),                 // 41: fanfold.v1.QueueSlots
+	(*TaskKind)(nil),                   // 42: fanfold.v1.TaskKind
+	(*Report)(nil),                     // 43: fanfold.v1.Report
+	(*Failure)(nil),                    // 44: fanfold.v1.Failure
+	(*WorkResponse)(nil),               // 45: fanfold.v1.WorkResponse
+	(*Welcome)(nil),                    // 46: fanfold.v1.Welcome
+	(*Assignment)(nil),                 // 47: fanfold.v1.Assignment
+	(*Ack)(nil),                        // 48: fanfold.v1.Ack
+	(*Revoke)(nil),                     // 49: fanfold.v1.Revoke
+	(*ListWorkersRequest)(nil),         // 50: fanfold.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 51: fanfold.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 52: fanfold.v1.Worker
+	(*ListQueuesRequest)(nil),          // 53: fanfold.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 54: fanfold.v1.ListQueuesResponse
+	(*ClusterStatusRequest)(nil),       // 55: fanfold.v1.ClusterStatusRequest
+	(*NodeDisk)(nil),                   // 56: fanfold.v1.NodeDisk
+	(*NodeConnections)(nil),            // 57: fanfold.v1.NodeConnections
+	(*ClusterStatusResponse)(nil),      // 58: fanfold.v1.ClusterStatusResponse
+	(*SharedLimit)(nil),                // 59: fanfold.v1.SharedLimit
+	(*InternalError)(nil),              // 60: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 61: fanfold.v1.ReleasedTask
+	(*Node)(nil),                       // 62: fanfold.v1.Node
+	(*Counters)(nil),                   // 63: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 64: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 65: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 66: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 67: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 68: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 69: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 70: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 71: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 72: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 73: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 74: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 75: fanfold.v1.NodeHashResponse
+	nil,                                // 76: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 77: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 78: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 79: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 80: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 81: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 82: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 83: fanfold.v1.ErrorInfo
+	(Consistency)(0),                   // 84: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 85: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 86: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 87: fanfold.v1.Activity
+	(*Progress)(nil),                   // 88: fanfold.v1.Progress
+	(*Fence)(nil),                      // 89: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 90: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 91: fanfold.v1.LogLine
+	(*Value)(nil),                      // 92: fanfold.v1.Value
+	(*RunningTask)(nil),                // 93: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 94: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 95: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 96: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 97: fanfold.v1.GetHistoryRequest
+	(*RetryNowRequest)(nil),            // 98: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 99: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 100: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 101: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 102: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 103: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 104: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 105: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 106: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 107: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 108: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 109: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 110: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 111: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 112: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 113: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 114: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 115: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 116: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 117: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 118: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 119: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 120: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 121: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 122: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 123: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 124: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 125: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 126: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 127: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 128: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 129: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 130: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 131: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 132: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 133: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 134: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 135: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 136: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 137: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 138: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 139: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 140: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 141: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 142: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 143: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 144: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 145: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 146: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 147: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 148: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 149: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 150: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 151: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 152: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 153: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 154: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 155: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 156: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 157: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 158: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 159: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 160: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 161: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 162: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 163: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 164: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 165: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 166: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 167: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 168: fanfold.v1.GetHistoryResponse
+	(*RetryNowResponse)(nil),           // 169: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 170: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 171: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 172: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 173: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 174: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 175: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 176: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 177: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 178: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 179: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 180: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 181: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 182: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 183: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 184: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 185: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 186: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 187: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 188: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 189: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 190: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 191: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 192: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 193: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 194: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 195: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 196: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 197: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 198: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 199: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 200: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 201: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 202: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 203: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 204: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 205: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 206: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 207: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 208: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 209: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 210: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 211: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 212: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 213: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 214: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 215: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 216: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 217: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 218: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 219: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 220: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 221: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 222: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 223: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 224: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 225: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 226: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 227: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 228: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 229: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 230: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 231: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 232: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 233: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 234: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 235: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 236: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	79,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	82,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	80,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	83,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
 	7,   // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
-	11,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	80,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	81,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
-	10,  // 8: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
-	6,   // 9: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	82,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	7,   // 11: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
-	12,  // 12: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	73,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
-	11,  // 14: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	83,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	74,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	84,  // 17: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
-	7,   // 18: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	85,  // 19: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	86,  // 20: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	81,  // 21: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	75,  // 22: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	87,  // 23: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
-	10,  // 24: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	81,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
-	17,  // 26: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	7,   // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	85,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	86,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
-	10,  // 30: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	32,  // 31: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	81,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	37,  // 33: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	40,  // 34: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	85,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	38,  // 36: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	36,  // 37: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	37,  // 38: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	86,  // 39: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	33,  // 40: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	86,  // 41: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	86,  // 42: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	32,  // 43: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	88,  // 44: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	86,  // 45: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	38,  // 46: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	39,  // 47: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	76,  // 48: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	86,  // 49: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	32,  // 50: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	89,  // 51: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	41,  // 52: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 53: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	43,  // 54: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	44,  // 55: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	45,  // 56: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	46,  // 57: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	86,  // 58: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	86,  // 59: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	32,  // 60: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	77,  // 61: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 62: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	86,  // 63: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	86,  // 64: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	81,  // 65: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	49,  // 66: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	38,  // 67: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	38,  // 68: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	39,  // 69: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	78,  // 70: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	38,  // 71: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	90,  // 72: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	81,  // 73: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	91,  // 74: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	59,  // 75: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	60,  // 76: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	53,  // 77: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	54,  // 78: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	57,  // 79: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	58,  // 80: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	56,  // 81: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	0,   // 82: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 83: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 84: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	8,   // 85: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	13,  // 86: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	92,  // 87: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	93,  // 88: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	94,  // 89: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	15,  // 90: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	18,  // 91: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	20,  // 92: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	22,  // 93: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	95,  // 94: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	24,  // 95: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	96,  // 96: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	97,  // 97: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	98,  // 98: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	99,  // 99: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	100, // 100: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	101, // 101: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	102, // 102: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	103, // 103: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	104, // 104: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	105, // 105: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	106, // 106: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	26,  // 107: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	28,  // 108: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	30,  // 109: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	33,  // 110: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	34,  // 111: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	35,  // 112: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 113: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	47,  // 114: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	50,  // 115: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	52,  // 116: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	61,  // 117: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	63,  // 118: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	65,  // 119: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	67,  // 120: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	69,  // 121: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	71,  // 122: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	107, // 123: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	108, // 124: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	109, // 125: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	110, // 126: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	111, // 127: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	112, // 128: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	113, // 129: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	114, // 130: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	115, // 131: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	116, // 132: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	117, // 133: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	118, // 134: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	119, // 135: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	120, // 136: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	121, // 137: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	122, // 138: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	123, // 139: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	124, // 140: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	125, // 141: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	126, // 142: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	127, // 143: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	128, // 144: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	129, // 145: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	130, // 146: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	131, // 147: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	132, // 148: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	133, // 149: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	134, // 150: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	135, // 151: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	136, // 152: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	137, // 153: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	138, // 154: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	139, // 155: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	140, // 156: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	141, // 157: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	142, // 158: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	143, // 159: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	144, // 160: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	145, // 161: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	146, // 162: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	147, // 163: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	148, // 164: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	149, // 165: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	150, // 166: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	151, // 167: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	152, // 168: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	153, // 169: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	154, // 170: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	155, // 171: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	156, // 172: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	157, // 173: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	158, // 174: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	159, // 175: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	160, // 176: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	161, // 177: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	162, // 178: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 179: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 180: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 181: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	9,   // 182: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	14,  // 183: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	163, // 184: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	164, // 185: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	165, // 186: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	16,  // 187: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	19,  // 188: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	21,  // 189: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	23,  // 190: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	166, // 191: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	25,  // 192: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	167, // 193: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	168, // 194: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	169, // 195: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	170, // 196: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	171, // 197: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	172, // 198: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	173, // 199: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	174, // 200: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	175, // 201: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	176, // 202: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	177, // 203: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	27,  // 204: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	29,  // 205: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	31,  // 206: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	42,  // 207: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	42,  // 208: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	42,  // 209: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 210: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	48,  // 211: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	51,  // 212: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	55,  // 213: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	62,  // 214: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	64,  // 215: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	66,  // 216: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	68,  // 217: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	70,  // 218: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	72,  // 219: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	178, // 220: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	179, // 221: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	180, // 222: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	181, // 223: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	182, // 224: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	183, // 225: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	184, // 226: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	185, // 227: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	186, // 228: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	187, // 229: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	188, // 230: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	189, // 231: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	190, // 232: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	191, // 233: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	192, // 234: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	193, // 235: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	194, // 236: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	195, // 237: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	196, // 238: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	197, // 239: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	198, // 240: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	199, // 241: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	200, // 242: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	201, // 243: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	202, // 244: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	203, // 245: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	204, // 246: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	205, // 247: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	206, // 248: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	207, // 249: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	208, // 250: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	209, // 251: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	210, // 252: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	211, // 253: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	212, // 254: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	213, // 255: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	214, // 256: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	215, // 257: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	216, // 258: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	217, // 259: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	218, // 260: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	219, // 261: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	220, // 262: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	221, // 263: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	222, // 264: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	223, // 265: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	224, // 266: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	225, // 267: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	226, // 268: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	227, // 269: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	228, // 270: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	229, // 271: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	230, // 272: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	231, // 273: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	232, // 274: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	233, // 275: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	179, // [179:276] is the sub-list for method output_type
-	82,  // [82:179] is the sub-list for method input_type
-	82,  // [82:82] is the sub-list for extension type_name
-	82,  // [82:82] is the sub-list for extension extendee
-	0,   // [0:82] is the sub-list for field type_name
+	14,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
+	83,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	7,   // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	7,   // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	84,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	13,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
+	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
+	85,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	7,   // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	15,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
+	76,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	14,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
+	86,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	77,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	87,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	7,   // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	88,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	89,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	84,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	78,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	90,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	13,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
+	84,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	20,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
+	7,   // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	88,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	89,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	13,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
+	35,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	84,  // 34: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	40,  // 35: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	43,  // 36: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	88,  // 37: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	41,  // 38: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	39,  // 39: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	40,  // 40: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	89,  // 41: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	36,  // 42: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	89,  // 43: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	89,  // 44: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	35,  // 45: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	91,  // 46: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	89,  // 47: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	41,  // 48: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 49: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	79,  // 50: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	89,  // 51: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	35,  // 52: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	92,  // 53: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	44,  // 54: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	8,   // 55: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	7,   // 56: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	46,  // 57: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	47,  // 58: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	48,  // 59: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	49,  // 60: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	89,  // 61: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	89,  // 62: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	35,  // 63: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	80,  // 64: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 65: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	89,  // 66: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	89,  // 67: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	84,  // 68: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	52,  // 69: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	41,  // 70: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	41,  // 71: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	42,  // 72: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	81,  // 73: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	41,  // 74: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	93,  // 75: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	84,  // 76: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	94,  // 77: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	62,  // 78: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	63,  // 79: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	56,  // 80: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	57,  // 81: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	60,  // 82: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	61,  // 83: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	59,  // 84: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	0,   // 85: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 86: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 87: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	11,  // 88: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 89: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	95,  // 90: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	96,  // 91: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	97,  // 92: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	18,  // 93: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	21,  // 94: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	23,  // 95: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	25,  // 96: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	98,  // 97: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	27,  // 98: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	99,  // 99: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	100, // 100: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	101, // 101: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	102, // 102: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	103, // 103: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	104, // 104: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	105, // 105: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	106, // 106: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	107, // 107: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	108, // 108: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	9,   // 109: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	109, // 110: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 111: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 112: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 113: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 114: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 115: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 116: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 117: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	50,  // 118: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	53,  // 119: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	55,  // 120: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	64,  // 121: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	66,  // 122: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	68,  // 123: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	70,  // 124: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	72,  // 125: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	74,  // 126: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	110, // 127: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	111, // 128: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	112, // 129: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	113, // 130: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	114, // 131: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	115, // 132: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	116, // 133: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	117, // 134: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	118, // 135: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	119, // 136: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	120, // 137: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	121, // 138: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	122, // 139: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	123, // 140: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	124, // 141: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	125, // 142: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	126, // 143: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	127, // 144: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	128, // 145: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	129, // 146: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	130, // 147: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	131, // 148: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	132, // 149: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	133, // 150: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	134, // 151: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	135, // 152: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	136, // 153: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	137, // 154: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	138, // 155: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	139, // 156: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	140, // 157: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	141, // 158: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	142, // 159: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	143, // 160: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	144, // 161: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	145, // 162: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	146, // 163: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	147, // 164: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	148, // 165: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	149, // 166: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	150, // 167: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	151, // 168: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	152, // 169: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	153, // 170: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	154, // 171: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	155, // 172: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	156, // 173: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	157, // 174: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	158, // 175: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	159, // 176: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	160, // 177: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	161, // 178: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	162, // 179: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	163, // 180: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	164, // 181: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	165, // 182: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 183: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 184: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 185: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	12,  // 186: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 187: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	166, // 188: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	167, // 189: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	168, // 190: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	19,  // 191: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 192: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 193: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 194: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	169, // 195: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 196: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	170, // 197: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	171, // 198: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	172, // 199: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	173, // 200: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	174, // 201: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	175, // 202: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	176, // 203: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	177, // 204: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	178, // 205: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	179, // 206: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	10,  // 207: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	180, // 208: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 209: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 210: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 211: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 212: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 213: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 214: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 215: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	51,  // 216: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	54,  // 217: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	58,  // 218: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	65,  // 219: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	67,  // 220: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	69,  // 221: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	71,  // 222: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	73,  // 223: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	75,  // 224: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	181, // 225: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	182, // 226: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	183, // 227: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	184, // 228: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	185, // 229: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	186, // 230: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	187, // 231: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	188, // 232: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	189, // 233: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	190, // 234: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	191, // 235: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	192, // 236: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	193, // 237: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	194, // 238: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	195, // 239: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	196, // 240: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	197, // 241: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	198, // 242: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	199, // 243: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	200, // 244: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	201, // 245: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	202, // 246: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	203, // 247: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	204, // 248: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	205, // 249: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	206, // 250: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	207, // 251: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	208, // 252: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	209, // 253: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	210, // 254: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	211, // 255: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	212, // 256: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	213, // 257: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	214, // 258: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	215, // 259: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	216, // 260: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	217, // 261: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	218, // 262: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	219, // 263: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	220, // 264: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	221, // 265: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	222, // 266: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	223, // 267: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	224, // 268: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	225, // 269: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	226, // 270: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	227, // 271: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	228, // 272: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	229, // 273: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	230, // 274: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	231, // 275: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	232, // 276: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	233, // 277: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	234, // 278: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	235, // 279: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	236, // 280: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	183, // [183:281] is the sub-list for method output_type
+	85,  // [85:183] is the sub-list for method input_type
+	85,  // [85:85] is the sub-list for extension type_name
+	85,  // [85:85] is the sub-list for extension extendee
+	0,   // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -7488,14 +7742,14 @@ func file_v1_fanfold_proto_init() {
 	file_v1_versions_proto_init()
 	file_v1_webhooks_proto_init()
 	file_v1_schedules_proto_init()
-	file_v1_fanfold_proto_msgTypes[30].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[33].OneofWrappers = []any{
 		(*ReadValueRequest_Input)(nil),
 		(*ReadValueRequest_Result)(nil),
 		(*ReadValueRequest_Step)(nil),
 		(*ReadValueRequest_Task)(nil),
 		(*ReadValueRequest_Graph)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[40].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[43].OneofWrappers = []any{
 		(*Report_Result)(nil),
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
@@ -7506,7 +7760,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   79,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

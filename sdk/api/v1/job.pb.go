@@ -381,9 +381,10 @@ func (x *Job) GetTypedGraph() []byte {
 type JobSignal struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"` // a JSON document of at most 256 KiB
-	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`     // idempotency key: a repeat within a week has no effect
-	By            string                 `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`       // the sender, as free text
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`      // a JSON document of at most 256 KiB
+	Key           string                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`          // idempotency key: a repeat within a week has no effect
+	By            string                 `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`            // the sender, as free text
+	Request       bool                   `protobuf:"varint,5,opt,name=request,proto3" json:"request,omitempty"` // as in SendSignalRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -444,6 +445,13 @@ func (x *JobSignal) GetBy() string {
 		return x.By
 	}
 	return ""
+}
+
+func (x *JobSignal) GetRequest() bool {
+	if x != nil {
+		return x.Request
+	}
+	return false
 }
 
 // JobOptions are the optional settings of a submission.
@@ -623,12 +631,13 @@ const file_v1_job_proto_rawDesc = "" +
 	"\aoptions\x18\b \x01(\v2\x16.fanfold.v1.JobOptionsR\aoptions\x12-\n" +
 	"\x06signal\x18\t \x01(\v2\x15.fanfold.v1.JobSignalR\x06signal\x12\x1f\n" +
 	"\vtyped_graph\x18\x14 \x01(\fR\n" +
-	"typedGraph\"W\n" +
+	"typedGraph\"q\n" +
 	"\tJobSignal\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x0e\n" +
-	"\x02by\x18\x04 \x01(\tR\x02by\"\xcc\x04\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\x12\x18\n" +
+	"\arequest\x18\x05 \x01(\bR\arequest\"\xcc\x04\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +

@@ -26,17 +26,20 @@ const (
 // SendSignalRequest addresses a signal in exactly one way: by job ID, by idempotency key, by unique
 // key, or to whichever job waits for it on a subject.
 type SendSignalRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Id            string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
-	JobKey        string                 `protobuf:"bytes,4,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
-	Unique        string                 `protobuf:"bytes,5,opt,name=unique,proto3" json:"unique,omitempty"` // a unique key within workflow
-	Workflow      string                 `protobuf:"bytes,6,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	Subject       string                 `protobuf:"bytes,7,opt,name=subject,proto3" json:"subject,omitempty"`
-	Value         []byte                 `protobuf:"bytes,8,opt,name=value,proto3" json:"value,omitempty"` // a JSON document of at most 256 KiB
-	Key           string                 `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`     // idempotency key: a repeat within a week has no effect
-	By            string                 `protobuf:"bytes,10,opt,name=by,proto3" json:"by,omitempty"`      // the sender, as free text
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Id        string                 `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	JobKey    string                 `protobuf:"bytes,4,opt,name=job_key,json=jobKey,proto3" json:"job_key,omitempty"`
+	Unique    string                 `protobuf:"bytes,5,opt,name=unique,proto3" json:"unique,omitempty"` // a unique key within workflow
+	Workflow  string                 `protobuf:"bytes,6,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	Subject   string                 `protobuf:"bytes,7,opt,name=subject,proto3" json:"subject,omitempty"`
+	Value     []byte                 `protobuf:"bytes,8,opt,name=value,proto3" json:"value,omitempty"` // a JSON document of at most 256 KiB
+	Key       string                 `protobuf:"bytes,9,opt,name=key,proto3" json:"key,omitempty"`     // idempotency key: a repeat within a week has no effect
+	By        string                 `protobuf:"bytes,10,opt,name=by,proto3" json:"by,omitempty"`      // the sender, as free text
+	// The signal is a request, whose reply AwaitReply returns. Its key is remembered until 24 hours
+	// after the outcome; without one the call is not safe to retry. From cluster version 6.
+	Request       bool `protobuf:"varint,11,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -141,12 +144,20 @@ func (x *SendSignalRequest) GetBy() string {
 	return ""
 }
 
+func (x *SendSignalRequest) GetRequest() bool {
+	if x != nil {
+		return x.Request
+	}
+	return false
+}
+
 type SendSignalResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	// the receiving job; "": buffered for the first job that waits for it
 	Id            string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	Existing      bool   `protobuf:"varint,3,opt,name=existing,proto3" json:"existing,omitempty"` // a signal with this key was already received
+	Request       string `protobuf:"bytes,4,opt,name=request,proto3" json:"request,omitempty"`    // the ID of a request, for AwaitReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -200,6 +211,13 @@ func (x *SendSignalResponse) GetExisting() bool {
 		return x.Existing
 	}
 	return false
+}
+
+func (x *SendSignalResponse) GetRequest() string {
+	if x != nil {
+		return x.Request
+	}
+	return ""
 }
 
 // CreateLinkRequest creates a single-use approval page with one button per answer. Every node
@@ -413,7 +431,7 @@ var File_v1_signals_proto protoreflect.FileDescriptor
 const file_v1_signals_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/signals.proto\x12\n" +
-	"fanfold.v1\"\xf4\x01\n" +
+	"fanfold.v1\"\x8e\x02\n" +
 	"\x11SendSignalRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x0e\n" +
@@ -425,11 +443,13 @@ const file_v1_signals_proto_rawDesc = "" +
 	"\x05value\x18\b \x01(\fR\x05value\x12\x10\n" +
 	"\x03key\x18\t \x01(\tR\x03key\x12\x0e\n" +
 	"\x02by\x18\n" +
-	" \x01(\tR\x02by\"V\n" +
+	" \x01(\tR\x02by\x12\x18\n" +
+	"\arequest\x18\v \x01(\bR\arequest\"p\n" +
 	"\x12SendSignalResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
-	"\bexisting\x18\x03 \x01(\bR\bexisting\"\xe4\x01\n" +
+	"\bexisting\x18\x03 \x01(\bR\bexisting\x12\x18\n" +
+	"\arequest\x18\x04 \x01(\tR\arequest\"\xe4\x01\n" +
 	"\x11CreateLinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x0e\n" +

@@ -87,6 +87,8 @@ const (
 	FanfoldSetMapProcedure = "/fanfold.v1.Fanfold/SetMap"
 	// FanfoldSendSignalProcedure is the fully-qualified name of the Fanfold's SendSignal RPC.
 	FanfoldSendSignalProcedure = "/fanfold.v1.Fanfold/SendSignal"
+	// FanfoldAwaitReplyProcedure is the fully-qualified name of the Fanfold's AwaitReply RPC.
+	FanfoldAwaitReplyProcedure = "/fanfold.v1.Fanfold/AwaitReply"
 	// FanfoldCreateLinkProcedure is the fully-qualified name of the Fanfold's CreateLink RPC.
 	FanfoldCreateLinkProcedure = "/fanfold.v1.Fanfold/CreateLink"
 	// FanfoldPurgeJobProcedure is the fully-qualified name of the Fanfold's PurgeJob RPC.
@@ -297,6 +299,9 @@ type FanfoldClient interface {
 	SetMap(context.Context, *connect.Request[v1.SetMapRequest]) (*connect.Response[v1.SetMapResponse], error)
 	// SendSignal delivers a value to a step that waits for it.
 	SendSignal(context.Context, *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error)
+	// AwaitReply returns the outcome of a request, which is a signal that was sent with request set.
+	// With wait_ms it blocks until there is one or the time is up. It requires cluster version 6.
+	AwaitReply(context.Context, *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error)
 	// CreateLink creates a single-use approval page through which one person can signal a job.
 	CreateLink(context.Context, *connect.Request[v1.CreateLinkRequest]) (*connect.Response[v1.CreateLinkResponse], error)
 	// PurgeJob deletes a finished job with its results and blobs.
@@ -590,6 +595,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldSendSignalProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("SendSignal")),
+			connect.WithClientOptions(opts...),
+		),
+		awaitReply: connect.NewClient[v1.AwaitReplyRequest, v1.AwaitReplyResponse](
+			httpClient,
+			baseURL+FanfoldAwaitReplyProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("AwaitReply")),
 			connect.WithClientOptions(opts...),
 		),
 		createLink: connect.NewClient[v1.CreateLinkRequest, v1.CreateLinkResponse](
@@ -1059,6 +1070,7 @@ type fanfoldClient struct {
 	listVersions       *connect.Client[v1.ListVersionsRequest, v1.ListVersionsResponse]
 	setMap             *connect.Client[v1.SetMapRequest, v1.SetMapResponse]
 	sendSignal         *connect.Client[v1.SendSignalRequest, v1.SendSignalResponse]
+	awaitReply         *connect.Client[v1.AwaitReplyRequest, v1.AwaitReplyResponse]
 	createLink         *connect.Client[v1.CreateLinkRequest, v1.CreateLinkResponse]
 	purgeJob           *connect.Client[v1.PurgeJobRequest, v1.PurgeJobResponse]
 	putChunk           *connect.Client[v1.PutChunkRequest, v1.PutChunkResponse]
@@ -1252,6 +1264,11 @@ func (c *fanfoldClient) SetMap(ctx context.Context, req *connect.Request[v1.SetM
 // SendSignal calls fanfold.v1.Fanfold.SendSignal.
 func (c *fanfoldClient) SendSignal(ctx context.Context, req *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error) {
 	return c.sendSignal.CallUnary(ctx, req)
+}
+
+// AwaitReply calls fanfold.v1.Fanfold.AwaitReply.
+func (c *fanfoldClient) AwaitReply(ctx context.Context, req *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error) {
+	return c.awaitReply.CallUnary(ctx, req)
 }
 
 // CreateLink calls fanfold.v1.Fanfold.CreateLink.
@@ -1679,6 +1696,9 @@ type FanfoldHandler interface {
 	SetMap(context.Context, *connect.Request[v1.SetMapRequest]) (*connect.Response[v1.SetMapResponse], error)
 	// SendSignal delivers a value to a step that waits for it.
 	SendSignal(context.Context, *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error)
+	// AwaitReply returns the outcome of a request, which is a signal that was sent with request set.
+	// With wait_ms it blocks until there is one or the time is up. It requires cluster version 6.
+	AwaitReply(context.Context, *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error)
 	// CreateLink creates a single-use approval page through which one person can signal a job.
 	CreateLink(context.Context, *connect.Request[v1.CreateLinkRequest]) (*connect.Response[v1.CreateLinkResponse], error)
 	// PurgeJob deletes a finished job with its results and blobs.
@@ -1968,6 +1988,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldSendSignalProcedure,
 		svc.SendSignal,
 		connect.WithSchema(fanfoldMethods.ByName("SendSignal")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldAwaitReplyHandler := connect.NewUnaryHandler(
+		FanfoldAwaitReplyProcedure,
+		svc.AwaitReply,
+		connect.WithSchema(fanfoldMethods.ByName("AwaitReply")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldCreateLinkHandler := connect.NewUnaryHandler(
@@ -2458,6 +2484,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldSetMapHandler.ServeHTTP(w, r)
 		case FanfoldSendSignalProcedure:
 			fanfoldSendSignalHandler.ServeHTTP(w, r)
+		case FanfoldAwaitReplyProcedure:
+			fanfoldAwaitReplyHandler.ServeHTTP(w, r)
 		case FanfoldCreateLinkProcedure:
 			fanfoldCreateLinkHandler.ServeHTTP(w, r)
 		case FanfoldPurgeJobProcedure:
@@ -2707,6 +2735,10 @@ func (UnimplementedFanfoldHandler) SetMap(context.Context, *connect.Request[v1.S
 
 func (UnimplementedFanfoldHandler) SendSignal(context.Context, *connect.Request[v1.SendSignalRequest]) (*connect.Response[v1.SendSignalResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.SendSignal is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) AwaitReply(context.Context, *connect.Request[v1.AwaitReplyRequest]) (*connect.Response[v1.AwaitReplyResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.AwaitReply is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) CreateLink(context.Context, *connect.Request[v1.CreateLinkRequest]) (*connect.Response[v1.CreateLinkResponse], error) {
