@@ -41,11 +41,15 @@ type ClientConfig struct {
 	// Token is the API token, for clusters that require authentication. Create one with `fanfold
 	// token create`.
 	Token string
+	// WorkerToken is the token with which this client's workers take and report tasks. It needs the
+	// role work. Everything else uses Token, including what a task does through [ClientOf]. If only
+	// one of the two is set, it serves for both.
+	WorkerToken string
 	// Dialer opens connections, with a timeout of 3 s each. Default: a net.Dialer. Tests use it to
 	// run without ports.
 	Dialer func(ctx context.Context, network, address string) (net.Conn, error)
 	// HTTPClient replaces the built-in client, which uses HTTP/1.1 for submissions and streams and
-	// HTTP/2 for other calls. Dialer, Certificates and Token are then ignored. It must speak
+	// HTTP/2 for other calls. Dialer, Certificates and the tokens are then ignored. It must speak
 	// HTTP/2, unencrypted for http:// addresses.
 	HTTPClient *http.Client
 	// Codec encodes and decodes inputs, results and checkpoints, for example to encrypt them. All
@@ -87,6 +91,8 @@ type Client struct {
 	router    *conn.Router
 	submits   *submitter
 	awaits    *awaiter
+	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
+	forWorkers *Client
 
 	life context.Context // canceled by Close
 	end  context.CancelCauseFunc
@@ -137,7 +143,13 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("sdk: client configuration: %w", errors.Join(errs...))
 	}
-	return newClient(cfg, urls, folder), nil
+	cfg.Token = cmp.Or(cfg.Token, cfg.WorkerToken)
+	c := newClient(cfg, urls, folder)
+	if cfg.WorkerToken != "" && cfg.WorkerToken != cfg.Token {
+		cfg.Token = cfg.WorkerToken
+		c.forWorkers = newClient(cfg, urls, folder)
+	}
+	return c, nil
 }
 
 // newClient creates a client from a valid configuration, its base URLs and its certificates.
@@ -175,6 +187,9 @@ func (c *Client) Close() error {
 	c.end(ErrClosed)
 	if c.ownsHTTP {
 		c.http.CloseIdleConnections()
+	}
+	if c.forWorkers != nil {
+		return c.forWorkers.Close()
 	}
 	return nil
 }
@@ -243,6 +258,7 @@ const (
 	certificatesVariable = "FANFOLD_TLS"
 	contextVariable      = "FANFOLD_CONTEXT"
 	tokenVariable        = "FANFOLD_TOKEN"
+	workerTokenVariable  = "FANFOLD_WORKER_TOKEN"
 )
 
 // FromEnv returns a client configuration from the environment variables that the command line uses:
@@ -250,6 +266,7 @@ const (
 //   - FANFOLD_ADDR: comma-separated node addresses.
 //   - FANFOLD_TLS: the directory with the client's certificates.
 //   - FANFOLD_TOKEN: the API token.
+//   - FANFOLD_WORKER_TOKEN: a separate token for workers.
 //   - FANFOLD_CONTEXT: a cluster saved with `fanfold context set`, used if FANFOLD_ADDR is not set.
 //
 // If none is set, the client connects to 127.0.0.1:7400. The caller may set the other fields. A
@@ -257,7 +274,7 @@ const (
 //
 //	client, err := sdk.NewClient(sdk.FromEnv())
 func FromEnv() ClientConfig {
-	cfg := ClientConfig{Certificates: os.Getenv(certificatesVariable), Token: os.Getenv(tokenVariable)}
+	cfg := ClientConfig{Certificates: os.Getenv(certificatesVariable), Token: os.Getenv(tokenVariable), WorkerToken: os.Getenv(workerTokenVariable)}
 	list := os.Getenv(addressVariable)
 	if name := os.Getenv(contextVariable); list == "" && name != "" {
 		file, err := contexts.Read()

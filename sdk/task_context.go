@@ -58,8 +58,9 @@ func Info(ctx context.Context) TaskInfo {
 	}
 }
 
-// ClientOf returns the client of the worker that is running the task. It panics outside a task.
-func ClientOf(ctx context.Context) *Client { return attemptOf(ctx, "ClientOf").session.worker.client }
+// ClientOf returns the client of the worker that is running the task. Its calls carry
+// ClientConfig.Token, not the WorkerToken. It panics outside a task.
+func ClientOf(ctx context.Context) *Client { return attemptOf(ctx, "ClientOf").session.worker.app }
 
 // Headers returns the job's headers, as set by [Header] or a [SubmitInterceptor]. Do not modify the
 // map. It panics outside a task.

@@ -71,7 +71,8 @@ type WorkerConfig struct {
 // heartbeats. If the stream or the leader fails, running tasks continue and the worker resumes its
 // session on a new stream.
 type Worker struct {
-	client *Client
+	client *Client // for the worker's own calls
+	app    *Client // for the calls of handlers and chores; it differs from client only in its token
 	cfg    WorkerConfig
 	local  *slog.Logger // receives task logs
 	tasks  map[string]*taskCore
@@ -88,7 +89,10 @@ type Worker struct {
 
 // NewWorker returns a worker. [Worker.Run] reports errors in the configuration and in registration.
 func NewWorker(client *Client, cfg WorkerConfig) *Worker {
-	w := &Worker{client: client, tasks: map[string]*taskCore{}, declared: map[string]string{}}
+	w := &Worker{client: client, app: client, tasks: map[string]*taskCore{}, declared: map[string]string{}}
+	if client != nil && client.forWorkers != nil {
+		w.client = client.forWorkers
+	}
 	w.local = cfg.Logger
 	if w.local == nil {
 		w.local = slog.New(slog.DiscardHandler)
@@ -333,7 +337,7 @@ func (w *Worker) startChores(ctx context.Context) (stop func()) {
 
 func (w *Worker) repeat(ctx context.Context, chore *Chore) {
 	for ctx.Err() == nil {
-		if err := chore.Do(ctx, w.client); err != nil && ctx.Err() == nil {
+		if err := chore.Do(ctx, w.app); err != nil && ctx.Err() == nil {
 			w.cfg.Logger.Warn("chore failed and will be retried", "chore", chore.Name, "error", err.Error())
 		}
 		select {

@@ -106,7 +106,7 @@ func (a *Actor) Check(p Rule, at *Target) *fsm.Refusal {
 	switch {
 	case a == nil || !a.required:
 	case !p.Roles.Has(a.Role):
-		return no("has the role %s, which does not permit this call", a.Role)
+		return no("has the role %s, which does not permit this call%s", a.Role, roleHint(a.Role, p.Roles))
 	case p.Scope == Cluster && len(a.Scope.Namespaces) > 0:
 		return no("is scoped to %s, but this call affects the whole cluster", listNames("namespace", a.Scope.Namespaces))
 	case at == nil || p.Scope == Unscoped:
@@ -124,6 +124,18 @@ func (a *Actor) Check(p Rule, at *Target) *fsm.Refusal {
 		}
 	}
 	return nil
+}
+
+// roleHint tells an application that both submits and runs tasks, and has one token, about the
+// second.
+func roleHint(has fsm.Role, permitted Roles) string {
+	switch {
+	case has == fsm.RoleWork && permitted.Has(fsm.RoleSubmit):
+		return ": pass this token as FANFOLD_WORKER_TOKEN, and one with the role submit as FANFOLD_TOKEN"
+	case Read.Has(has) && permitted == Work:
+		return ": a worker needs a token with the role work, as FANFOLD_WORKER_TOKEN"
+	}
+	return ""
 }
 
 // listNames formats the first few names of a token's scope for an error message.

@@ -20,6 +20,9 @@ const DefaultAddress = "127.0.0.1:7400"
 // TokenVariable is the environment variable with the API token of a client or of a joining node.
 const TokenVariable = "FANFOLD_TOKEN"
 
+// WorkerTokenVariable is the environment variable with the API token of a worker.
+const WorkerTokenVariable = "FANFOLD_WORKER_TOKEN"
+
 // Target is the cluster that a command addresses. It comes from --address and --tls, --context, the
 // environment or the contexts file.
 type Target struct {
@@ -124,5 +127,6 @@ func (a *App) ClientConfig() (sdk.ClientConfig, error) {
 	}
 	return sdk.ClientConfig{
 		Addresses: apiclient.Addresses(a.Address), Certificates: a.Target.TLS, Token: a.Target.Token,
+		WorkerToken: os.Getenv(WorkerTokenVariable),
 	}, nil
 }

@@ -2,6 +2,7 @@ package runcmd
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"runtime"
 	"strings"
@@ -132,6 +133,13 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 			}
 			config, err := a.ClientConfig()
 			if err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("token") { // a flag overrides the environment
+				config.WorkerToken = ""
+			}
+			// Commands inherit the environment, and act with the application's token only.
+			if err := os.Unsetenv(cli.WorkerTokenVariable); err != nil {
 				return err
 			}
 			p.Address, p.Certificates = a.Address, config.Certificates
