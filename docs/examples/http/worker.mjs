@@ -7,16 +7,18 @@ const handlers = {
     return { text: input.text.toUpperCase() };
   },
 };
+const slots = 8;
 const ttlMs = 15_000; // it must exceed the longest time for which a handler blocks the event loop
+const drainMs = 20_000; // at shutdown, tasks have half of it to finish, and the other half to stop
 
 const addresses = (process.env.FANFOLD_ADDR || "127.0.0.1:7400").split(",").map((a) => (a.includes("://") ? a : `http://${a}`));
 const headers = {
   "Content-Type": "application/json",
-  Authorization: `Bearer ${process.env.FANFOLD_TOKEN ?? ""}`,
+  Authorization: `Bearer ${process.env.FANFOLD_WORKER_TOKEN || process.env.FANFOLD_TOKEN || ""}`,
   "Idempotency-Key": randomUUID(), // a repeated first poll finds its session by it
 };
-const timedOut = new Error("the task has exceeded its timeout");
-const leaseLost = new Error("the lease has run out");
+const [timedOut, canceled, shutdown, leaseLost] = ["timeout", "canceled", "shutdown", "lost"].map((code) =>
+  Object.assign(new Error(`the task must stop: ${code}`), { code }));
 const running = new Map(); // task and AbortController by lease
 let node = 0; // the index of the address in use
 let session, leaseTimer, stopBy;
@@ -55,6 +57,16 @@ function describe(error) {
   }
 }
 
+// JSON.parse rounds large numbers, and JSON.stringify turns NaN into null. Neither may go unnoticed.
+function exact(_key, value) {
+  if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) throw new RangeError("pass numbers above 2^53 as strings");
+  return value;
+}
+function finite(_key, value) {
+  if (typeof value === "number" && !Number.isFinite(value)) throw new RangeError(`JSON cannot hold the result ${value}`);
+  return value;
+}
+
 // Runs a handler, and returns the body of the request that reports its outcome.
 async function attempt(task, controller, encode) {
   const { signal } = controller;
@@ -62,6 +74,7 @@ async function attempt(task, controller, encode) {
   const timer = task.timeoutMs && setTimeout(() => controller.abort(timedOut), Math.min(task.timeoutMs, 2 ** 31 - 1));
   let body;
   try {
+    JSON.stringify(task.input, exact);
     body = encode({ result: await handlers[task.task](task.input, { ...task, signal }) });
     if (Buffer.byteLength(body) > 64 << 20) throw new RangeError("the result exceeds 64 MiB");
   } catch (error) {
@@ -74,7 +87,7 @@ async function attempt(task, controller, encode) {
 
 async function run(task) {
   const controller = new AbortController();
-  const encode = (outcome) => JSON.stringify({ session, reports: [{ lease: task.lease, ...outcome }] });
+  const encode = (outcome) => JSON.stringify({ session, reports: [{ lease: task.lease, ...outcome }] }, finite);
   running.set(task.lease, { task, controller });
   let response = await post("report", await attempt(task, controller, encode));
   if (response.refused && response.refused !== 409) { // as by a proxy's size limit; 409 means that the session has ended
@@ -91,26 +104,28 @@ function renewLease(sent) {
   leaseTimer = setTimeout(expire, sent + ttlMs - performance.now());
 }
 
-// Tasks have 10 s to finish, and 10 s more to stop. Closing the session releases the others.
+// Closing the session releases the tasks that have not stopped.
 for (const name of ["SIGTERM", "SIGINT"]) {
   process.once(name, () => {
-    stopBy ??= performance.now() + 20_000;
-    setTimeout(() => running.forEach(({ controller }) => controller.abort()), 10_000);
-    setTimeout(() => process.exit(1), 25_000); // the cluster is unreachable
+    stopBy ??= performance.now() + drainMs;
+    if (session) post("heartbeat", JSON.stringify({ session, drain: true })); // the open poll must bring no more tasks
+    setTimeout(() => running.forEach(({ controller }) => controller.abort(shutdown)), drainMs / 2);
+    setTimeout(() => process.exit(1), drainMs + 5000); // the cluster is unreachable
   });
 }
 
 while (!stopBy || (running.size && performance.now() < stopBy)) { // a poll is also a heartbeat
-  if (stopBy) await post("heartbeat", JSON.stringify({ session, drain: true }));
   const poll = {
-    session, worker: `node-${process.pid}`, tasks: Object.keys(handlers), queues: { default: 8 }, ttlMs,
+    session, worker: `node-${process.pid}`, tasks: Object.keys(handlers), queues: { default: slots }, ttlMs,
     running: [...running.keys()], waitMs: 2000,
   };
   const response = await post("poll", JSON.stringify(poll), poll.waitMs);
   if (response.refused) throw new Error(response.message);
+  const opened = response.session !== session;
+  for (const lease of response.cancel) running.get(lease)?.controller.abort(opened ? leaseLost : canceled);
   session = response.session;
+  if (stopBy && opened) break; // this session is not draining, and closing it releases its tasks
   renewLease(response.sent);
-  for (const lease of response.cancel) running.get(lease)?.controller.abort();
   response.tasks.forEach(run);
 }
 await post("heartbeat", JSON.stringify({ session, close: true }));

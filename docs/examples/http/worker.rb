@@ -7,12 +7,14 @@ HANDLERS = {
   # A long handler should return early once task["canceled"] is set.
   "ruby.shout" => ->(input, _task) { { text: input["text"].upcase } }
 }.freeze
+SLOTS = 8
 TTL = 15 # seconds
+DRAIN = 20 # seconds; at shutdown, tasks have half of it to finish, and the other half to stop
 
 ADDRESSES = ENV.fetch("FANFOLD_ADDR", "127.0.0.1:7400").split(",").map { |a| a.include?("://") ? a : "http://#{a}" }
 HEADERS = {
   "Content-Type" => "application/json",
-  "Authorization" => "Bearer #{ENV["FANFOLD_TOKEN"]}",
+  "Authorization" => "Bearer #{ENV.values_at("FANFOLD_WORKER_TOKEN", "FANFOLD_TOKEN").find { |t| t && !t.empty? }}",
   "Idempotency-Key" => SecureRandom.uuid # a repeated first poll finds its session by it
 }.freeze
 
@@ -40,6 +42,12 @@ end
 # JSON needs valid UTF-8, and an exception's message can hold any bytes.
 def text(value) = value.to_s.dup.force_encoding("UTF-8").scrub[0, 16_000]
 
+def describe(error)
+  { type: text(error.class), message: text(error.message), stack: text(error.backtrace&.join("\n")) }
+rescue StandardError
+  { type: text(error.class), message: "the handler raised an error that has no text" }
+end
+
 def encode(task, outcome)
   JSON.generate({ session: task["session"], reports: [{ lease: task["lease"], **outcome }] }, max_nesting: false)
 end
@@ -53,7 +61,7 @@ def attempt(task)
     json = encode(task, result: HANDLERS.fetch(task["task"]).call(task["input"], task))
     raise RangeError, "the result exceeds 64 MiB" if json.bytesize > 64 << 20
   rescue Exception => e # LoadError, NotImplementedError and SystemExit are no StandardError
-    json = encode(task, error: { type: text(e.class), message: text(e.message), stack: text(e.backtrace&.join("\n")) })
+    json = encode(task, error: describe(e))
   end
   timer&.kill
   return encode(task, error: { type: "fanfold.Timeout", message: "the task exceeded its timeout of #{timeout} s" }) if now >= deadline
@@ -72,16 +80,21 @@ end
 
 running = {} # task and thread by lease, until its report is answered
 session = lease_until = stopping_since = nil
-%w[TERM INT].each { |name| trap(name) { stopping_since ||= now } }
+%w[TERM INT].each do |name|
+  trap(name) do
+    stopping_since ||= now
+    Thread.new { post("heartbeat", JSON.generate(session: session, drain: true)) } if session # the open poll must bring no more tasks
+  end
+end
 
-# At shutdown, tasks have 10 s to finish, and 10 s more to stop. Closing the session releases the others.
+# Tells tasks to stop. At shutdown, closing the session releases those that do not.
 Thread.new do
   loop do
     sleep 0.1
     stopping_for = stopping_since ? now - stopping_since : 0
-    exit!(1) if stopping_for > 25 # the cluster is unreachable
+    exit!(1) if stopping_for > DRAIN + 5 # the cluster is unreachable
     running.values.each do |task, _|
-      task["canceled"] ||= :shutdown if stopping_for > 10
+      task["canceled"] ||= :shutdown if stopping_for > DRAIN / 2.0
       # When the lease runs out, other workers may be given the tasks. Only exclusive ones must stop.
       task["canceled"] ||= :lease_lost if task["exclusive"] && now > lease_until
     end
@@ -90,15 +103,17 @@ end
 
 loop do # a poll is also a heartbeat
   running.select! { |_, (_, thread)| thread.alive? }
-  break if stopping_since && (running.empty? || now - stopping_since > 20)
+  break if stopping_since && (running.empty? || now - stopping_since > DRAIN)
 
-  post("heartbeat", JSON.generate(session: session, drain: true)) if stopping_since
-  poll = { session: session, worker: "ruby-#{Process.pid}", tasks: HANDLERS.keys, queues: { default: 8 },
+  poll = { session: session, worker: "ruby-#{Process.pid}", tasks: HANDLERS.keys, queues: { default: SLOTS },
            ttlMs: TTL * 1000, running: running.keys, waitMs: 2000 }
   response = post("poll", JSON.generate(poll), 2)
   abort response["message"] if response["refused"]
+  opened = response["session"] != session
+  response["cancel"].each { |lease| running[lease].first["canceled"] ||= opened ? :lease_lost : :canceled }
   session, lease_until = response["session"], response["sent"] + TTL
-  response["cancel"].each { |lease| running[lease].first["canceled"] ||= :canceled }
+  break if stopping_since && opened # this session is not draining, and closing it releases its tasks
+
   response["tasks"].each do |task|
     task["session"] = session
     running[task["lease"]] = [task, Thread.new { run(task) }]
