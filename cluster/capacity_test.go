@@ -91,6 +91,35 @@ func TestCapacity_WaitingClientsLockOutNeitherWorkersNorOperators(t *testing.T) 
 	})
 }
 
+func TestCapacity_NewWorkersDoNotLockOutOneThatHasASession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "n1")
+		w.start("n1", func(c *Config) { c.OpenFiles = 128 })
+		n := w.leader("n1")
+		poll := func(session string, waitMS int) net.Conn {
+			return w.request("POST /v1/worker/poll", fmt.Sprintf(`{"session":%q,"worker":"w","tasks":["t"],"queues":{"default":1},"waitMs":%d}`, session, waitMS), 0)
+		}
+		var sessions []string
+		for {
+			got := response(poll("0", 1))
+			_, rest, admitted := strings.Cut(got, `"session":"`)
+			if !admitted {
+				if limit := n.cfg.plan().Streams; !strings.HasPrefix(got, "429") || len(sessions) != limit-limit/8+1 {
+					t.Fatalf("after %d workers, a new one gets %s", len(sessions), got)
+				}
+				break
+			}
+			session, _, _ := strings.Cut(rest, `"`)
+			if sessions = append(sessions, session); len(sessions) > 1 { // the first is between two polls
+				poll(session, 30_000)
+			}
+		}
+		if got := response(poll(sessions[0], 1)); !strings.Contains(got, sessions[0]) {
+			t.Errorf("a worker that polls again gets %s", got)
+		}
+	})
+}
+
 func TestCapacity_StalledTransfersGiveUpTheirMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "n1")

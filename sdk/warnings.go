@@ -5,8 +5,15 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // warned holds the warnings that the process has logged. Their subjects come from the program's
@@ -42,7 +49,8 @@ func (a *attempt) warn(message string, args ...any) {
 
 // A job whose task no worker runs would make Await hang without a word. So the client asks the
 // cluster about the jobs that have been awaited for a while. One timer serves all of a client's
-// waiters, and it examines only a few per second, however many there are.
+// waiters, and it examines only a few per second, however many there are. It also pauses in
+// proportion to the number of waiting clients, which limits the cost of them all.
 
 const (
 	// firstDiagnosis is how long a job is awaited before it is examined, and how much later a reason
@@ -51,8 +59,10 @@ const (
 	// minDiagnosed is the shortest timeout whose error is worth a request.
 	minDiagnosed      = 400 * time.Millisecond
 	diagnosesPerRound = 4
-	maxReasonsLogged  = 100
-	maxChildDepth     = 32
+	// pausePerWaiter makes all clients of a node together examine about 25 jobs a second.
+	pausePerWaiter   = 40 * time.Millisecond
+	maxReasonsLogged = 100
+	maxChildDepth    = 32
 )
 
 // diagnoses is the part of an awaiter that examines jobs. The awaiter's mutex guards it.
@@ -114,9 +124,11 @@ func (a *awaiter) diagnose() {
 	if !ok {
 		return
 	}
-	defer a.endRound(len(ids))
+	each := time.Second / diagnosesPerRound
+	defer func() { a.endRound(each * time.Duration(max(len(ids), 1))) }()
 	for _, id := range ids {
-		reason, err := a.client.whyStuck(id)
+		reason, waiters, err := a.client.whyStuck(id)
+		each = max(each, time.Duration(waiters)*pausePerWaiter)
 		if a.noteReason(id, reason, errors.Is(err, ErrDenied)) {
 			a.client.log.Warn("an awaited job cannot proceed; `fanfold explain` has the details", "job", id, "reason", reason)
 		}
@@ -144,11 +156,11 @@ func (a *awaiter) beginRound() (ids []string, ok bool) {
 	return ids, true
 }
 
-func (a *awaiter) endRound(examined int) {
+func (a *awaiter) endRound(pause time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	d := &a.diagnoses
-	d.running, d.notBefore = false, time.Now().Add(time.Duration(max(examined, 1))*time.Second/diagnosesPerRound)
+	d.running, d.notBefore = false, time.Now().Add(pause)
 	if len(a.waiting) == 0 || a.client.life.Err() != nil {
 		d.logged = nil
 		return
@@ -190,28 +202,33 @@ func (a *awaiter) noteReason(id, reason string, denied bool) (log bool) {
 	return true
 }
 
-// whyStuck returns why no worker can run a job, or a job that it waits for. It returns "" if one
-// can.
-func (c *Client) whyStuck(id string) (string, error) {
+// whyStuck returns why no worker can run a job, or a job that it waits for, or "" if one can. It also
+// returns the number of clients that wait at the node.
+func (c *Client) whyStuck(id string) (reason string, waiters int, err error) {
 	ctx, cancel := context.WithTimeout(c.life, firstDiagnosis)
 	defer cancel()
-	for range maxChildDepth {
-		e, err := c.Explain(ctx, id)
+	for depth := 0; id != "" && depth < maxChildDepth; depth++ {
+		var e *Explanation
+		err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			res, err := api.ExplainTask(ctx, connect.NewRequest(&apiv1.ExplainTaskRequest{Id: id, Namespace: c.cfg.Namespace}))
+			if err == nil {
+				e = res.Msg
+				waiters, _ = strconv.Atoi(res.Header().Get(wire.WaitersHeader)) // older nodes send none
+			}
+			return err
+		})
 		if err != nil || e.GetStale() {
-			return "", err
+			return "", waiters, err
 		}
 		id = ""
 		for _, r := range e.GetReasons() {
 			switch r.GetCode() {
 			case "NO_WORKER", "DEADLOCK":
-				return r.GetText(), nil
+				return r.GetText(), waiters, nil
 			case "WAITING", "AWAITING":
 				id = r.GetJob()
 			}
 		}
-		if id == "" {
-			break
-		}
 	}
-	return "", nil
+	return "", waiters, nil
 }

@@ -6,11 +6,15 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -51,6 +55,38 @@ func TestAwait_SaysThatNoWorkerCanRunTheJob(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		c.StartWorker(sdk.WorkerConfig{}, missing.Bind(func(context.Context, int) (int, error) { return 0, sdk.Snooze(time.Hour) }))
 		all.Wait()
+	})
+}
+
+func TestAwait_ManyClientsTogetherExamineFewJobs(t *testing.T) {
+	const clients = 200
+	missing := sdk.Declare[int, int]("missing")
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		var examined atomic.Int32
+		count := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+			return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+				if req.Spec().Procedure == apiv1connect.FanfoldExplainTaskProcedure {
+					examined.Add(1)
+				}
+				return next(ctx, req)
+			}
+		})
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Interceptors = []connect.Interceptor{count} })
+		job, err := missing.Submit(t.Context(), c.Client(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var all sync.WaitGroup
+		for i := range clients {
+			all.Go(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 17*time.Second)
+				defer cancel()
+				_, err := c.NewClient(fmt.Sprint("client", i)).AwaitRaw(ctx, job.ID())
+				wantText(t, err, "no connected worker")
+			})
+		}
+		all.Wait()
+		wantEqual(t, int(examined.Load()), 2*clients) // after 2 s and 10 s
 	})
 }
 

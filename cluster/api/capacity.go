@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -15,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 const (
@@ -46,6 +48,9 @@ func (s *server) withCapacity(next http.Handler) http.Handler {
 				return
 			}
 			defer s.cfg.Streams.Close(caller)
+		}
+		if r.URL.Path == apiv1connect.FanfoldExplainTaskProcedure {
+			w.Header().Set(wire.WaitersHeader, strconv.Itoa(s.cfg.Streams.Clients()))
 		}
 		if strings.HasPrefix(r.URL.Path, "/backup") { // has its own limit and timeout, and may pause for an upload
 			next.ServeHTTP(w, r)
@@ -88,7 +93,7 @@ func isCall(path string) bool { return strings.HasPrefix(path, "/"+apiv1connect.
 func (s *server) streamCaller(r *http.Request) (c capacity.Caller, lasts bool) {
 	switch path := r.URL.Path; {
 	case path == apiv1connect.FanfoldWorkProcedure:
-		return capacity.Worker, true
+		return workerCaller(r.Header.Get(wire.ResumeHeader) != ""), true
 	case isLeaderStream(path), isReflection(path):
 		return capacity.Client, true
 	case s.cfg.Pages != nil && strings.HasPrefix(path, s.cfg.PagesPath):
@@ -97,14 +102,21 @@ func (s *server) streamCaller(r *http.Request) (c capacity.Caller, lasts bool) {
 	return 0, false
 }
 
+func workerCaller(hasSession bool) capacity.Caller {
+	if hasSession {
+		return capacity.ResumingWorker
+	}
+	return capacity.Worker
+}
+
 // beginPoll counts a call as a stream if it is a long poll. The caller must call end.
 func (s *server) beginPoll(ctx context.Context, request any) (end func(), err error) {
 	if q, ok := request.(interface{ GetWaitMs() int64 }); !ok || q.GetWaitMs() <= 0 {
 		return func() {}, nil
 	}
 	caller := capacity.Client
-	if _, ok := request.(*apiv1.PollWorkRequest); ok {
-		caller = capacity.Worker
+	if q, ok := request.(*apiv1.PollWorkRequest); ok {
+		caller = workerCaller(q.GetHello().GetSession() != 0)
 	}
 	if !s.cfg.Streams.Open(caller) {
 		return nil, s.tooManyStreams()

@@ -91,7 +91,7 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		return
 	}
 	for name, values := range r.Header {
-		if name == "Content-Type" || name == "Content-Encoding" || name == "Te" || name == wire.KeepAliveHeader ||
+		if name == "Content-Type" || name == "Content-Encoding" || name == "Te" || name == wire.KeepAliveHeader || name == wire.ResumeHeader ||
 			strings.HasPrefix(name, "Connect-") || strings.HasPrefix(name, "Grpc-") {
 			out.Header[name] = values
 		}

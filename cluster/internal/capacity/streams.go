@@ -10,11 +10,15 @@ const (
 	Client        // waits for jobs
 	// A Submitter keeps its stream only to save time, and submits without one when it is rejected.
 	Submitter
+	// A ResumingWorker has a session. It keeps its old stream until the new one is attached, or has
+	// given up its place between two polls, and must not lose its tasks to newcomers.
+	ResumingWorker
 )
 
 // Streams limits the streams and long polls. Neither workers nor clients may take the last eighth:
 // otherwise clients that wait for jobs could lock out the workers that would run them. Submitters
-// get a place only while half of them are free.
+// get a place only while half of them are free. Resuming workers may exceed the limit by a
+// sixteenth, for which the plan's connections and memory have room.
 type Streams struct {
 	limit int
 
@@ -30,15 +34,32 @@ func NewStreams(p Plan) *Streams { return &Streams{limit: p.Streams} }
 func (s *Streams) Open(c Caller) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case c == Submitter && s.total() >= s.limit/2:
-		return false
-	case c != Submitter && (s.total() >= s.limit || s.open[c]+s.open[Submitter] >= s.limit-s.limit/8):
-		s.refused++
+	if !s.hasRoom(c) {
+		if c != Submitter {
+			s.refused++
+		}
 		return false
 	}
-	s.open[c]++
+	s.open[c.countsAs()]++
 	return true
+}
+
+func (s *Streams) hasRoom(c Caller) bool {
+	spare := 0
+	switch c {
+	case Submitter:
+		return s.total() < s.limit/2
+	case ResumingWorker:
+		spare = s.limit/16 + 1
+	}
+	return s.total() < s.limit+spare && s.open[c.countsAs()]+s.open[Submitter] < s.limit-s.limit/8+spare
+}
+
+func (c Caller) countsAs() Caller {
+	if c == ResumingWorker {
+		return Worker
+	}
+	return c
 }
 
 func (s *Streams) total() int { return s.open[Worker] + s.open[Client] + s.open[Submitter] }
@@ -47,7 +68,14 @@ func (s *Streams) total() int { return s.open[Worker] + s.open[Client] + s.open[
 func (s *Streams) Close(c Caller) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open[c]--
+	s.open[c.countsAs()]--
+}
+
+// Clients returns the number of streams and polls of clients that wait for jobs.
+func (s *Streams) Clients() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open[Client]
 }
 
 // Usage returns the number of open streams, their limit, and how many were rejected.
