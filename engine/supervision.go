@@ -36,6 +36,7 @@ type supervision struct {
 type sentAttempt struct {
 	task    fsm.TaskRef
 	count   int
+	counted bool          // count includes the latest delivery
 	sent    time.Duration // the latest time, by mono
 	timeout time.Duration // 0: it has none, or the attempt was reported or has timed out
 	told    bool          // the worker was asked to stop it
@@ -85,7 +86,19 @@ func (s *Stream) Delivered(g *fsm.Grant, certain bool) {
 		d.count++
 	}
 	d.sent, d.timeout = s.e.mono(), time.Duration(g.TimeoutMS)*time.Millisecond
-	d.told = false
+	d.told, d.counted = false, certain
+}
+
+// Withheld reverts Delivered for attempts that did not reach the worker because of a node's trouble.
+func (s *Stream) Withheld(fences []fsm.Fence) {
+	v := &s.session.Load().supervision
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, f := range fences {
+		if d := v.deliveries[f]; d != nil && d.counted {
+			d.count, d.counted, d.timeout = d.count-1, false, 0
+		}
+	}
 }
 
 // UntilOverdue returns how long it is until Overdue has news, and at most limit.

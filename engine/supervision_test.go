@@ -114,3 +114,26 @@ func TestSupervise_ARedeliveryRestartsTheTimeout(t *testing.T) {
 		}
 	})
 }
+
+func TestWithheld_DoesNotCountAsADelivery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, s, g := supervised(t, time.Hour)
+		deliver := func() bool {
+			ok := len(s.Deliverable(nil, []fsm.Grant{g})) == 1
+			s.Delivered(&g, true)
+			return ok
+		}
+		for range 2 * maxDeliveries {
+			if !deliver() {
+				t.Fatal("an attempt that was never delivered again has failed")
+			}
+			s.Withheld([]fsm.Fence{g.Fence, g.Fence})
+		}
+		deliveries := 1
+		for ; deliver(); deliveries++ {
+		}
+		if deliveries != maxDeliveries {
+			t.Errorf("%d deliveries", deliveries)
+		}
+	})
+}

@@ -75,6 +75,9 @@ func (a *attempt) run() {
 		giveUp := time.AfterFunc(limit+timeoutGrace, a.abandon)
 		defer giveUp.Stop()
 	}
+	if ms := a.msg.HardTimeoutMs; ms > 0 {
+		defer time.AfterFunc(time.Duration(ms)*time.Millisecond, a.timeOut).Stop()
+	}
 	result, err := a.do()
 	finished = true
 	if a.settled.Swap(true) {
@@ -322,6 +325,15 @@ func (s *session) health() error {
 		}
 	}
 	return nil
+}
+
+// timeOut cancels an attempt at its hard timeout. The leader, whose timer started earlier, may have
+// dispatched the task again, and its revocation does not reach a worker that is cut off.
+func (a *attempt) timeOut() {
+	s := a.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.revoke(a.fence, context.DeadlineExceeded)
 }
 
 // abandon fails an attempt whose handler has ignored its timeout.

@@ -138,6 +138,7 @@ func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.Send
 		return nil, err
 	}
 	w := &workerConn{s: s, out: out, beat: make(chan struct{}, 1)}
+	out.Withheld(convert.ParseFences(q.GetWithheld()))
 	supervise(out, q.GetWork())
 	if err := w.handle(ctx, q.GetWork()); err != nil {
 		return nil, err

@@ -172,3 +172,28 @@ func TestWorker_WhosePingsFailKeepsItsStreamAndItsTasks(t *testing.T) {
 		}
 	})
 }
+
+func TestHardTimeout_CancelsATaskWhoseWorkerIsCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		started, ended := make(chan time.Time, 1), make(chan error, 1)
+		task := sdk.NewTask("slow", func(ctx context.Context, _ int) (int, error) {
+			started <- time.Now()
+			<-ctx.Done()
+			ended <- context.Cause(ctx)
+			return 0, ctx.Err()
+		}, sdk.HardTimeout(2*time.Second), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1}))
+		w := c.StartWorker(sdk.WorkerConfig{}, task)
+		job := must(task.Submit(t.Context(), c.Client(), 0))(t)
+		began := <-started
+		w.Isolate()
+		if cause := <-ended; !errors.Is(cause, context.DeadlineExceeded) || time.Since(began) != 2*time.Second {
+			t.Errorf("canceled after %v: %v", time.Since(began), cause)
+		}
+		w.Rejoin()
+		time.Sleep(time.Minute)
+		if got := attemptsOf(t, c.Client(), job.ID()); !slices.Equal(got, []string{"TIMEOUT fanfold.Timeout"}) {
+			t.Errorf("attempts: %q", got)
+		}
+	})
+}

@@ -126,6 +126,10 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 			if err != nil {
 				if infoOf(err).Code == "OVERLOADED" {
 					large = largeInputsMax + 1
+					// If this fails too, the attempt has one delivery fewer left.
+					_, _ = h.api.SendWork(ctx, connect.NewRequest(&apiv1.SendWorkRequest{
+						Session: welcome.Session, Namespace: q.Namespace, Withheld: []*apiv1.Fence{a.Fence},
+					}))
 				}
 				continue
 			}

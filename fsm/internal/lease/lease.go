@@ -32,7 +32,8 @@ func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant 
 	return txn.Grant{
 		Session: tk.Session, Fence: tk.Fence, Task: ref,
 		Kind: m.Names.Kinds[sp.KindOf(ref)].Name, Step: sp.Step.Name, Workflow: j.Plan.Graph.Name,
-		Queue: m.Names.Queues[sp.Queue].Name, Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: sp.Opts.TimeoutMS, HeartbeatMS: sp.Opts.HeartbeatMS,
+		Queue: m.Names.Queues[sp.Queue].Name, Attempt: tk.Attempts + 1, Crashes: tk.Crashes,
+		TimeoutMS: sp.Opts.TimeoutMS, HardTimeoutMS: sp.Opts.HardTimeoutMS, HeartbeatMS: sp.Opts.HeartbeatMS,
 		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: sp.Open, Undone: j.TimesUndone(t, ref.Step, sp.Step),
 		MayOverlap: mayOverlap(t, j, sp.Queue, sp.KindOf(ref)),

@@ -95,6 +95,8 @@ type Grant struct {
 	Attempt   uint32 // from 1
 	Crashes   uint32
 	TimeoutMS int64 // 0 = no timeout
+	// HardTimeoutMS is the task's own hard timeout, not the one that follows from TimeoutMS.
+	HardTimeoutMS int64
 	// HeartbeatMS is the heartbeat timeout; 0 = none.
 	HeartbeatMS int64
 	Saved       bool              // an earlier attempt has saved a checkpoint

@@ -3137,7 +3137,10 @@ type SendWorkRequest struct {
 	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Work      *WorkRequest           `protobuf:"bytes,3,opt,name=work,proto3" json:"work,omitempty"` // without a hello
 	// Attempts to check. Each one that the worker must stop is returned as a Revoke.
-	Held          []*Fence `protobuf:"bytes,4,rep,name=held,proto3" json:"held,omitempty"`
+	Held []*Fence `protobuf:"bytes,4,rep,name=held,proto3" json:"held,omitempty"`
+	// Attempts of a supervised poll that were not passed on to the worker, so that they do not count
+	// as delivered.
+	Withheld      []*Fence `protobuf:"bytes,5,rep,name=withheld,proto3" json:"withheld,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3196,6 +3199,13 @@ func (x *SendWorkRequest) GetWork() *WorkRequest {
 func (x *SendWorkRequest) GetHeld() []*Fence {
 	if x != nil {
 		return x.Held
+	}
+	return nil
+}
+
+func (x *SendWorkRequest) GetWithheld() []*Fence {
+	if x != nil {
+		return x.Withheld
 	}
 	return nil
 }
@@ -4011,6 +4021,9 @@ type Assignment struct {
 	// before version 6 never set, the worker must stop it then, because it must not overlap with
 	// whatever the cluster starts next.
 	MayOverlap bool `protobuf:"varint,13,opt,name=may_overlap,json=mayOverlap,proto3" json:"may_overlap,omitempty"`
+	// The cluster revokes the attempt after this long. A worker that it cannot reach should stop the
+	// attempt by itself then. 0: the task has no hard timeout of its own.
+	HardTimeoutMs int64 `protobuf:"varint,36,opt,name=hard_timeout_ms,json=hardTimeoutMs,proto3" json:"hard_timeout_ms,omitempty"`
 	// The inputs of the following items, if the worker accepts them. Each is a separate task whose
 	// shard and fence position are one greater than those of the previous item.
 	Items         [][]byte `protobuf:"bytes,90,rep,name=items,proto3" json:"items,omitempty"`
@@ -4193,6 +4206,13 @@ func (x *Assignment) GetMayOverlap() bool {
 		return x.MayOverlap
 	}
 	return false
+}
+
+func (x *Assignment) GetHardTimeoutMs() int64 {
+	if x != nil {
+		return x.HardTimeoutMs
+	}
+	return 0
 }
 
 func (x *Assignment) GetItems() [][]byte {
@@ -6752,12 +6772,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\await_ms\x18\x04 \x01(\x03R\x06waitMs\x12\x1e\n" +
 	"\n" +
 	"supervised\x18\x05 \x01(\bR\n" +
-	"supervised\"\x9d\x01\n" +
+	"supervised\"\xcc\x01\n" +
 	"\x0fSendWorkRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12+\n" +
 	"\x04work\x18\x03 \x01(\v2\x17.fanfold.v1.WorkRequestR\x04work\x12%\n" +
-	"\x04held\x18\x04 \x03(\v2\x11.fanfold.v1.FenceR\x04held\"\x9d\x01\n" +
+	"\x04held\x18\x04 \x03(\v2\x11.fanfold.v1.FenceR\x04held\x12-\n" +
+	"\bwithheld\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\bwithheld\"\x9d\x01\n" +
 	"\aTaskLog\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12)\n" +
@@ -6825,7 +6846,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\aresumed\x18\x04 \x01(\bR\aresumed\x12%\n" +
 	"\x04drop\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\x04drop\x12#\n" +
 	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\x12#\n" +
-	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\"\xc3\x05\n" +
+	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\"\xeb\x05\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6851,7 +6872,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06undone\x186 \x01(\rR\x06undone\x12/\n" +
 	"\aoutcome\x187 \x01(\v2\x15.fanfold.v1.JobResultR\aoutcome\x12\x1f\n" +
 	"\vmay_overlap\x18\r \x01(\bR\n" +
-	"mayOverlap\x12\x14\n" +
+	"mayOverlap\x12&\n" +
+	"\x0fhard_timeout_ms\x18$ \x01(\x03R\rhardTimeoutMs\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -7479,248 +7501,249 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	89,  // 41: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
 	36,  // 42: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
 	89,  // 43: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	89,  // 44: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	35,  // 45: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	91,  // 46: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	89,  // 47: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	41,  // 48: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	42,  // 49: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	79,  // 50: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	89,  // 51: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	35,  // 52: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	92,  // 53: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	44,  // 54: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	8,   // 55: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	7,   // 56: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	46,  // 57: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	47,  // 58: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	48,  // 59: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	49,  // 60: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	89,  // 61: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	89,  // 62: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	35,  // 63: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	80,  // 64: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 65: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	89,  // 66: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	89,  // 67: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	84,  // 68: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	52,  // 69: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	41,  // 70: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	41,  // 71: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	42,  // 72: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	81,  // 73: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	41,  // 74: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	93,  // 75: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	84,  // 76: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	94,  // 77: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	62,  // 78: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	63,  // 79: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	56,  // 80: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	57,  // 81: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	60,  // 82: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	61,  // 83: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	59,  // 84: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	0,   // 85: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 86: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 87: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	11,  // 88: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 89: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	95,  // 90: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	96,  // 91: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	97,  // 92: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	18,  // 93: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	21,  // 94: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	23,  // 95: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	25,  // 96: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	98,  // 97: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	27,  // 98: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	99,  // 99: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	100, // 100: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	101, // 101: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	102, // 102: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	103, // 103: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	104, // 104: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	105, // 105: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	106, // 106: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	107, // 107: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	108, // 108: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	9,   // 109: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	109, // 110: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 111: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 112: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 113: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 114: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 115: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 116: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 117: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	50,  // 118: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	53,  // 119: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	55,  // 120: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	64,  // 121: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	66,  // 122: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	68,  // 123: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	70,  // 124: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	72,  // 125: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	74,  // 126: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	110, // 127: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	111, // 128: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	112, // 129: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	113, // 130: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	114, // 131: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	115, // 132: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	116, // 133: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	117, // 134: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	118, // 135: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	119, // 136: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	120, // 137: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	121, // 138: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	122, // 139: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	123, // 140: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	124, // 141: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	125, // 142: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	126, // 143: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	127, // 144: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	128, // 145: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	129, // 146: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	130, // 147: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	131, // 148: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	132, // 149: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	133, // 150: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	134, // 151: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	135, // 152: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	136, // 153: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	137, // 154: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	138, // 155: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	139, // 156: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	140, // 157: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	141, // 158: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	142, // 159: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	143, // 160: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	144, // 161: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	145, // 162: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	146, // 163: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	147, // 164: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	148, // 165: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	149, // 166: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	150, // 167: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	151, // 168: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	152, // 169: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	153, // 170: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	154, // 171: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	155, // 172: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	156, // 173: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	157, // 174: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	158, // 175: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	159, // 176: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	160, // 177: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	161, // 178: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	162, // 179: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	163, // 180: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	164, // 181: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	165, // 182: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 183: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 184: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 185: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	12,  // 186: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 187: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	166, // 188: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	167, // 189: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	168, // 190: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	19,  // 191: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 192: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 193: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 194: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	169, // 195: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 196: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	170, // 197: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	171, // 198: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	172, // 199: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	173, // 200: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	174, // 201: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	175, // 202: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	176, // 203: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	177, // 204: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	178, // 205: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	179, // 206: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	10,  // 207: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	180, // 208: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 209: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 210: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 211: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 212: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 213: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 214: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 215: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	51,  // 216: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	54,  // 217: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	58,  // 218: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	65,  // 219: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	67,  // 220: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	69,  // 221: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	71,  // 222: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	73,  // 223: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	75,  // 224: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	181, // 225: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	182, // 226: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	183, // 227: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	184, // 228: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	185, // 229: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	186, // 230: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	187, // 231: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	188, // 232: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	189, // 233: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	190, // 234: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	191, // 235: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	192, // 236: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	193, // 237: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	194, // 238: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	195, // 239: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	196, // 240: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	197, // 241: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	198, // 242: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	199, // 243: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	200, // 244: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	201, // 245: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	202, // 246: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	203, // 247: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	204, // 248: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	205, // 249: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	206, // 250: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	207, // 251: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	208, // 252: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	209, // 253: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	210, // 254: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	211, // 255: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	212, // 256: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	213, // 257: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	214, // 258: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	215, // 259: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	216, // 260: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	217, // 261: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	218, // 262: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	219, // 263: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	220, // 264: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	221, // 265: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	222, // 266: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	223, // 267: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	224, // 268: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	225, // 269: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	226, // 270: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	227, // 271: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	228, // 272: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	229, // 273: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	230, // 274: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	231, // 275: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	232, // 276: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	233, // 277: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	234, // 278: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	235, // 279: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	236, // 280: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	183, // [183:281] is the sub-list for method output_type
-	85,  // [85:183] is the sub-list for method input_type
-	85,  // [85:85] is the sub-list for extension type_name
-	85,  // [85:85] is the sub-list for extension extendee
-	0,   // [0:85] is the sub-list for field type_name
+	89,  // 44: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	89,  // 45: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	35,  // 46: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	91,  // 47: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	89,  // 48: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	41,  // 49: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 50: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	79,  // 51: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	89,  // 52: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	35,  // 53: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	92,  // 54: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	44,  // 55: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	8,   // 56: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	7,   // 57: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	46,  // 58: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	47,  // 59: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	48,  // 60: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	49,  // 61: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	89,  // 62: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	89,  // 63: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	35,  // 64: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	80,  // 65: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 66: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	89,  // 67: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	89,  // 68: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	84,  // 69: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	52,  // 70: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	41,  // 71: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	41,  // 72: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	42,  // 73: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	81,  // 74: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	41,  // 75: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	93,  // 76: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	84,  // 77: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	94,  // 78: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	62,  // 79: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	63,  // 80: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	56,  // 81: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	57,  // 82: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	60,  // 83: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	61,  // 84: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	59,  // 85: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	0,   // 86: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 87: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 88: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	11,  // 89: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 90: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	95,  // 91: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	96,  // 92: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	97,  // 93: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	18,  // 94: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	21,  // 95: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	23,  // 96: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	25,  // 97: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	98,  // 98: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	27,  // 99: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	99,  // 100: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	100, // 101: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	101, // 102: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	102, // 103: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	103, // 104: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	104, // 105: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	105, // 106: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	106, // 107: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	107, // 108: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	108, // 109: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	9,   // 110: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	109, // 111: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 112: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 113: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 114: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 115: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 116: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 117: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 118: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	50,  // 119: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	53,  // 120: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	55,  // 121: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	64,  // 122: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	66,  // 123: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	68,  // 124: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	70,  // 125: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	72,  // 126: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	74,  // 127: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	110, // 128: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	111, // 129: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	112, // 130: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	113, // 131: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	114, // 132: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	115, // 133: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	116, // 134: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	117, // 135: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	118, // 136: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	119, // 137: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	120, // 138: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	121, // 139: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	122, // 140: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	123, // 141: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	124, // 142: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	125, // 143: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	126, // 144: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	127, // 145: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	128, // 146: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	129, // 147: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	130, // 148: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	131, // 149: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	132, // 150: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	133, // 151: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	134, // 152: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	135, // 153: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	136, // 154: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	137, // 155: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	138, // 156: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	139, // 157: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	140, // 158: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	141, // 159: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	142, // 160: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	143, // 161: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	144, // 162: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	145, // 163: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	146, // 164: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	147, // 165: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	148, // 166: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	149, // 167: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	150, // 168: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	151, // 169: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	152, // 170: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	153, // 171: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	154, // 172: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	155, // 173: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	156, // 174: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	157, // 175: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	158, // 176: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	159, // 177: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	160, // 178: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	161, // 179: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	162, // 180: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	163, // 181: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	164, // 182: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	165, // 183: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 184: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 185: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 186: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	12,  // 187: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 188: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	166, // 189: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	167, // 190: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	168, // 191: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	19,  // 192: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 193: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 194: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 195: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	169, // 196: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 197: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	170, // 198: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	171, // 199: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	172, // 200: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	173, // 201: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	174, // 202: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	175, // 203: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	176, // 204: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	177, // 205: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	178, // 206: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	179, // 207: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	10,  // 208: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	180, // 209: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 210: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 211: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 212: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 213: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 214: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 215: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 216: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	51,  // 217: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	54,  // 218: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	58,  // 219: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	65,  // 220: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	67,  // 221: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	69,  // 222: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	71,  // 223: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	73,  // 224: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	75,  // 225: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	181, // 226: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	182, // 227: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	183, // 228: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	184, // 229: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	185, // 230: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	186, // 231: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	187, // 232: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	188, // 233: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	189, // 234: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	190, // 235: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	191, // 236: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	192, // 237: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	193, // 238: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	194, // 239: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	195, // 240: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	196, // 241: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	197, // 242: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	198, // 243: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	199, // 244: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	200, // 245: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	201, // 246: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	202, // 247: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	203, // 248: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	204, // 249: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	205, // 250: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	206, // 251: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	207, // 252: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	208, // 253: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	209, // 254: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	210, // 255: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	211, // 256: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	212, // 257: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	213, // 258: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	214, // 259: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	215, // 260: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	216, // 261: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	217, // 262: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	218, // 263: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	219, // 264: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	220, // 265: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	221, // 266: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	222, // 267: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	223, // 268: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	224, // 269: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	225, // 270: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	226, // 271: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	227, // 272: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	228, // 273: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	229, // 274: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	230, // 275: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	231, // 276: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	232, // 277: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	233, // 278: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	234, // 279: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	235, // 280: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	236, // 281: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	184, // [184:282] is the sub-list for method output_type
+	86,  // [86:184] is the sub-list for method input_type
+	86,  // [86:86] is the sub-list for extension type_name
+	86,  // [86:86] is the sub-list for extension extendee
+	0,   // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }

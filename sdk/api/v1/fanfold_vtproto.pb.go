@@ -1679,6 +1679,13 @@ func (m *Assignment) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x90
 	}
+	if m.HardTimeoutMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HardTimeoutMs))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xa0
+	}
 	if m.HeartbeatMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HeartbeatMs))
 		i--
@@ -2611,6 +2618,9 @@ func (m *Assignment) SizeVT() (n int) {
 	}
 	if m.HeartbeatMs != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.HeartbeatMs))
+	}
+	if m.HardTimeoutMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.HardTimeoutMs))
 	}
 	if m.Saved {
 		n += 3
@@ -6986,6 +6996,25 @@ func (m *Assignment) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.HeartbeatMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 36:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HardTimeoutMs", wireType)
+			}
+			m.HardTimeoutMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.HardTimeoutMs |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -160,7 +160,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.Schedule, m.TickMs = g.Schedule, g.TickMS
 	m.Attempt = g.Attempt
 	m.Crashes = g.Crashes
-	m.TimeoutMs = g.TimeoutMS
+	m.TimeoutMs, m.HardTimeoutMs = g.TimeoutMS, g.HardTimeoutMS
 	m.HeartbeatMs = g.HeartbeatMS
 	m.Open, m.Undone = g.Open, g.Undone
 	m.Input = input
