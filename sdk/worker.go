@@ -82,6 +82,7 @@ type Worker struct {
 	units    []Registrable
 	errs     []error
 	session  atomic.Pointer[session] // set by Run
+	isolated atomic.Bool             // see link.SetIsolated
 
 	registering sync.Mutex // orders Register and the start of Run
 	started     bool

@@ -156,7 +156,7 @@ func (c *connector) open(ctx context.Context, base string, api apiv1connect.Fanf
 	if l.polling {
 		l.stream = newPolledWork(l.ctx, s, base, api)
 	} else {
-		l.stream = api.Work(l.ctx)
+		l.stream = s.openStream(l.ctx, api)
 	}
 	s.joining <- struct{}{}
 	defer func() { <-s.joining }()
@@ -171,6 +171,16 @@ func (c *connector) open(ctx context.Context, base string, api apiv1connect.Fanf
 	c.current, c.serving = l, true
 	go s.serve(l)
 	return nil
+}
+
+func (s *session) openStream(ctx context.Context, api apiv1connect.FanfoldClient) workStream {
+	stream := api.Work(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.id != 0 {
+		stream.RequestHeader().Set(wire.ResumeHeader, "1")
+	}
+	return stream
 }
 
 // greet sends a link's hello, and returns the leader's first message.
@@ -251,7 +261,9 @@ func (s *session) receiveAll(l *workLink) error {
 		if err != nil {
 			return err
 		}
-		l.doubted.Store(false)
+		if l.doubted.Swap(false) && !l.polling {
+			s.noteStall()
+		}
 		l.quiet.Store(false)
 		// The next poll is a hello too, and must not overtake the one that is waiting.
 		if len(m.Assignments) > 0 || l.polling {
@@ -263,6 +275,22 @@ func (s *session) receiveAll(l *workLink) error {
 			return err
 		}
 	}
+}
+
+// noteStall records that a stream which had stopped responding delivers messages again. They may be
+// old, and the leader may have timed out their assignments and dispatched the tasks elsewhere. So the
+// worker starts nothing until a heartbeat that it sends now is answered.
+func (s *session) noteStall() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stalledUntil = time.Now()
+	s.wakeUp()
+}
+
+// unconfirmed reports whether the worker needs the response to a heartbeat before it may start a
+// task. Precondition: mu is held.
+func (s *session) unconfirmed() bool {
+	return s.leaseOver() || s.leaseUntil.Add(-s.ttl).Before(s.stalledUntil)
 }
 
 // receiveBetweenHellos is receive for a message that must wait while another link's hello is
@@ -347,7 +375,7 @@ func (s *session) expire() {
 	s.releaseAllUnstarted()
 	stopped := 0
 	for _, a := range s.running {
-		if !a.msg.MayOverlap {
+		if !a.msg.MayOverlap || s.worker.isolated.Load() {
 			a.cancel(ErrLeaseLost)
 			stopped++
 		}

@@ -2,11 +2,14 @@ package sdk_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -58,6 +61,38 @@ func TestWorker_ClosesNoStreamBeforeALaterOneIsWelcomed(t *testing.T) {
 		second.end <- nil
 		stop()
 		third.leave()
+		<-done
+	})
+}
+
+// What a stream delivers after a stall may be seconds old, and the task may run elsewhere by now.
+func TestWorker_StartsNoTaskFromAStalledStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var runs atomic.Int32
+		count := sdk.NewTask("count", func(context.Context, int) (int32, error) { return runs.Add(1), nil })
+		l, stop, done := startWorker(t, sdk.WorkerConfig{}, count)
+		s := l.next(t, false) // answers no heartbeat
+		second := <-l.streams
+		s.send(&apiv1.WorkResponse{Heartbeat: true})
+		s.assign("count", "1", 0, 1)
+		synctest.Wait()
+		second.end <- connect.NewError(connect.CodeUnavailable, errors.New("no leader"))
+		late := s.reports(1)
+		if late[0].GetOutcome() == nil || runs.Load() != 0 {
+			t.Errorf("%d runs, report %v", runs.Load(), late[0])
+		}
+		s.ack("", late...)
+		for synctest.Wait(); len(s.in) > 0; synctest.Wait() {
+			s.answer(<-s.in)
+		}
+		s.assign("count", "1", 0, 2)
+		fresh := s.reports(1)
+		s.ack("", fresh...)
+		if runs.Load() != 1 {
+			t.Errorf("after a heartbeat: %d runs, report %v", runs.Load(), fresh[0])
+		}
+		stop()
+		s.leave()
 		<-done
 	})
 }

@@ -67,9 +67,10 @@ type session struct {
 	beatSent  time.Time // of the unacknowledged heartbeat, or zero
 	// leaseUntil is the earliest time at which the leader may reassign this session's tasks: the
 	// send time of the last acknowledged heartbeat plus the TTL.
-	leaseUntil  time.Time
-	lease       *time.Timer // fires at leaseUntil
-	beatsPaused bool        // see pauseHeartbeats
+	leaseUntil   time.Time
+	lease        *time.Timer // fires at leaseUntil
+	beatsPaused  bool        // see pauseHeartbeats
+	stalledUntil time.Time   // see noteStall
 
 	outage outage
 }
@@ -249,7 +250,7 @@ func (s *session) attempts() []*attempt {
 // assign starts the attempts that the leader has dispatched. It ignores known ones, which the
 // leader repeats after a reconnect. Precondition: mu is held.
 func (s *session) assign(assignments []*apiv1.Assignment) {
-	stale := len(assignments) > 0 && s.leaseOver() // other workers may have the tasks by now
+	stale := len(assignments) > 0 && s.unconfirmed() // other workers may have the tasks by now
 	if s.beatsPaused {
 		s.wakeUp()
 	}
@@ -310,6 +311,9 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 			s.renew(s.beatSent)
 		}
 		s.beatSent = time.Time{}
+		if s.unconfirmed() {
+			s.wakeUp()
+		}
 	}
 	s.fillVacated()
 	s.assign(m.Assignments)

@@ -94,7 +94,7 @@ func (s *session) held() (all []*apiv1.Fence) {
 func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.link = l
+	s.link, s.stalledUntil = l, time.Time{}
 	s.resend()
 	s.ttl = time.Duration(w.TtlMs) * time.Millisecond
 	s.beat = time.Duration(w.HeartbeatMs) * time.Millisecond
@@ -189,7 +189,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &apiv1.WorkRequest{}
-	if beat || s.beatSent.IsZero() && s.leaseOver() {
+	if beat || s.beatSent.IsZero() && s.unconfirmed() {
 		s.addHeartbeat(m)
 	}
 	s.takeReports(m)

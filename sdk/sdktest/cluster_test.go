@@ -113,10 +113,10 @@ func TestCluster_LateResultIsRefused(t *testing.T) {
 		if got, err := job.Await(t.Context()); got != 7 || err != nil {
 			t.Errorf("got %d, %v", got, err)
 		}
-		w.Rejoin()
 		if cause := <-causes; !errors.Is(cause, sdk.ErrLeaseLost) {
 			t.Errorf("cause %v", cause)
 		}
+		w.Rejoin()
 		gate <- 8
 		time.Sleep(5 * time.Second)
 		if got, err := job.Await(t.Context()); got != 7 || err != nil {

@@ -37,6 +37,9 @@ var (
 	Describe func(unit, opts any) ([]byte, *apiv1.JobOptions, error)
 	// Tasks lists the tasks of an sdk.Registrable.
 	Tasks func(unit any) []Task
+	// SetIsolated tells an *sdk.Worker whether it is cut off from a running cluster, which a real
+	// worker cannot know. It then stops all its tasks when its lease runs out.
+	SetIsolated func(worker any, isolated bool)
 	// Context returns a handler's context for an attempt on an *sdk.Worker that is not running.
 	Context func(ctx context.Context, worker any, task *apiv1.Assignment) context.Context
 )
