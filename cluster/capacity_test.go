@@ -179,3 +179,33 @@ func TestCapacity_APollReturnsTheLargeInputsThatFit(t *testing.T) {
 		}
 	})
 }
+
+// largeReport opens a Work stream whose second message is large and never arrives in full.
+func (w *world) largeReport(worker string) {
+	hello := `{"hello":{"worker":"` + worker + `","ttlMs":"15000","queues":[{"queue":"default","slots":1}],"kinds":[{"name":"t"}]}}`
+	body := string(append([]byte{0, 0, 0, 0, byte(len(hello))}, hello...))
+	conn := w.requestAs("application/connect+json", "POST /fanfold.v1.Fanfold/Work", body+"\x00\x00\x07\xa1\x20{", 499_999)
+	go io.Copy(io.Discard, conn)
+}
+
+func TestCapacity_AWorkerWhoseStreamIsShedKeepsItsLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "n1")
+		w.start("n1", func(c *Config) { c.MemoryBytes, c.CheckInvariants = 32<<20, false })
+		w.leader("n1")
+		w.largeReport("slow-link")
+		submit, got := `{"task":"other","input":"`+strings.Repeat("x", 500_000)+`"}`, ""
+		for i := 0; i < 3 && !strings.HasPrefix(got, "200"); i++ {
+			got = response(w.request("POST /v1/jobs", submit, 0))
+		}
+		listed := func() bool {
+			return strings.Contains(response(w.request("POST /fanfold.v1.Fanfold/ListWorkers", "{}", 0)), "slow-link")
+		}
+		if time.Sleep(5 * time.Second); !strings.HasPrefix(got, "200") || !listed() {
+			t.Errorf("the worker is lost after the grace period, or the submission gets %.200s", got)
+		}
+		if time.Sleep(15 * time.Second); listed() {
+			t.Error("the worker has outlived its lease")
+		}
+	})
+}

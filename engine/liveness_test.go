@@ -331,3 +331,22 @@ func TestHold_TheWaitCostsNoLease(t *testing.T) {
 		}
 	})
 }
+
+func TestHold_PausesAHeartbeatTimeoutWithoutRestartingIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		w.upgrade()
+		s := w.connect(1, "a")
+		w.submit(job(singleWith(t, dag.Options{HeartbeatMS: 1000}), `1`))
+		grants(t, s, 1)
+		for range 3 {
+			time.Sleep(1500 * time.Millisecond)
+			release := w.eng.Hold(s.Session())
+			time.Sleep(time.Second)
+			release()
+		}
+		if c := w.counters(); c.Failures != 1 {
+			t.Errorf("%+v", c)
+		}
+	})
+}

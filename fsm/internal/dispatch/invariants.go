@@ -109,6 +109,9 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map[uint32]uint32, bad func(string, ...any)) (leases int) {
 	revoked := make(map[record.JobID]int)
 	for _, s := range d.sessions { // Order-independent: only checks.
+		if s.claimed != 0 { // a replica that has restarted would reserve other sessions
+			bad("session %d keeps a claim for trials between entries", s.ID)
+		}
 		used := inRanges(s)
 		for _, l := range s.leases { // Order-independent: only counts.
 			used[l.Queue]++
