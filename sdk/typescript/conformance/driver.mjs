@@ -1,0 +1,107 @@
+// Drives this SDK for the conformance suite in jepsen-lite/conformance, which defines the protocol.
+import { appendFileSync, existsSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Fanfold, JobFailed, Permanent } from "fanfold";
+
+const { CONFORMANCE_NAMESPACE, CONFORMANCE_PREFIX, CONFORMANCE_DIR, CONFORMANCE_LEASE_MS, CONFORMANCE_DRAIN_MS } = process.env;
+const ff = new Fanfold({ namespace: CONFORMANCE_NAMESPACE, timeout: "60s" });
+
+const raise = (value) => {
+  throw value;
+};
+const revoked = () => {
+  const { proxy, revoke } = Proxy.revocable({}, {});
+  revoke();
+  return proxy;
+};
+const misdeeds = [
+  () => NaN,
+  () => ({ limit: Infinity }),
+  () => () => {},
+  () => new Map([[1, 2]]),
+  () => new Date(NaN),
+  () => ({ toJSON: () => raise(undefined) }),
+  revoked,
+  (cycle = {}) => Object.assign(cycle, { cycle }),
+  () => raise(undefined),
+  () => raise(null),
+  () => raise(Symbol("odd")),
+  () => raise(5n),
+  () => raise({ message: { detail: "x" } }),
+  () => raise(Object.assign(new Error("numeric name"), { name: 5 })),
+  () => raise(new Error("lone \ud800")),
+  () => raise(new Error("é".repeat(1 << 20))),
+  () => raise(new Proxy({}, { get: () => raise(1), getPrototypeOf: () => raise(2) })),
+  () => raise(revoked()),
+  () => raise(Object.create(null)),
+  () => Promise.reject(),
+];
+
+const note = (id, line) => appendFileSync(join(CONFORMANCE_DIR, id), `${line}\n`);
+
+async function hold(id, signal) {
+  while (!existsSync(join(CONFORMANCE_DIR, `${id}.go`))) {
+    if (signal?.aborted) {
+      note(id, `stop ${signal.reason.kind}`);
+      throw signal.reason;
+    }
+    await sleep(20);
+  }
+  return id;
+}
+
+function work() {
+  const echo = ff.task(`${CONFORMANCE_PREFIX}.echo`, (input) => input);
+  const actions = {
+    info: (_, { job, attempt, key, headers }) => ({ job, attempt, key, headers }),
+    fail: ({ n, text }, { attempt }) => (attempt <= n ? raise(new Error(text)) : attempt),
+    permanent: ({ text }) => raise(new Permanent(text)),
+    declared: ({ n }) => raise(Object.assign(new Error("declined"), { fanfoldCode: "card_declined", details: { limit: n } })),
+    odd: ({ n }) => (n < misdeeds.length ? misdeeds[n]() : "none"),
+    hold: ({ id }, { signal }) => hold(id, signal),
+    ignore: ({ id }) => hold(id),
+    block({ id, n }) {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, n);
+      return id;
+    },
+    large: ({ n }) => "x".repeat(n),
+    report({ id, text }, { progress, log, signal }) {
+      progress(1, 2, text);
+      log(text);
+      return hold(id, signal);
+    },
+    submit: async ({ text }) => (await echo.add(text)).result(),
+  };
+  const act = ff.task(`${CONFORMANCE_PREFIX}.act`, (input, context) => {
+    note(input.id, "start");
+    return actions[input.do](input, context);
+  });
+  const worker = ff.worker([echo, act], { concurrency: 4, leaseTtl: Number(CONFORMANCE_LEASE_MS) });
+  process.once("SIGTERM", async () => {
+    await worker.close({ drain: Number(CONFORMANCE_DRAIN_MS) });
+    process.exit(0); // a handler that ignores its signal would keep the process alive
+  });
+}
+
+async function serveClient() {
+  const operations = {
+    submit: async ({ task, input, key }) => ({ id: (await ff.task(task).add(input, { key })).id }),
+    bulk: async ({ task, inputs }) => ({ ids: (await ff.task(task).addBulk(inputs)).map((job) => job.id) }),
+    result: async ({ id }) => ({ result: await ff.job(id).result() }),
+    relay: async ({ id, task }) => ({ id: (await ff.task(task).add(await ff.job(id).result())).id }),
+    cancel: ({ id }) => ff.job(id).cancel().then(() => ({})),
+  };
+  for await (const line of createInterface({ input: process.stdin })) {
+    const request = JSON.parse(line);
+    try {
+      console.log(JSON.stringify(await operations[request.op](request)));
+    } catch (error) {
+      const { type, details } = error instanceof JobFailed ? error.error : {};
+      console.log(JSON.stringify({ error: { code: error.code ?? "", message: error.message, type, details } }));
+    }
+  }
+}
+
+await (process.argv.at(-1) === "worker" ? work() : serveClient());

@@ -1,0 +1,79 @@
+import { type Duration, millis } from "./duration";
+import type { Ref, Resolved } from "./graph";
+import { Job } from "./job";
+import { checkName, checkText, only, optional, type TaskOptions } from "./options";
+import { Queue } from "./queue";
+import { type Handler, Task, Workflow } from "./task";
+import type { Received } from "./values";
+import { Api } from "./wire/api";
+import { type Target, targetOf } from "./wire/target";
+import { type AnyTask, Worker, type WorkerOptions } from "./worker/worker";
+
+export interface ClientOptions {
+  /** `host:port` or the URL of one or more nodes. The default is FANFOLD_ADDR, FANFOLD_CONTEXT, or 127.0.0.1:7400. */
+  address?: string | readonly string[];
+  /** The default is `"default"`. */
+  namespace?: string;
+  /** A directory from `fanfold tls init`. The default is FANFOLD_TLS. */
+  certificates?: string;
+  /** The application's API token, which handlers use too. The default is FANFOLD_TOKEN, or `workerToken`. */
+  token?: string;
+  /** The token with which workers fetch and report tasks. The default is FANFOLD_WORKER_TOKEN, or `token`. */
+  workerToken?: string;
+  /** Of a call, including its retries. The default is 30 s. */
+  timeout?: Duration;
+}
+
+/** Rejects a handler whose input would not arrive with its declared type, such as a `Date`. */
+type CheckInput<In> = [Received<In>] extends [In] ? unknown : "the input must be JSON: declare a Date as string, a bigint as number | bigint";
+
+/** A client of a cluster. It connects on first use, and does not keep an idle process alive. */
+export class Fanfold {
+  readonly #target: Target;
+  readonly #api: Api;
+
+  constructor(options: ClientOptions = {}) {
+    only(options, ["address", "namespace", "certificates", "token", "workerToken", "timeout"], "Fanfold");
+    optional(options.namespace || undefined, checkName, "namespace");
+    this.#target = targetOf(options);
+    this.#api = new Api(this.#target, millis(options.timeout ?? "30s", "timeout"));
+  }
+
+  /** Declares a task. A program that only adds jobs can leave out the handler. */
+  task<In = void, Out = unknown>(name: string, handler: Handler<In, Out> & CheckInput<In>): Task<In, Out>;
+  task<In = void, Out = unknown>(name: string, options: TaskOptions, handler: Handler<In, Out> & CheckInput<In>): Task<In, Out>;
+  task<In = unknown, Out = unknown>(name: string, options?: TaskOptions): Task<In, Out>;
+  task<In, Out>(name: string, second: TaskOptions | Handler<In, Out> = {}, handler?: Handler<In, Out>): Task<In, Out> {
+    return typeof second === "function" ? new Task(this.#api, name, {}, second) : new Task(this.#api, name, second, handler);
+  }
+
+  /** Declares a workflow. `build` runs once, now: it calls `step` and `map` of tasks, and returns the job's result. */
+  workflow<In = void, Out = unknown>(name: string, build: (input: Ref<In>) => Out): Workflow<In, Resolved<Out>> {
+    return new Workflow(this.#api, name, build);
+  }
+
+  /** Starts a worker for these tasks. It keeps the process alive until it is closed. */
+  worker(tasks: readonly AnyTask[], options: WorkerOptions = {}): Worker {
+    return new Worker(this.#target, tasks, options);
+  }
+
+  /** Returns the job with this ID. If there is none, its methods fail with NOT_FOUND. */
+  job<Out = unknown>(id: string): Job<Out> {
+    return new Job(this.#api, checkText(id, "the job ID"), true);
+  }
+
+  queue(name: string): Queue {
+    return new Queue(this.#api, name);
+  }
+
+  /** Deletes a schedule, if it exists. It needs the role `operate`. */
+  async removeSchedule(name: string): Promise<void> {
+    await this.#api.remove("DeleteSchedule", { namespace: this.#api.namespace, name: checkName(name, "schedule") });
+  }
+
+  /** Sends the jobs that were added, and fails all other calls with CLOSED. Close workers first. */
+  async close(): Promise<void> {
+    await this.#api.submitter.flush();
+    this.#api.nodes.close();
+  }
+}

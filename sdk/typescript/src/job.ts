@@ -1,0 +1,155 @@
+import { after, type Duration, millis } from "./duration";
+import { FanfoldError, JobCanceled, JobFailed } from "./errors";
+import { checkText, only, optional } from "./options";
+import { parse } from "./values";
+import type { Api } from "./wire/api";
+import { download } from "./wire/blobs";
+import { asFanfoldError, errorOf, isTransient } from "./wire/connect";
+import type { JobResult } from "./wire/messages";
+
+export interface JobStatus {
+  /** A job is RUNNING from its creation on, also while it waits. */
+  state: "RUNNING" | "SUCCESS" | "FAILURE" | "CANCELED";
+  created: Date;
+  finished?: Date;
+  steps: StepStatus[];
+}
+
+export interface StepStatus {
+  name: string;
+  /** Such as PENDING, STARTED, RETRY or SUCCESS. */
+  state: string;
+  attempts: number;
+  /** The latest report of the running handler. For a map: the items that have succeeded. */
+  progress?: { done: number; total: number; note: string };
+  /** The latest failure. */
+  error?: { type: string; message: string };
+}
+
+export interface LogLine {
+  time: Date;
+  step: string;
+  attempt: number;
+  text: string;
+}
+
+// The API's JSON leaves out zero values, and writes 64-bit integers as strings.
+interface StatusJson {
+  job: {
+    state: JobStatus["state"];
+    createdMs: string;
+    finishedMs?: string;
+    steps?: {
+      name: string;
+      kind: string;
+      state: string;
+      attempts?: number;
+      total?: string;
+      succeeded?: string;
+      progress?: { done?: string; total?: string; note?: string };
+      error?: { type?: string; message?: string };
+    }[];
+  };
+}
+
+interface LogsJson {
+  entries?: { step: string; attempt?: number; line: { timeMs?: string; text?: string } }[];
+  next?: string;
+  more?: boolean;
+}
+
+/** A job that is stored in the cluster. */
+export class Job<Out = unknown> {
+  readonly #api: Api;
+
+  /** @internal */
+  constructor(
+    api: Api,
+    readonly id: string,
+    /** The submission created nothing, and this is the job that has its ID or key. */
+    readonly existing: boolean,
+  ) {
+    this.#api = api;
+  }
+
+  /**
+   * Waits for the job's result, through outages. It throws JobFailed or JobCanceled, or after
+   * `timeout` an error with the code NOT_ENDED. Giving up the wait does not cancel the job.
+   */
+  async result(options: { timeout?: Duration; signal?: AbortSignal } = {}): Promise<Out> {
+    const { signal } = only(options, ["timeout", "signal"], "result");
+    const timeout = optional(options.timeout, millis, "timeout");
+    signal?.throwIfAborted();
+    const { waiter } = this.#api;
+    const cleanUp: (() => void)[] = [];
+    let waiting = true;
+    try {
+      return await new Promise<Out>((resolve, reject) => {
+        const finish = (result: JobResult): void => void this.#valueOf(result, () => waiting).then(resolve, reject);
+        cleanUp.push(waiter.watch(this.id.toUpperCase(), (outcome) => (outcome instanceof Error ? reject(outcome) : finish(outcome))));
+        if (timeout !== undefined) {
+          const why = (): string => (waiter.outage ? `; the last error was: ${waiter.outage.message}` : "");
+          cleanUp.push(after(timeout, () => reject(new FanfoldError("NOT_ENDED", `job ${this.id} has no result after ${timeout} ms${why()}`))));
+        }
+        if (signal) {
+          const abort = (): void => reject(signal.reason as Error);
+          signal.addEventListener("abort", abort);
+          cleanUp.push(() => signal.removeEventListener("abort", abort));
+        }
+      });
+    } finally {
+      waiting = false;
+      for (const step of cleanUp) step();
+    }
+  }
+
+  async #valueOf({ state, result, large, error, refused }: JobResult, waiting: () => boolean): Promise<Out> {
+    if (refused) throw errorOf(refused);
+    if (state === "CANCELED") throw new JobCanceled(this.id, error?.message ?? "");
+    if (state !== "SUCCESS") {
+      const { type = "", message = "", stack = "", step = "", details, cause } = error ?? {};
+      throw new JobFailed(this.id, { type, message, stack, step, ...(details && { details: parse(details) }), ...(cause && { cause }) });
+    }
+    while (large) {
+      try {
+        return parse(await download(this.#api.nodes, this.id, undefined, this.#api.deadline())) as Out;
+      } catch (thrown) {
+        if (!isTransient(asFanfoldError(thrown).code) || !waiting()) throw thrown;
+      }
+    }
+    return parse(result) as Out;
+  }
+
+  /** Cancels the job, unless it has finished, and signals its running handlers. */
+  async cancel(reason = ""): Promise<void> {
+    await this.#api.change("CancelJob", { id: this.id, namespace: this.#api.namespace, reason: checkText(reason, "reason") });
+  }
+
+  async status(): Promise<JobStatus> {
+    const { job } = await this.#api.read<StatusJson>("GetJob", { id: this.id, namespace: this.#api.namespace });
+    const steps = (job.steps ?? []).map(({ name, kind, state, attempts = 0, error, ...step }): StepStatus => {
+      const progress = kind === "map" ? { done: step.succeeded, total: step.total, note: "" } : step.progress;
+      return {
+        name,
+        state,
+        attempts,
+        ...(progress && { progress: { done: Number(progress.done ?? 0), total: Number(progress.total ?? 0), note: progress.note ?? "" } }),
+        ...(error && { error: { type: error.type ?? "", message: error.message ?? "" } }),
+      };
+    });
+    const finished = job.finishedMs && { finished: new Date(Number(job.finishedMs)) };
+    return { state: job.state, created: new Date(Number(job.createdMs)), ...finished, steps };
+  }
+
+  /** Returns what the job's handlers have logged so far, oldest first. */
+  async logs(): Promise<LogLine[]> {
+    const lines: LogLine[] = [];
+    for (let page: LogsJson = { more: true }; page.more; ) {
+      page = await this.#api.read<LogsJson>("ListLogs", { id: this.id, namespace: this.#api.namespace, after: page.next });
+      for (const { step, attempt = 0, line } of page.entries ?? []) {
+        lines.push({ time: new Date(Number(line.timeMs ?? 0)), step, attempt, text: line.text ?? "" });
+      }
+    }
+    return lines;
+  }
+}

@@ -1,0 +1,226 @@
+import { type Duration, millis } from "./duration";
+import { BulkError, FanfoldError, invalid } from "./errors";
+import { addStep, type Arg, buildGraph, type Ref } from "./graph";
+import { Job } from "./job";
+import {
+  addOptionNames, type AddOptions, checkInteger, checkName, checkText, jobFields, jobOptionNames, type JobOptions, newId, only,
+  optional, stepOptions, taskOptionNames, type TaskOptions, unixMillis,
+} from "./options";
+import { type Limit, removeLimits, setLimit } from "./queue";
+import { exceeds, maxInline, type Received, stringify } from "./values";
+import type { Api } from "./wire/api";
+import { upload } from "./wire/blobs";
+import { asFanfoldError } from "./wire/connect";
+import { type Job as JobMessage, SetScheduleRequest } from "./wire/messages";
+import { maxBatch, type Outcome } from "./wire/submitter";
+import type { Context } from "./worker/context";
+
+export type Handler<In, Out> = (input: In, context: Context) => Out | PromiseLike<Out>;
+
+/** When a schedule creates jobs. It has either `cron` or `every`. */
+export interface ScheduleOptions extends JobOptions {
+  /** Five fields, or six with the seconds first. */
+  cron?: string;
+  /** The time zone of `cron`, such as `"Europe/Paris"`. The default is UTC. */
+  zone?: string;
+  every?: Duration;
+  /** What a run does while the previous job is unfinished. The default is `"skip"`. */
+  overlap?: "skip" | "allow" | "queue-one" | "cancel-old";
+  start?: Date;
+  end?: Date;
+}
+
+export interface MapOptions extends TaskOptions {
+  /** How many items may be in progress at once. The default is 10,000. */
+  maxParallel?: number;
+  /** How many items may fail. They are left out of the results. */
+  tolerate?: number;
+}
+
+const scheduleOptionNames = [...jobOptionNames, "cron", "zone", "every", "overlap", "start", "end"];
+
+/** A job that is ready to be sent. */
+interface Prepared {
+  message: JobMessage;
+  input: string;
+  ownId: boolean;
+}
+
+/** What can be submitted: a task or a workflow. `More` are the additional options of its jobs. */
+export abstract class Submittable<In, Out, More> {
+  readonly #api: Api;
+  readonly #moreNames: string[];
+  readonly #addNames: string[];
+
+  /** @internal */
+  constructor(api: Api, readonly name: string, moreNames: string[]) {
+    this.#api = api;
+    this.#moreNames = moreNames;
+    this.#addNames = [...addOptionNames, ...moreNames];
+  }
+
+  /** @internal */
+  protected abstract graph(options: TaskOptions): string;
+
+  /** Creates a job. It resolves once the job is stored durably. */
+  async add(input: In, options?: AddOptions & More): Promise<Job<Out>> {
+    const job = this.#prepare(input, this.#template(options), "the input");
+    const outcome = await this.#submit(job);
+    if (outcome instanceof FanfoldError) throw outcome;
+    return this.#job(job, outcome);
+  }
+
+  /**
+   * Creates a job for each input. All inputs and options are checked first. An error after that is
+   * a BulkError, which lists the jobs that were created.
+   */
+  async addBulk(
+    inputs: Iterable<In>,
+    options?: (AddOptions & More) | ((input: In, index: number) => AddOptions & More),
+  ): Promise<Job<Out>[]> {
+    if (typeof inputs === "string" || !(Symbol.iterator in Object(inputs))) throw invalid("addBulk takes an array of inputs");
+    const shared = typeof options === "function" ? undefined : this.#template(options);
+    if (shared?.id ?? shared?.key) throw invalid("each job needs its own id or key: pass a function that returns the options");
+    const all = Array.from(inputs, (input, i) => {
+      const template = shared ?? this.#template((options as (input: In, index: number) => AddOptions)(input, i));
+      return this.#prepare(input, template, `input ${i}`);
+    });
+    const outcomes: Outcome[] = [];
+    while (outcomes.length < all.length) {
+      const pending: Promise<Outcome>[] = [];
+      for (const job of all.slice(outcomes.length, outcomes.length + maxBatch)) {
+        pending.push(this.#submit(job));
+        if (!job.message.input) break; // one upload at a time, which also keeps the order
+      }
+      const some = await Promise.all(pending);
+      outcomes.push(...some);
+      const error = some.find((outcome) => outcome instanceof FanfoldError);
+      if (error) throw bulkError(error, all, outcomes);
+    }
+    return all.map((job, i) => this.#job(job, outcomes[i] as Exclude<Outcome, FanfoldError>));
+  }
+
+  /** Creates or updates the schedule `name`. It needs the role `operate`. */
+  async schedule(name: string, input: In, options: ScheduleOptions & More): Promise<void> {
+    const { cron, zone, every, overlap, start, end } = only(options, [...scheduleOptionNames, ...this.#moreNames], "schedule");
+    const schedule = {
+      ...jobFields(options),
+      namespace: this.#api.namespace,
+      name: checkName(name, "schedule"),
+      cron: optional(cron, checkText, "cron"),
+      zone: optional(zone, checkText, "zone"),
+      everyMs: optional(every, millis, "every"),
+      overlap: optional(overlap, checkText, "overlap")?.toUpperCase().replace("-", "_"),
+      startMs: optional(start, unixMillis, "start"),
+      endMs: optional(end, unixMillis, "end"),
+      graph: this.graph(options),
+      input: { inline: stringify(input, "the input") },
+    };
+    await this.#api.change("SetSchedule", SetScheduleRequest.encode({ schedule }));
+  }
+
+  #template(options: AddOptions = {}): JobMessage {
+    const template = jobFields(only(options, this.#addNames, `a job of ${this.name}`));
+    template.namespace = this.#api.namespace;
+    template.graph = this.graph(options);
+    return template;
+  }
+
+  #prepare(value: In, template: JobMessage, what: string): Prepared {
+    const input = stringify(value, what);
+    const message = { ...template, id: template.id ?? newId(), input: exceeds(input, maxInline) ? undefined : { inline: input } };
+    return { message, input, ownId: template.id === undefined };
+  }
+
+  #submit({ message, input }: Prepared): Promise<Outcome> {
+    const { submitter, nodes, deadline } = this.#api;
+    if (message.input) return submitter.submit(message);
+    return upload(nodes, input, false, deadline).then((blob) => submitter.submit({ ...message, input: blob }), asFanfoldError);
+  }
+
+  #job({ message, ownId }: Prepared, { id, existing }: { id: string; existing: boolean }): Job<Out> {
+    // A job with an ID that this call has generated can only come from one of its own tries.
+    return new Job(this.#api, id, existing && !(ownId && id === message.id));
+  }
+}
+
+function bulkError(cause: FanfoldError, jobs: Prepared[], outcomes: Outcome[]): BulkError {
+  const created = new Map<number, string>();
+  const unknown = new Map<number, string>();
+  outcomes.forEach((outcome, i) => {
+    if (!(outcome instanceof FanfoldError)) created.set(i, outcome.id);
+    else if (outcome.code === "OUTCOME_UNKNOWN") unknown.set(i, jobs[i]!.message.id!);
+  });
+  return new BulkError(cause, created, unknown);
+}
+
+/** A named function from one JSON value to another. Create it with `Fanfold.task`. */
+export class Task<In, Out> extends Submittable<In, Received<Out>, TaskOptions> {
+  readonly #api: Api;
+  readonly #graph: string;
+  /** @internal */
+  readonly options: TaskOptions;
+
+  /** @internal */
+  constructor(api: Api, name: string, options: TaskOptions, readonly handler: Handler<In, Out> | undefined) {
+    super(api, checkName(name, "task"), taskOptionNames);
+    if (handler !== undefined && typeof handler !== "function") throw invalid(`the handler of ${name} is not a function`);
+    this.#api = api;
+    this.options = { ...only(options, taskOptionNames, `task ${name}`) };
+    this.#graph = this.#build({});
+  }
+
+  /** @internal */
+  protected override graph({ queue, attempts, backoff, timeout }: TaskOptions): string {
+    return (queue ?? attempts ?? backoff ?? timeout) === undefined ? this.#graph : this.#build({ queue, attempts, backoff, timeout });
+  }
+
+  #build(options: TaskOptions): string {
+    return buildGraph(this.name, (input) => this.step(input, options));
+  }
+
+  #stepOptions(options: TaskOptions): object {
+    const given = Object.entries(options).filter(([, value]) => value !== undefined);
+    return stepOptions({ ...this.options, ...Object.fromEntries(given) });
+  }
+
+  /** In a workflow: runs the task once the placeholders in `input` have their values. */
+  step(input: Arg<In>, options: TaskOptions = {}): Ref<Received<Out>> {
+    return addStep("task", this.name, input, this.#stepOptions(only(options, taskOptionNames, "step")));
+  }
+
+  /** In a workflow: runs the task for each item in parallel, and yields the results in order. */
+  map(items: readonly In[] | Ref<readonly In[]>, options: MapOptions = {}): Ref<Received<Out>[]> {
+    const { maxParallel, tolerate } = only(options, [...taskOptionNames, "maxParallel", "tolerate"], "map");
+    return addStep("map", this.name, items, {
+      ...this.#stepOptions(options),
+      max_parallel: optional(maxParallel, (n, what) => checkInteger(n, 1, 10_000, what), "maxParallel"),
+      tolerate: optional(tolerate, (n, what) => checkInteger(n, 0, 2 ** 40, what), "tolerate"),
+    });
+  }
+
+  /** Sets or changes a limit for this task in the cluster. It needs the role `operate`. */
+  limit(limit: Limit): Promise<void> {
+    return setLimit(this.#api, "TASK", this.name, limit);
+  }
+
+  removeLimits(): Promise<void> {
+    return removeLimits(this.#api, "TASK", this.name);
+  }
+}
+
+/** A graph of tasks. Create it with `Fanfold.workflow`. */
+export class Workflow<In, Out> extends Submittable<In, Out, unknown> {
+  readonly #graph: string;
+
+  /** @internal */
+  constructor(api: Api, name: string, build: (input: Ref<In>) => unknown) {
+    super(api, checkName(name, "workflow"), []);
+    this.#graph = buildGraph(name, build);
+  }
+
+  /** @internal */
+  protected override graph(): string {
+    return this.#graph;
+  }
+}

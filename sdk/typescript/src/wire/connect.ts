@@ -1,0 +1,108 @@
+// The Connect protocol's errors and stream framing (https://connectrpc.com/docs/protocol).
+import type { IncomingMessage } from "node:http";
+import { FanfoldError } from "../errors";
+import { ErrorInfo } from "./messages";
+
+const maxMessage = 128 << 20;
+const transientCodes = new Set(["NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN", "UNAVAILABLE"]);
+
+/** Reports whether the same request may succeed later. */
+export function isTransient(code: string): boolean {
+  return transientCodes.has(code);
+}
+
+export function errorOf(info: ErrorInfo): FanfoldError {
+  return Object.assign(new FanfoldError(info.code, info.message), { leader: info.leader, retryAfter: info.retryAfterMs });
+}
+
+/** Treats any other error, such as a broken connection, as a request without a response. */
+export function asFanfoldError(cause: unknown): FanfoldError {
+  return cause instanceof FanfoldError ? cause : new FanfoldError("OUTCOME_UNKNOWN", String(cause), { cause });
+}
+
+interface ConnectError {
+  code?: unknown;
+  message?: string;
+  details?: { type: string; value: string }[];
+}
+
+const connectCodes: Record<string, string> = {
+  invalid_argument: "INVALID",
+  resource_exhausted: "TOO_LARGE",
+  permission_denied: "FORBIDDEN",
+  unavailable: "OUTCOME_UNKNOWN",
+  canceled: "OUTCOME_UNKNOWN",
+  deadline_exceeded: "OUTCOME_UNKNOWN",
+  unknown: "OUTCOME_UNKNOWN",
+};
+
+function connectError(error: ConnectError): FanfoldError {
+  const info = error.details?.find((detail) => detail.type === "fanfold.v1.ErrorInfo");
+  if (info) return errorOf(ErrorInfo.decode(Buffer.from(info.value, "base64")));
+  const code = String(error.code);
+  return new FanfoldError(connectCodes[code] ?? code.toUpperCase(), error.message ?? code);
+}
+
+/** Returns the error of a response whose status is not 200. It may come from a proxy. */
+export function responseError(response: IncomingMessage, body: Buffer): FanfoldError {
+  const status = response.statusCode ?? 0;
+  try {
+    const error = JSON.parse(body.toString()) as ConnectError;
+    if (typeof error.code === "string" && (status < 500 || error.details)) return connectError(error);
+  } catch {
+    // It is not a node's response.
+  }
+  if (status === 413) return new FanfoldError("TOO_LARGE", "a proxy rejected the request as too large: raise its limit");
+  const code = status === 429 ? "OVERLOADED" : status >= 500 || status === 408 ? "OUTCOME_UNKNOWN" : "HTTP";
+  const error = new FanfoldError(code, `unexpected HTTP status ${status}: ${JSON.stringify(body.toString("utf8", 0, 200))}`);
+  error.retryAfter = Math.min(Number(response.headers["retry-after"]) || 0, 60) * 1000;
+  return error;
+}
+
+export async function readBody(response: IncomingMessage, onData?: () => void): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let size = 0;
+  await new Promise((resolve, reject) => {
+    response.on("error", reject).on("end", resolve);
+    response.on("data", (chunk: Buffer) => {
+      chunks.push(chunk);
+      onData?.();
+      if ((size += chunk.length) > maxMessage) response.destroy(new FanfoldError("TOO_LARGE", "the response is too large"));
+    });
+  });
+  return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
+}
+
+export function envelope(message: Buffer): Buffer {
+  const framed = Buffer.allocUnsafe(5 + message.length);
+  framed[0] = 0;
+  framed.writeUInt32BE(message.length, 1);
+  message.copy(framed, 5);
+  return framed;
+}
+
+/** Yields the messages of a stream. It throws unless the node ends the stream without an error. */
+export async function* messagesOf(chunks: AsyncIterable<Buffer> | Buffer[], onData?: () => void): AsyncGenerator<Buffer> {
+  let pending: Buffer[] = [];
+  let size = 0;
+  let needed = 5;
+  for await (const chunk of chunks) {
+    onData?.();
+    pending.push(chunk);
+    if ((size += chunk.length) < needed) continue;
+    let data = pending.length === 1 ? chunk : Buffer.concat(pending);
+    for (; data.length >= (needed = data.length < 5 ? 5 : 5 + data.readUInt32BE(1)); data = data.subarray(needed)) {
+      const message = data.subarray(5, needed);
+      if (data[0]! & 2) {
+        const { error } = JSON.parse(message.toString()) as { error?: ConnectError };
+        if (error) throw connectError(error);
+        return;
+      }
+      yield message;
+    }
+    if (needed > maxMessage) throw new Error(`a message of the stream has ${needed} bytes`);
+    pending = data.length > 0 ? [data] : [];
+    size = data.length;
+  }
+  throw new Error("the stream ended unexpectedly");
+}

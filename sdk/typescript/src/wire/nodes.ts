@@ -1,0 +1,244 @@
+// Sends requests to a cluster: finds its leader, and repeats what fails temporarily.
+import http from "node:http";
+import https from "node:https";
+import { setTimeout as sleep } from "node:timers/promises";
+import tls from "node:tls";
+import { now } from "../duration";
+import { FanfoldError } from "../errors";
+import { asFanfoldError, isTransient, readBody, responseError } from "./connect";
+import { baseUrl, secureContext, type Target } from "./target";
+
+export const service = "/fanfold.v1.Fanfold/";
+
+/** The largest request, in bytes. Stock proxies accept 1 MiB. */
+export const maxRequest = 900 << 10;
+
+const retestAfter = 60_000;
+const tlsProblem = /CERT|SELF_SIGNED|UNABLE_TO_|UNKNOWN_CA|WRONG_VERSION_NUMBER|^EPROTO$/;
+
+/**
+ * Returns how long a node may be silent in the given try, from 0. A proxy may keep choosing a frozen
+ * node, so most repeats are short. Every fourth is long, in case the cluster is only slow.
+ */
+export function tryTimeout(tries: number): number {
+  return tries % 4 === 0 ? 5000 : 2000;
+}
+
+interface Status {
+  clusterId?: string;
+  nodeId?: string;
+  leaderId?: string;
+  leaderAddress?: string;
+  proxied?: boolean;
+}
+
+/** The node for a stream, and whether a proxy is in front of it. */
+export interface Route {
+  node: string;
+  proxied: boolean;
+}
+
+export class Nodes {
+  readonly namespace: string;
+  /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
+  leader = "";
+  closed = false;
+  readonly #target: Target;
+  readonly #token: string;
+  readonly #agents: { http: http.Agent; https: https.Agent };
+  /** The cluster's ID, for each advertised address that has passed its test. */
+  readonly #clusters = new Map<string, string>();
+  readonly #tested = new Map<string, number>();
+  readonly #proxied = new Map<string, boolean>();
+  #next: number;
+  #nextSurvey = 0;
+  #answered = false;
+
+  constructor(target: Target, token: string) {
+    this.#target = target;
+    this.#token = token;
+    this.namespace = target.namespace;
+    this.#next = Math.floor(Math.random() * target.urls.length);
+    const options = { keepAlive: true, maxFreeSockets: 16, noDelay: true };
+    this.#agents = { http: new http.Agent(options), https: new https.Agent(options) };
+    if (target.certificates) {
+      this.#agents.https.createConnection = (connection) =>
+        tls.connect({ ...(connection as tls.ConnectionOptions), secureContext: secureContext(target.certificates) }).setNoDelay();
+    }
+  }
+
+  close(): void {
+    this.closed = true;
+    this.#agents.http.destroy();
+    this.#agents.https.destroy();
+  }
+
+  pick(): string {
+    return this.leader || this.#target.urls[this.#next]!;
+  }
+
+  /** Starts a request. A `background` one does not keep the process alive. */
+  request(node: string, path: string, headers: http.OutgoingHttpHeaders, background = false): http.ClientRequest {
+    if (this.closed) throw closedError();
+    const url = new URL(node + path);
+    headers["Connect-Protocol-Version"] = "1";
+    headers["Fanfold-Address"] = url.host;
+    headers["X-Fanfold-Namespace"] = this.namespace;
+    if (this.#token) headers.Authorization = `Bearer ${this.#token}`;
+    const cluster = this.#clusters.get(node);
+    if (cluster) headers["Fanfold-Cluster"] = cluster; // another cluster may take the address over
+    const method = path.startsWith(service) ? "POST" : "GET";
+    const request = url.protocol === "https:"
+      ? https.request(url, { method, headers, agent: this.#agents.https })
+      : http.request(url, { method, headers, agent: this.#agents.http });
+    if (background) request.on("socket", (socket) => socket.unref());
+    return request;
+  }
+
+  /** Returns a request's response, unless that is an error. */
+  async response(node: string, request: http.ClientRequest): Promise<http.IncomingMessage> {
+    const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
+      request.on("response", resolve).on("error", (error) => reject(this.#connectionError(node, error)));
+    });
+    if (response.statusCode !== 200) throw responseError(response, await readBody(response));
+    this.#answered = true;
+    return response;
+  }
+
+  #connectionError(node: string, cause: NodeJS.ErrnoException): FanfoldError {
+    if (this.closed) return closedError();
+    const message = `${node}: ${cause.message.trim() || cause.code}`;
+    const problem = tlsProblem.test(cause.code ?? "");
+    // Once the settings have worked, a TLS error concerns one node, or is about to be repaired.
+    if (problem && !this.#answered) return new FanfoldError("TLS", `${message}; check FANFOLD_TLS`, { cause });
+    const unsent = problem || ["connect", "getaddrinfo"].includes(cause.syscall ?? "") || cause instanceof AggregateError;
+    return new FanfoldError(unsent ? "UNAVAILABLE" : "OUTCOME_UNKNOWN", message, { cause });
+  }
+
+  /** Makes one try of a call. It fails when the node has been silent for `timeout`. */
+  async post(node: string, method: string, body: Buffer | string, timeout: number, background = false): Promise<Buffer> {
+    const type = typeof body === "string" ? "json" : method === "ReadValue" ? "connect+proto" : "proto";
+    const request = this.request(node, service + method, { "Content-Type": `application/${type}` }, background);
+    const timer = abortWhenSilent(request, timeout);
+    try {
+      const response = await this.response(node, request.end(body));
+      if (response.headers["fanfold-follower"]) this.#lookForLeader(node);
+      return await readBody(response, () => timer.refresh());
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** Reports whether a node responds at all. */
+  async ping(node: string): Promise<boolean> {
+    if (this.closed) return false;
+    const request = this.request(node, "/livez", {}, true);
+    const timer = abortWhenSilent(request, 3000);
+    const alive = await new Promise<boolean>((resolve) => {
+      request.on("error", () => resolve(false)).on("response", (response) => resolve(Boolean(response.resume()))).end();
+    });
+    clearTimeout(timer);
+    return alive;
+  }
+
+  /**
+   * Calls `attempt` until it succeeds, fails permanently, or `deadline` has passed. `changes` says
+   * that a try without a response may have had an effect.
+   */
+  async retry<T>(deadline: number, changes: boolean, attempt: (node: string, timeout: number) => Promise<T>): Promise<T> {
+    let unknown = false;
+    for (let tries = 0; ; tries++) {
+      const node = this.pick();
+      try {
+        return await attempt(node, Math.max(1, Math.min(tryTimeout(tries), deadline - now())));
+      } catch (thrown) {
+        const error = asFanfoldError(thrown);
+        if (!isTransient(error.code)) throw error;
+        unknown ||= error.code === "OUTCOME_UNKNOWN";
+        await this.backOff(node, error, tries, deadline);
+        if (now() >= deadline) throw givenUp(error, changes && unknown);
+      }
+    }
+  }
+
+  /** Chooses the node for the next try after a temporary error, and waits until that try is due. */
+  async backOff(node: string, error: FanfoldError, tries: number, deadline = Infinity): Promise<void> {
+    if (error.code !== "OVERLOADED") this.leave(node);
+    if (error.leader) void this.#follow(error.leader);
+    const pause = error.retryAfter + 1 + Math.random() * 25 * 2 ** Math.min(tries, 4);
+    await sleep(Math.max(1, Math.min(pause, deadline - now())));
+  }
+
+  /** Notes that a node does not respond, or does not lead. */
+  leave(node: string): void {
+    if (this.leader === node) this.leader = "";
+    if (this.#target.urls[this.#next] === node) this.#next = (this.#next + 1) % this.#target.urls.length;
+  }
+
+  /** Asks a node for the leader, and waits up to `wait` for the test of the leader's address. */
+  async survey(node: string, wait: number): Promise<Route> {
+    const status = await this.#status(node, wait === 0);
+    if (status.leaderAddress && (status.proxied || status.nodeId !== status.leaderId)) {
+      await Promise.race([this.#follow(status.leaderAddress), sleep(wait)]);
+      node = this.leader || node;
+    }
+    return { node, proxied: this.#proxied.get(node) ?? false };
+  }
+
+  #lookForLeader(node: string): void {
+    if (now() < this.#nextSurvey) return;
+    this.#nextSurvey = now() + 1000;
+    this.survey(node, 0).catch(() => {}); // calls work through the follower too
+  }
+
+  async #status(node: string, background: boolean): Promise<Status> {
+    try {
+      const status = JSON.parse(String(await this.post(node, "ClusterStatus", '{"brief":true}', 2000, background))) as Status;
+      this.#proxied.set(node, status.proxied ?? false);
+      return status;
+    } catch (error) {
+      if (asFanfoldError(error).code === "FORBIDDEN") return {}; // the token may permit the call itself
+      throw error;
+    }
+  }
+
+  /**
+   * Uses the address that a leader advertises. One that was not given is tested first: it may be
+   * unreachable from here, or belong to another cluster.
+   */
+  async #follow(address: string): Promise<void> {
+    const { urls, certificates } = this.#target;
+    let url = baseUrl(address, certificates !== "");
+    if (!certificates && urls.some((given) => given.startsWith("https:"))) {
+      url = urls.find((given) => given === baseUrl(address, true)) ?? ""; // never send the token unencrypted
+    }
+    if (urls.includes(url) || this.#clusters.has(url)) this.leader = url;
+    if (!url || this.leader === url || now() < (this.#tested.get(url) ?? 0)) return;
+    this.#tested.set(url, now() + retestAfter);
+    try {
+      const [known] = this.#clusters.values();
+      const cluster = known ?? (await this.#status(urls[this.#next]!, true)).clusterId;
+      if (!cluster || (await this.#status(url, true)).clusterId !== cluster) return;
+      this.#clusters.set(url, cluster);
+      this.leader = url;
+    } catch {
+      // The given addresses remain in use.
+    }
+  }
+}
+
+/** The abort waits one turn, because a response may have arrived while the event loop was blocked. */
+function abortWhenSilent(request: http.ClientRequest, timeout: number): NodeJS.Timeout {
+  const abort = (): void => void request.destroy(new Error(`no response within ${Math.round(timeout)} ms`));
+  return setTimeout(() => setImmediate(abort), timeout).unref();
+}
+
+export function closedError(): FanfoldError {
+  return new FanfoldError("CLOSED", "the client is closed");
+}
+
+/** Returns the error of a call whose time is up. */
+export function givenUp(last: FanfoldError, unknown: boolean): FanfoldError {
+  if (unknown) return new FanfoldError("OUTCOME_UNKNOWN", `the call may or may not have taken effect: ${last.message}`, { cause: last });
+  return last.code === "OUTCOME_UNKNOWN" ? new FanfoldError("UNAVAILABLE", last.message, { cause: last }) : last;
+}

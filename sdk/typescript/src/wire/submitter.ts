@@ -1,0 +1,98 @@
+// Sends jobs in batches, without a timer: those that are added while a request is under way share
+// the next one. There is one request at a time, so jobs are created in the order of their calls.
+import { now } from "../duration";
+import { FanfoldError } from "../errors";
+import { asFanfoldError, errorOf, isTransient } from "./connect";
+import { type Job, SubmitJobsRequest, SubmitJobsResponse } from "./messages";
+import { givenUp, maxRequest, type Nodes, tryTimeout } from "./nodes";
+
+export const maxBatch = 1000;
+
+export type Outcome = { id: string; existing: boolean } | FanfoldError;
+
+interface Pending {
+  /** The job as a whole request. Concatenated protobuf messages are one message. */
+  data: Buffer;
+  deadline: number;
+  /** A try may have created the job. */
+  unknown: boolean;
+  settle(outcome: Outcome): void;
+}
+
+export class Submitter {
+  #queue: Pending[] = [];
+  #sending: Promise<void> | undefined;
+  /** How many jobs at the head of the queue are sent one by one. */
+  #singles = 0;
+
+  constructor(readonly nodes: Nodes, readonly timeout: number) {}
+
+  /** The job must have an ID, which makes repeats safe. */
+  submit(job: Job): Promise<Outcome> {
+    return new Promise((settle) => {
+      this.#queue.push({ data: SubmitJobsRequest.encode({ jobs: [job] }), deadline: now() + this.timeout, unknown: false, settle });
+      this.#sending ??= this.#sendAll();
+    });
+  }
+
+  /** Resolves when every job has its outcome. */
+  async flush(): Promise<void> {
+    await this.#sending;
+  }
+
+  async #sendAll(): Promise<void> {
+    for (let tries = 0; ; ) {
+      await new Promise(setImmediate); // callers whose results arrived together submit again together
+      if (this.#queue.length === 0) break;
+      const node = this.nodes.pick();
+      const error = await this.#send(node, this.#take(), tries);
+      if (!error) {
+        tries = 0;
+        continue;
+      }
+      await this.nodes.backOff(node, error, tries++, this.#queue[0]!.deadline);
+      const late = this.#queue.findIndex((pending) => pending.deadline > now());
+      for (const pending of this.#queue.splice(0, late < 0 ? Infinity : late)) pending.settle(givenUp(error, pending.unknown));
+    }
+    this.#sending = undefined;
+  }
+
+  #take(): Pending[] {
+    const limit = Math.min(this.#queue.length, this.#singles > 0 ? 1 : maxBatch);
+    this.#singles = Math.max(0, this.#singles - 1);
+    let count = 1;
+    for (let size = this.#queue[0]!.data.length; count < limit && (size += this.#queue[count]!.data.length) <= maxRequest; ) count++;
+    return this.#queue.splice(0, count);
+  }
+
+  /** Makes one try. If it fails temporarily for some jobs, it requeues them and returns the error. */
+  async #send(node: string, batch: Pending[], tries: number): Promise<FanfoldError | undefined> {
+    let outcomes: Outcome[];
+    try {
+      const timeout = Math.min(tryTimeout(tries), Math.max(batch.at(-1)!.deadline - now(), tries === 0 ? this.timeout : 1));
+      const response = await this.nodes.post(node, "SubmitJobs", Buffer.concat(batch.map((pending) => pending.data)), timeout);
+      outcomes = SubmitJobsResponse.decode(response).results.map((result) => (result.error ? errorOf(result.error) : result));
+      if (outcomes.length !== batch.length) throw new FanfoldError("HTTP", `${node} does not respond like a Fanfold node`);
+    } catch (thrown) {
+      const error = asFanfoldError(thrown);
+      if (batch.length > 1 && ["FORBIDDEN", "INVALID", "TOO_LARGE"].includes(error.code)) {
+        // One job can get a whole request rejected, and the others may belong to other callers.
+        this.#singles = batch.length;
+        this.#queue = batch.concat(this.#queue);
+        return;
+      }
+      outcomes = batch.map(() => error);
+    }
+    let error: FanfoldError | undefined;
+    const left = batch.filter((pending, i) => {
+      const outcome = outcomes[i]!;
+      if (!(outcome instanceof FanfoldError)) return pending.settle(outcome);
+      if (!isTransient(outcome.code)) return pending.settle(outcome);
+      pending.unknown ||= outcome.code === "OUTCOME_UNKNOWN";
+      error = outcome;
+      return true;
+    });
+    if (error) this.#queue = left.concat(this.#queue);
+    return error;
+  }
+}

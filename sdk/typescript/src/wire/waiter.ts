@@ -1,0 +1,118 @@
+// Waits for any number of jobs on one stream, or with polls behind a proxy, through any outage.
+import type { FanfoldError } from "../errors";
+import { asFanfoldError, isTransient } from "./connect";
+import { AwaitJobsRequest, AwaitJobsResponse, type JobResult, PollJobsRequest } from "./messages";
+import { type Nodes, type Route, tryTimeout } from "./nodes";
+import { Stream } from "./stream";
+
+const maxIds = 20_000; // in one request, which a proxy must accept
+const pollWait = 250; // short, because a job that is awaited meanwhile joins only the next poll
+const idleTimeout = 5000;
+
+export type Listener = (outcome: JobResult | FanfoldError) => void;
+
+export class Waiter {
+  /** Why the cluster cannot be reached, while that is so. */
+  outage: FanfoldError | undefined;
+  readonly #listeners = new Map<string, Set<Listener>>();
+  #running = false;
+  #stream: Stream | undefined;
+  #idle: NodeJS.Timeout | undefined;
+  #unsent: string[] = [];
+  /** Waits that were given up. The node remembers them until the stream ends. */
+  #abandoned = 0;
+
+  constructor(readonly nodes: Nodes) {}
+
+  /** Calls `listener` once, unless the returned function is called first. */
+  watch(id: string, listener: Listener): () => void {
+    let listeners = this.#listeners.get(id);
+    if (!listeners) {
+      this.#listeners.set(id, (listeners = new Set()));
+      if (this.#stream && this.#unsent.push(id) === 1) process.nextTick(() => this.#ask(this.#unsent));
+    }
+    listeners.add(listener);
+    if (!this.#running) void this.#run();
+    return () => {
+      if (!listeners.delete(listener) || listeners.size > 0 || this.#listeners.get(id) !== listeners) return;
+      this.#listeners.delete(id);
+      if (++this.#abandoned > maxIds) this.#stream?.close();
+      this.#noteIdle();
+    };
+  }
+
+  #ask(ids: string[]): void {
+    this.#unsent = [];
+    this.#stream?.keepProcessAlive(this.#listeners.size > 0);
+    for (let i = 0; i < ids.length; i += maxIds) {
+      void this.#stream?.send(AwaitJobsRequest.encode({ ids: ids.slice(i, i + maxIds), namespace: this.nodes.namespace }));
+    }
+  }
+
+  #noteIdle(): void {
+    if (this.#listeners.size > 0) return;
+    this.#stream?.keepProcessAlive(false);
+    this.#idle?.refresh();
+  }
+
+  async #run(): Promise<void> {
+    this.#running = true;
+    for (let tries = 0; this.#listeners.size > 0; tries++) {
+      let node = this.nodes.pick();
+      try {
+        const route = await this.nodes.survey(node, 10);
+        node = route.node;
+        await (route.proxied ? this.#poll(node, tries) : this.#read(route));
+      } catch (thrown) {
+        if (this.#listeners.size === 0) break;
+        const error = asFanfoldError(thrown);
+        if (!isTransient(error.code)) {
+          for (const id of [...this.#listeners.keys()]) this.#deliver(id, error);
+          continue;
+        }
+        if (!this.outage) tries = 0;
+        this.outage = error;
+        await this.nodes.backOff(node, error, tries);
+      }
+    }
+    this.outage = undefined;
+    this.#running = false;
+  }
+
+  async #read(route: Route): Promise<void> {
+    if (this.#listeners.size === 0) return;
+    const stream: Stream = new Stream(this.nodes, route, "AwaitJobs", () => stream.close());
+    this.#stream = stream;
+    this.#abandoned = 0;
+    this.#idle = setTimeout(() => this.#listeners.size === 0 && stream.close(), idleTimeout).unref();
+    this.#ask([...this.#listeners.keys()]);
+    try {
+      for await (const message of stream.messages) this.#receive(message);
+    } finally {
+      clearTimeout(this.#idle);
+      this.#stream = undefined;
+    }
+  }
+
+  async #poll(node: string, tries: number): Promise<void> {
+    while (this.#listeners.size > 0 && this.nodes.pick() === node) {
+      const all = [...this.#listeners.keys()];
+      for (let i = 0; i < all.length; i += maxIds) {
+        const request = PollJobsRequest.encode({ ids: all.slice(i, i + maxIds), namespace: this.nodes.namespace, waitMs: pollWait });
+        this.#receive(await this.nodes.post(node, "PollJobs", request, tryTimeout(tries)));
+      }
+    }
+  }
+
+  #receive(message: Buffer): void {
+    this.outage = undefined;
+    for (const result of AwaitJobsResponse.decode(message).results) this.#deliver(result.id, result);
+    this.#noteIdle();
+  }
+
+  #deliver(id: string, outcome: JobResult | FanfoldError): void {
+    const listeners = this.#listeners.get(id) ?? [];
+    this.#listeners.delete(id);
+    for (const listener of listeners) listener(outcome);
+  }
+}

@@ -1,0 +1,104 @@
+// The two ways in which a session talks to the leader. Neither closes a connection on suspicion,
+// because the leader would take that for the death of the process.
+import { now } from "../duration";
+import { readBody } from "../wire/connect";
+import { type Hello, PollWorkRequest, SendWorkRequest, WorkRequest, WorkResponse } from "../wire/messages";
+import { type Nodes, type Route, service } from "../wire/nodes";
+import { Stream } from "../wire/stream";
+import type { Session } from "./session";
+
+const pollWait = 2000; // short, because a poll that has reached a frozen node looks the same
+const pollGrace = 2000;
+
+export interface Channel {
+  /** A node has begun to respond. */
+  readonly answered: boolean;
+  /** Returns the next message, or undefined at the end. The first one has the welcome. */
+  receive(): Promise<WorkResponse | undefined>;
+  send(message: WorkRequest): Promise<void>;
+  close(): void;
+}
+
+export class StreamChannel implements Channel {
+  readonly #stream: Stream;
+
+  constructor(nodes: Nodes, route: Route, hello: Hello, onSilence: () => void) {
+    // With this header, a node at its limit of streams still admits the worker.
+    this.#stream = new Stream(nodes, route, "Work", onSilence, hello.session ? { "Fanfold-Resume": "1" } : {});
+    void this.send({ hello });
+  }
+
+  get answered(): boolean {
+    return this.#stream.answered;
+  }
+
+  async receive(): Promise<WorkResponse | undefined> {
+    const next = await this.#stream.messages.next();
+    return next.done ? undefined : WorkResponse.decode(next.value);
+  }
+
+  async send(message: WorkRequest): Promise<void> {
+    await this.#stream.send(WorkRequest.encode(message));
+    if (message.goodbye) this.#stream.end();
+  }
+
+  close(): void {
+    this.#stream.close();
+  }
+}
+
+/** For proxies that pass only complete requests. A failed request breaks it like a stream. */
+export class PollChannel implements Channel {
+  answered = false;
+  readonly #open = new Set<{ destroy(): void }>();
+  /** The attempts that the leader has told the worker to stop. They must not end the next wait. */
+  #revoked: string[] = [];
+  #finished = false;
+
+  constructor(readonly session: Session, readonly node: string, readonly hello: Hello, readonly onSilence: () => void) {}
+
+  /** The session must have received the previous result, or the leader sends its assignments again. */
+  async receive(): Promise<WorkResponse | undefined> {
+    const { session, answered } = this;
+    const hello = answered ? { ...this.hello, session: session.key, held: session.held() } : this.hello;
+    const request = PollWorkRequest.encode({ hello, resumeOnly: answered, revoked: this.#revoked, waitMs: answered ? pollWait : 0 });
+    const sent = now();
+    let response: WorkResponse;
+    try {
+      response = await this.#call("PollWork", request);
+    } catch (error) {
+      if (this.#finished) return undefined;
+      throw error;
+    }
+    const lost = response.welcome?.drop ?? [];
+    if (answered) session.renew(sent, lost);
+    this.answered = true;
+    this.#revoked = [...lost, ...response.revokes.map((revoke) => revoke.fence)];
+    return response;
+  }
+
+  async send(work: WorkRequest): Promise<void> {
+    const { session } = this;
+    session.receive(await this.#call("SendWork", SendWorkRequest.encode({ session: session.key, namespace: session.nodes.namespace, work })));
+    if (work.goodbye) this.close();
+  }
+
+  async #call(method: string, body: Buffer): Promise<WorkResponse> {
+    if (this.#finished) throw new Error("the channel is closed");
+    const { nodes } = this.session;
+    const request = nodes.request(this.node, service + method, { "Content-Type": "application/proto" });
+    const timer = this.answered ? setInterval(this.onSilence, pollWait + pollGrace) : undefined;
+    this.#open.add(request);
+    try {
+      return WorkResponse.decode(await readBody(await nodes.response(this.node, request.end(body)), () => timer?.refresh()));
+    } finally {
+      clearInterval(timer);
+      this.#open.delete(request);
+    }
+  }
+
+  close(): void {
+    this.#finished = true;
+    for (const request of this.#open) request.destroy();
+  }
+}

@@ -1,0 +1,189 @@
+// What a session has to tell the leader: reports until they are acknowledged, log lines and progress.
+import { exceeds, maxInline } from "../values";
+import { upload } from "../wire/blobs";
+import { asFanfoldError, isTransient } from "../wire/connect";
+import type { Ack, Progress, Report, TaskLog, WorkRequest } from "../wire/messages";
+import type { Nodes } from "../wire/nodes";
+import type { FromSession, Outcome, Ticket } from "./protocol";
+
+// A message stays below the limit of proxies even with one more report and its log.
+const maxMessageBytes = 512 << 10;
+const maxMessageReports = 1000;
+const maxTaskLog = 64 << 10;
+const maxSessionLog = 2 << 20;
+
+export interface Place {
+  fence: string;
+  task: string;
+}
+
+interface Entry {
+  report: Report;
+  /** The attempt's last lines, which are repeated with its report. */
+  log: Log | undefined;
+  /** The JSON of a large result. The cluster deletes an upload that is not claimed within an hour. */
+  large?: string;
+  uploads: number;
+  /** Set if the application wants to know of the acknowledgment. */
+  ticket: Ticket | undefined;
+  state: "unsent" | "sent" | "deferred" | "uploading";
+}
+
+interface Log extends Place {
+  lines: { timeMs: number; text: string }[];
+  dropped: number;
+  size: number;
+}
+
+const sizeOf = (text = ""): number => Buffer.byteLength(text) + 24;
+
+export class Outbox {
+  readonly #entries = new Map<string, Entry>();
+  #unsent: Entry[] = [];
+  readonly #logs = new Map<string, Log>();
+  #logSize = 0;
+  readonly #progress = new Map<string, Progress>();
+
+  constructor(readonly nodes: Nodes, readonly post: (message: FromSession) => void, readonly wake: () => void) {}
+
+  /** The fences of the unacknowledged reports. */
+  get fences(): { has(fence: string): boolean; keys(): Iterable<string>; size: number } {
+    return this.#entries;
+  }
+
+  get allSent(): boolean {
+    return this.#unsent.length === 0;
+  }
+
+  get hasUpdates(): boolean {
+    return this.#logs.size + this.#progress.size > 0;
+  }
+
+  report({ fence, task }: Place, outcome: Outcome, ticket?: Ticket): void {
+    const report = typeof outcome === "string" ? { fence, task, result: { inline: outcome } } : { fence, task, ...outcome };
+    const entry: Entry = { report, log: this.forget(fence), uploads: 0, ticket, state: "uploading" };
+    const stuck = this.#entries.get(fence); // the report of a stuck handler is followed by another
+    entry.ticket ??= stuck?.ticket;
+    this.#entries.set(fence, entry);
+    if (typeof outcome === "string" && exceeds(outcome, maxInline)) {
+      entry.large = outcome;
+      void this.#upload(entry);
+    } else {
+      this.#queue(entry);
+    }
+  }
+
+  log({ fence, task }: Place, timeMs: number, text: string, dropped: number): void {
+    let log = this.#logs.get(fence);
+    if (!log) this.#logs.set(fence, (log = { fence, task, lines: [], dropped: 0, size: 0 }));
+    log.dropped += dropped;
+    this.#logSize -= log.size;
+    log.lines.push({ timeMs, text });
+    log.size += sizeOf(text);
+    for (; log.size > Math.max(0, Math.min(maxTaskLog, maxSessionLog - this.#logSize)); log.dropped++) {
+      log.size -= sizeOf(log.lines.shift()!.text);
+    }
+    this.#logSize += log.size;
+  }
+
+  progress(progress: Progress & { fence: string }): void {
+    this.#progress.set(progress.fence, progress);
+  }
+
+  /** Drops the progress of an attempt, and takes its unsent lines. */
+  forget(fence: string): Log | undefined {
+    if (!this.hasUpdates) return undefined;
+    const log = this.#logs.get(fence);
+    this.#progress.delete(fence);
+    this.#logs.delete(fence);
+    this.#logSize -= log?.size ?? 0;
+    return log;
+  }
+
+  /** Queues the reports again that the leader has deferred, or with `all` those that a stream may have lost too. */
+  resend(all: boolean): void {
+    for (const entry of this.#entries.values()) {
+      if (entry.state === "deferred" || (all && entry.state === "sent")) this.#queue(entry);
+    }
+  }
+
+  /** Returns as much as fits into one message. Running attempts contribute only with `updates`. */
+  take(updates: boolean): Pick<WorkRequest, "reports" | "logs" | "progress"> {
+    const reports: Report[] = [];
+    const logs: TaskLog[] = [];
+    const progress: Progress[] = [];
+    let size = 0;
+    for (const entry of this.#unsent) {
+      if (size > maxMessageBytes || reports.length === maxMessageReports) break;
+      const { result, failure } = entry.report;
+      entry.state = "sent";
+      reports.push(entry.report);
+      size += 64 + sizeOf(failure ? Object.values(failure.error ?? {}).join("") : result?.inline) + (entry.log?.size ?? 0);
+      if (entry.log) logs.push(entry.log);
+    }
+    this.#unsent = this.#unsent.slice(reports.length);
+    for (const [fence, latest] of updates ? this.#progress : []) {
+      if ((size += sizeOf(latest.note)) > maxMessageBytes) break;
+      progress.push(latest);
+      this.#progress.delete(fence);
+    }
+    for (const [fence, log] of updates ? this.#logs : []) {
+      if (size > maxMessageBytes) break;
+      size += 64 + log.size;
+      logs.push(this.forget(fence)!);
+    }
+    return { reports, logs, progress };
+  }
+
+  acknowledge({ fence, accepted, code, message, dead }: Ack): void {
+    const entry = this.#entries.get(fence);
+    if (entry?.state !== "sent") return; // it answers an earlier report
+    if (!accepted && isTransient(code)) {
+      entry.state = "deferred";
+    } else if (!accepted && code === "NOT_FOUND" && entry.uploads === 1) {
+      void this.#upload(entry);
+    } else if (accepted || code === "STALE" || code === "CANCELED" || entry.report.release) {
+      this.#entries.delete(fence);
+      this.#notify(entry, accepted, dead);
+      if (code === "STALE" && entry.report.result) this.post(["warn", `a result was rejected because its lease had ended: ${message}`]);
+    } else {
+      this.#replace(entry, code, message);
+    }
+  }
+
+  #notify(entry: Entry, accepted: boolean, dead: boolean): void {
+    if (entry.ticket !== undefined) this.post(["acknowledged", entry.ticket, accepted, dead]);
+    entry.ticket = undefined;
+  }
+
+  /** Substitutes a rejected report, or the task would stay leased. A release is the last resort, because it does not count. */
+  #replace(entry: Entry, code: string, why: string): void {
+    const { fence, task, result, failure } = entry.report;
+    const error = { type: "fanfold.Rejected", message: `the ${result ? "result" : "error"} was rejected: ${code}: ${why.slice(0, 1000)}` };
+    this.post(["warn", error.message]);
+    this.#notify(entry, false, false);
+    if (code === "NOT_FOUND" || failure?.error?.type === error.type) entry.report = { fence, task, release: true, leaseLost: Boolean(result) };
+    else entry.report = { fence, task, failure: { error, permanent: Boolean(result) || failure?.permanent } };
+    entry.uploads = 0;
+    this.#queue(entry);
+  }
+
+  #queue(entry: Entry): void {
+    entry.state = "unsent";
+    this.#unsent.push(entry);
+    this.wake();
+  }
+
+  /** The work is done, so the upload is repeated through any outage. */
+  async #upload(entry: Entry): Promise<void> {
+    entry.state = "uploading";
+    entry.uploads++;
+    try {
+      entry.report.result = await upload(this.nodes, entry.large!, true, () => Infinity);
+      this.#queue(entry);
+    } catch (thrown) {
+      const { code, message } = asFanfoldError(thrown);
+      this.#replace(entry, code, message);
+    }
+  }
+}

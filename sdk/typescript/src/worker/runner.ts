@@ -1,0 +1,184 @@
+// Runs handlers in the application's thread, each in a slot of its queue.
+import { after, now } from "../duration";
+import { type StopKind, Stopped } from "../errors";
+import type { Handler } from "../task";
+import { parse, stringify } from "../values";
+import type { Assignment, Failure } from "../wire/messages";
+import { Attempt, type Host } from "./attempt";
+import type { Context } from "./context";
+import { failureOf } from "./failure";
+import type { Outcome, Ticket } from "./protocol";
+
+/** How long a handler may outlast its timeout before the attempt fails without it. */
+const timeoutGrace = 10_000;
+
+/** How long handlers may block the event loop before it gets a turn. */
+const maxSlice = 5;
+
+interface Lane {
+  free: number;
+  waiting: { ticket: Ticket; assignment: Assignment }[];
+}
+
+interface Running {
+  attempt: Attempt;
+  /** Undefined once the leader considers the slot free. */
+  lane: Lane | undefined;
+}
+
+export interface RunnerHost extends Host {
+  warn(message: string): void;
+  /** Is told of each result or error, and returns whether it wants the acknowledgment. */
+  finished(ticket: Ticket, context: Context, value: unknown, failure?: Failure): boolean;
+}
+
+export class Runner {
+  readonly #lanes = new Map<string, Lane>();
+  readonly #running = new Map<Ticket, Running>();
+  #slice = 0;
+
+  constructor(readonly host: RunnerHost, readonly handlers: Map<string, Handler<unknown, unknown>>, slots: Map<string, number>) {
+    for (const [queue, free] of slots) this.#lanes.set(queue, { free, waiting: [] });
+  }
+
+  add(tickets: Ticket[], assignments: Assignment[]): void {
+    assignments.forEach((assignment, i) => this.#lanes.get(assignment.queue)!.waiting.push({ ticket: tickets[i]!, assignment }));
+    this.#startAll();
+  }
+
+  stop(ticket: Ticket, kind: StopKind, message: string, revoked: boolean): void {
+    const running = this.#running.get(ticket);
+    if (!running) return;
+    Attempt.stop(running.attempt, new Stopped(kind, message));
+    // The leader sends another task for the slot, which must not wait for a handler that may never return.
+    if (revoked) this.#vacate(running);
+  }
+
+  /** Is called when the session has ended. */
+  stopAll(): void {
+    for (const lane of this.#lanes.values()) lane.waiting = [];
+    for (const ticket of this.#running.keys()) this.stop(ticket, "shutdown", "the worker has stopped", false);
+  }
+
+  #startAll(): void {
+    for (const lane of this.#lanes.values()) this.#start(lane);
+  }
+
+  #start(lane: Lane): void {
+    const { shared } = this.host;
+    while (lane.free > 0 && lane.waiting.length > 0 && this.#slice < maxSlice) {
+      const { ticket, assignment } = lane.waiting.shift()!;
+      if (!shared.claim(ticket)) continue; // the session has released it
+      if (shared.leaseOver) this.host.post(["done", ticket, { release: true, leaseLost: false }, false, 0, 0]);
+      else void this.#run(lane, ticket, assignment);
+    }
+  }
+
+  #vacate(running: Running): void {
+    const { lane } = running;
+    if (!lane) return;
+    running.lane = undefined;
+    lane.free++;
+    this.#start(lane);
+  }
+
+  /** Without such a pause, I/O and the results of earlier handlers would wait for all later ones. */
+  #countBlocked(ms: number): void {
+    if (this.#slice >= maxSlice || (this.#slice += ms) < maxSlice) return;
+    setImmediate(() => {
+      this.#slice = 0;
+      this.#startAll();
+    });
+  }
+
+  async #run(lane: Lane, ticket: Ticket, assignment: Assignment): Promise<void> {
+    const attempt = new Attempt(this.host, ticket, assignment);
+    const running = { attempt, lane };
+    lane.free--;
+    this.#running.set(ticket, running);
+    const { timeoutMs } = assignment;
+    const watch = timeoutMs > 0 ? this.#watch(ticket, attempt, timeoutMs) : undefined;
+    const started = now();
+    const call = this.#call(assignment, attempt);
+    const blocked = now() - started;
+    this.#countBlocked(blocked);
+
+    let value: unknown;
+    let outcome: Outcome;
+    let returned = false;
+    try {
+      value = await call;
+      returned = true;
+      outcome = stringify(value, "the result");
+    } catch (thrown) {
+      value = thrown;
+      outcome = { failure: returned ? invalidResult(thrown) : failureOf(thrown) };
+    }
+    const took = now() - started;
+    watch?.cancel();
+    const stopped = Attempt.end(attempt);
+    // The clock counts as well as the timers, which do not fire while the event loop is blocked.
+    if (watch && (watch.stuck || took > timeoutMs + timeoutGrace)) {
+      value = timedOut(timeoutMs);
+      outcome = { failure: timeoutFailure(value) };
+    } else if (typeof outcome !== "string") {
+      if (stopped && stopped.kind !== "timeout") outcome = { release: true, leaseLost: stopped.kind === "lost" };
+      else if (stopped || (watch && took > timeoutMs)) outcome = { failure: afterTimeout(outcome.failure) };
+    }
+    const failure = typeof outcome !== "string" && "failure" in outcome ? outcome.failure : undefined;
+    const counts = typeof outcome === "string" || (failure !== undefined && !failure.snooze && !failure.rateLimitedMs);
+    const notify = counts && !watch?.stuck && this.host.finished(ticket, attempt, value, failure);
+    this.host.post(["done", ticket, outcome, notify, took, blocked]);
+    this.#running.delete(ticket);
+    this.#vacate(running);
+  }
+
+  /** Never throws, so that a slot is not freed while its lane is starting handlers. */
+  #call(assignment: Assignment, context: Context): unknown {
+    try {
+      const input = parse(assignment.input);
+      assignment.input = "";
+      return this.handlers.get(assignment.kind)!(input, context);
+    } catch (thrown) {
+      return Promise.reject(thrown as Error);
+    }
+  }
+
+  /** Signals the timeout, and fails the attempt if the handler ignores that. It keeps its slot. */
+  #watch(ticket: Ticket, attempt: Attempt, timeout: number): { stuck: boolean; cancel(): void } {
+    const giveUp = (): void => {
+      watch.stuck = true;
+      this.host.warn(`task ${attempt.task} of job ${attempt.job} ignores its timeout, and keeps its slot until it returns`);
+      const reason = timedOut(timeout);
+      const failure = timeoutFailure(reason);
+      this.host.post(["stuck", ticket, failure, this.host.finished(ticket, attempt, reason, failure)]);
+    };
+    const watch = {
+      stuck: false,
+      cancel: after(timeout, () => {
+        watch.cancel = after(timeoutGrace, giveUp, false);
+        Attempt.stop(attempt, timedOut(timeout));
+      }, false),
+    };
+    return watch;
+  }
+}
+
+/** A result that cannot be stored fails the task at once: another attempt would repeat its effects in vain. */
+function invalidResult(error: unknown): Failure {
+  return { error: { ...failureOf(error).error, type: "fanfold.InvalidResult" }, permanent: true };
+}
+
+function timedOut(timeout: number): Stopped {
+  return new Stopped("timeout", `the attempt has exceeded its timeout of ${timeout} ms`);
+}
+
+function timeoutFailure(reason: unknown): Failure {
+  return { error: { type: "fanfold.Timeout", message: (reason as Stopped).message }, timeout: true };
+}
+
+/** Node.js wraps a signal's reason in an AbortError. Any other error keeps its type. */
+function afterTimeout(failure: Failure): Failure {
+  const aborted = failure.error?.type === "Stopped" || failure.error?.type === "AbortError";
+  return { ...failure, error: { ...failure.error, ...(aborted && { type: "fanfold.Timeout" }) }, timeout: true };
+}

@@ -1,0 +1,317 @@
+// A worker's state across reconnects: its leases, their expiry, and its shutdown. It follows
+// docs/internals/sessions.md. connection.ts connects it to the leader.
+import { randomBytes } from "node:crypto";
+import { after, now } from "../duration";
+import type { StopKind } from "../errors";
+import { download } from "../wire/blobs";
+import { asFanfoldError, isTransient } from "../wire/connect";
+import type { Assignment, Hello, Welcome, WorkRequest, WorkResponse } from "../wire/messages";
+import type { Nodes } from "../wire/nodes";
+import { Lane } from "./lane";
+import { Outbox, type Place } from "./outbox";
+import { type FromSession, maxSlots, type Outcome, type Setup, Shared, type Ticket, type ToSession } from "./protocol";
+
+/** How long log lines and progress wait for a message. */
+const updateInterval = 250;
+
+const release: Outcome = { release: true, leaseLost: false };
+
+/** An attempt that has not been reported. */
+interface Lease extends Place {
+  ticket: Ticket;
+  lane: Lane<Lease>;
+  since: number;
+  bytes: number;
+  mayOverlap: boolean;
+  /** The leader no longer knows the attempt, so it needs no report. */
+  revoked: boolean;
+  stuck: boolean;
+}
+
+/** What the session needs of its connection. */
+export interface Listener {
+  /** There is something to send. If it is not `urgent`, more will follow in a moment. */
+  wake(urgent: boolean): void;
+  /** The lease has run out. */
+  suspect(): void;
+}
+
+export class Session {
+  listener: Listener | undefined;
+  /** The session's secret key, or 0 before the first welcome. */
+  key = 0n;
+  heartbeatInterval = 5000;
+  /** The drain is over, and the goodbye is due. */
+  leaving = false;
+  goodbyeSent = false;
+  readonly #shared: Shared;
+  readonly #outbox: Outbox;
+  readonly #lanes = new Map<string, Lane<Lease>>();
+  readonly #byTicket = new Map<Ticket, Lease>();
+  readonly #byFence = new Map<string, Lease>();
+  #ticket = 0;
+  #nonce = randomBytes(16);
+  #hellos = 0;
+  #ttl = 0;
+  #expiry: NodeJS.Timeout | undefined;
+  #stuckReports = false;
+  #heartbeatDue = false;
+  /** Only one heartbeat is unanswered at a time, so that each answer has its send time. */
+  #heartbeatSent: number | undefined;
+  #updateTimer: NodeJS.Timeout | undefined;
+  #updatesDue = false;
+  #draining = false;
+  #drainSent = false;
+
+  constructor(readonly setup: Setup, readonly nodes: Nodes, readonly post: (message: FromSession) => void) {
+    this.#shared = new Shared(setup.memory);
+    this.#outbox = new Outbox(nodes, post, () => this.#wake());
+    const queues = setup.hello.queues!;
+    const spare = Math.floor((maxSlots - queues.reduce((sum, { slots }) => sum + slots!, 0)) / queues.length);
+    for (const { queue, slots } of queues) {
+      this.#lanes.set(queue!, new Lane<Lease>(slots!, Math.min(setup.maxPrefetch, spare), (leases) => this.#releaseUnstarted(leases)));
+    }
+  }
+
+  #wake(): void {
+    let backlog = false;
+    for (const lane of this.#lanes.values()) backlog ||= lane.backlog;
+    this.listener?.wake(!backlog);
+  }
+
+  /** The attempts that are waiting, running, or reported but not acknowledged. */
+  held(): string[] {
+    return [...new Set([...this.#byFence.keys(), ...this.#outbox.fences.keys()])];
+  }
+
+  hello(): Hello {
+    const resume = { session: this.key, nonce: this.#nonce, sequence: ++this.#hellos, held: this.held() };
+    return { ...this.setup.hello, ...resume, isolate: true, reportsLostLeases: true };
+  }
+
+  /** `sent` is a time just before the hello was sent. */
+  welcome(welcome: Welcome, sent: number): void {
+    this.key = welcome.session;
+    this.#ttl = welcome.ttlMs;
+    this.heartbeatInterval = welcome.heartbeatMs || Math.max(welcome.ttlMs / 3, 100);
+    this.#stuckReports = welcome.stuckReports;
+    this.#heartbeatSent = undefined;
+    this.#drainSent = this.goodbyeSent = false;
+    if (!welcome.resumed) this.#nonce = randomBytes(16);
+    this.renew(sent, welcome.resumed ? welcome.drop : [...this.#byFence.keys()]);
+    for (const lane of this.#lanes.values()) {
+      if (!welcome.resumed) lane.prefetch = 0;
+      lane.changed = welcome.resumed && lane.limit > 0; // the last change may have been lost
+    }
+    this.#outbox.resend(true);
+    this.post(["connected"]);
+  }
+
+  /** Extends the lease from the time at which an answered request was sent, except for the `lost` attempts. */
+  renew(sent: number, lost: readonly string[] = []): void {
+    for (const fence of lost) this.#revoke(fence, "LEASE_LOST", "");
+    this.#shared.leaseUntil = Math.max(this.#shared.leaseUntil, sent + this.#ttl);
+    this.#expiry ??= setTimeout(() => this.#expire(), this.#shared.leaseUntil - now());
+  }
+
+  /**
+   * The worker cannot tell an outage, after which it still has its leases, from a partition, in which
+   * it has lost them. So it stops only the tasks that must not overlap with their successors.
+   */
+  #expire(): void {
+    this.#expiry = undefined;
+    if (!this.#shared.leaseOver) {
+      this.#expiry = setTimeout(() => this.#expire(), this.#shared.leaseUntil - now());
+      return;
+    }
+    this.#releaseUnstarted(this.#byFence.values());
+    for (const lease of this.#byFence.values()) {
+      if (!lease.mayOverlap) this.post(["stop", lease.ticket, "lost", "the cluster has not renewed the worker's lease in time", false]);
+    }
+    this.listener?.suspect();
+  }
+
+  receive(message: WorkResponse): void {
+    for (const ack of message.acks) this.#outbox.acknowledge(ack);
+    for (const { fence, cause, reason } of message.revokes) this.#revoke(fence, cause, reason);
+    if (message.heartbeat && this.#heartbeatSent !== undefined) {
+      this.renew(this.#heartbeatSent);
+      this.#heartbeatSent = undefined;
+    }
+    if (message.assignments.length > 0) this.#assign(message.assignments);
+    this.#checkDrained();
+  }
+
+  #assign(assignments: readonly Assignment[]): void {
+    const accepts = !this.#draining && !this.#shared.leaseOver;
+    const since = now();
+    const tickets: Ticket[] = [];
+    const inline: Assignment[] = [];
+    for (const assignment of assignments) {
+      const { fence, task, mayOverlap, input } = assignment;
+      if (this.#byFence.has(fence) || this.#outbox.fences.has(fence)) continue; // repeated after a reconnect
+      const lane = this.#lanes.get(assignment.queue);
+      if (!accepts || !lane) {
+        this.#outbox.report(assignment, release);
+        continue;
+      }
+      do this.#ticket = (this.#ticket % 0x7fffffff) + 1;
+      while (this.#byTicket.has(this.#ticket) || !this.#shared.offer(this.#ticket));
+      const lease = { fence, task, ticket: this.#ticket, lane, since, bytes: input.length, mayOverlap, revoked: false, stuck: false };
+      this.#byTicket.set(lease.ticket, lease);
+      this.#byFence.set(fence, lease);
+      lane.add(lease);
+      if (assignment.large) {
+        void this.#download(lease, assignment);
+      } else {
+        tickets.push(lease.ticket);
+        inline.push(assignment);
+      }
+    }
+    if (inline.length > 0) this.post(["tasks", tickets, inline]);
+  }
+
+  async #download(lease: Lease, assignment: Assignment): Promise<void> {
+    while (this.#byTicket.has(lease.ticket)) {
+      try {
+        assignment.input = await download(this.nodes, assignment.job, assignment.task, now() + 30_000);
+        lease.bytes = assignment.input.length;
+        return this.post(["tasks", [lease.ticket], [assignment]]);
+      } catch (thrown) {
+        const { code, message } = asFanfoldError(thrown);
+        if (isTransient(code) || !this.#shared.claim(lease.ticket)) continue;
+        // A release would bring the task back forever.
+        this.#finish(lease, { failure: { error: { type: "fanfold.UnreadableInput", message: `${code}: ${message}` } } });
+      }
+    }
+  }
+
+  #revoke(fence: string, cause: string, reason: string): void {
+    const lease = this.#byFence.get(fence);
+    if (!lease) return;
+    const [kind, text] = causes[cause] ?? ["lost", "the worker has lost the attempt's lease"];
+    if (kind === "lost") {
+      lease.revoked = true;
+      lease.lane.delete(lease);
+      this.#byFence.delete(fence);
+    }
+    // After any other cause, the leader counts the slot until the attempt is reported.
+    if (!this.#releaseUnstarted([lease])) this.post(["stop", lease.ticket, kind, reason ? `${text}: ${reason}` : text, lease.revoked]);
+  }
+
+  #releaseUnstarted(leases: Iterable<Lease>): boolean {
+    let any = false;
+    for (const lease of leases) {
+      if (!this.#shared.claim(lease.ticket)) continue;
+      this.#finish(lease, release);
+      any = true;
+    }
+    return any;
+  }
+
+  #finish(lease: Lease, outcome: Outcome, notify = false): void {
+    this.#byTicket.delete(lease.ticket);
+    if (lease.revoked) {
+      this.#outbox.forget(lease.fence);
+      if (notify) this.post(["acknowledged", lease.ticket, false, false]);
+    } else {
+      lease.lane.delete(lease);
+      this.#byFence.delete(lease.fence);
+      this.#outbox.report(lease, outcome, notify ? lease.ticket : undefined);
+    }
+    this.#checkDrained();
+  }
+
+  /** Handles a message from the application's thread. */
+  handle(message: ToSession): void {
+    if (message[0] === "close") return this.#drain(message[1]);
+    if (message[0] === "log") this.#shared.receiveLog(message[3]);
+    const lease = this.#byTicket.get(message[1]);
+    if (!lease) return; // the drain has released it
+    switch (message[0]) {
+      case "done":
+        lease.lane.measure(message[4], message[5], lease.bytes);
+        return this.#finish(lease, message[2], message[3]);
+      case "stuck":
+        lease.stuck = true;
+        // An older cluster would free the slot. There, the hard timeout fails the attempt.
+        if (this.#stuckReports && !lease.revoked) {
+          this.#outbox.report(lease, { failure: { ...message[2], stuck: true } }, message[3] ? lease.ticket : undefined);
+        } else if (message[3]) {
+          this.post(["acknowledged", lease.ticket, false, false]);
+        }
+        return this.#checkDrained();
+      case "progress":
+        this.#outbox.progress({ fence: lease.fence, done: message[2], total: message[3], note: message[4] });
+        break;
+      case "log":
+        this.#outbox.log(lease, message[2], message[3], message[4]);
+    }
+    this.#updateTimer ??= setTimeout(() => {
+      this.#updateTimer = undefined;
+      this.#updatesDue = true;
+      this.#wake();
+    }, updateInterval);
+  }
+
+  #drain(limit: number): void {
+    this.#draining = true;
+    this.#releaseUnstarted(this.#byFence.values());
+    after(limit / 2, () => {
+      for (const ticket of this.#byTicket.keys()) this.post(["stop", ticket, "shutdown", "the worker is shutting down", false]);
+    });
+    after(limit, () => {
+      const count = this.#byFence.size;
+      if (count > 0) this.post(["warn", `the shutdown is requeuing ${count} tasks whose handlers are still running`]);
+      for (const lease of this.#byTicket.values()) this.#finish(lease, release);
+      this.#leave();
+    });
+    this.#checkDrained();
+    this.#wake();
+  }
+
+  #checkDrained(): void {
+    if (!this.#draining || this.#outbox.fences.size > 0) return;
+    for (const lease of this.#byTicket.values()) if (!lease.stuck) return;
+    this.#leave();
+  }
+
+  #leave(): void {
+    this.leaving = true;
+    this.#wake();
+  }
+
+  heartbeat(): void {
+    this.#heartbeatDue = true;
+    this.#outbox.resend(false);
+    this.#wake();
+  }
+
+  /** Returns the next message for the leader, if there is one. */
+  take(): WorkRequest | undefined {
+    if (this.goodbyeSent) return undefined;
+    const message: WorkRequest = this.#outbox.take(this.#updatesDue);
+    this.#updatesDue &&= this.#outbox.hasUpdates;
+    const beat = this.#heartbeatDue; // an empty message counts too, if the last heartbeat is unanswered
+    this.#heartbeatDue = false;
+    if (this.#heartbeatSent === undefined && (beat || this.#shared.leaseOver)) {
+      message.heartbeat = true;
+      this.#heartbeatSent = now();
+    }
+    for (const [queue, lane] of this.#lanes) {
+      if (lane.changed && !this.#draining) message.prefetch = [...(message.prefetch ?? []), { queue, slots: lane.prefetch }];
+      lane.changed = false;
+    }
+    if (this.#draining && !this.#drainSent) message.drain = this.#drainSent = true;
+    if (this.leaving && this.#outbox.allSent) message.goodbye = this.goodbyeSent = true;
+    const { reports, logs, progress, heartbeat, prefetch, drain, goodbye } = message;
+    return beat || heartbeat || prefetch || drain || goodbye || reports?.length || logs?.length || progress?.length ? message : undefined;
+  }
+}
+
+const causes: Record<string, [StopKind, string]> = {
+  TIMEOUT: ["timeout", "the cluster has timed the attempt out"],
+  JOB_CANCELED: ["canceled", "the job was canceled"],
+  JOB_EXPIRED: ["canceled", "the job has expired"],
+  JOB_FAILED: ["canceled", "the job has failed"],
+};

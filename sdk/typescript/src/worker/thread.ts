@@ -1,0 +1,22 @@
+// The entry point of the session's thread; see protocol.ts.
+import { parentPort, workerData } from "node:worker_threads";
+import { asFanfoldError } from "../wire/connect";
+import { Nodes } from "../wire/nodes";
+import { Connection } from "./connection";
+import type { FromSession, Setup, ToSession } from "./protocol";
+import { Session } from "./session";
+
+const port = parentPort!;
+const setup = workerData as Setup;
+const post = (message: FromSession): void => port.postMessage(message);
+const nodes = new Nodes(setup.target, setup.target.workerToken);
+const session = new Session(setup, nodes, post);
+
+function end(error?: unknown): never {
+  const { code, message } = asFanfoldError(error);
+  post(error ? ["ended", { code, message }] : ["ended"]);
+  process.exit(); // it ends only this thread
+}
+
+port.on("message", (message: ToSession) => session.handle(message));
+new Connection(session, nodes).run().then(() => end(), end);

@@ -1,0 +1,186 @@
+import { EventEmitter } from "node:events";
+import { hostname } from "node:os";
+import { join } from "node:path";
+import { Worker as Thread } from "node:worker_threads";
+import { type Duration, millis, now } from "../duration";
+import { FanfoldError, invalid } from "../errors";
+import { checkInteger, checkName, checkText, only, stepOptions } from "../options";
+import { type Handler, Task } from "../task";
+import type { Failure } from "../wire/messages";
+import type { Target } from "../wire/target";
+import type { Context } from "./context";
+import { type FromSession, maxSlots, type Setup, Shared, type Ticket, type ToSession } from "./protocol";
+import { Runner } from "./runner";
+
+/** A task of any type. */
+export interface AnyTask {
+  readonly name: string;
+  readonly handler: Handler<never, unknown> | undefined;
+}
+
+export interface WorkerOptions {
+  /**
+   * How many handlers run at once in each queue of the tasks. The default is 8. An object names the
+   * queues to serve instead, each with its own number.
+   */
+  concurrency?: number | Record<string, number>;
+  /** How many short tasks of each queue to fetch ahead at most. The default is 2,048; 0 turns it off. */
+  prefetch?: number;
+  /** How long the cluster waits for an unreachable worker. The default is 15 s. */
+  leaseTtl?: Duration;
+  /** The default is the host name and the process ID. */
+  name?: string;
+}
+
+export interface WorkerEvents {
+  /** The cluster has stored a result. */
+  completed: [context: Context, result: unknown];
+  /** The cluster has recorded a failed attempt. `dead` says that it was the last one. */
+  failed: [context: Context, error: unknown, dead: boolean];
+  /** Something needs attention, such as an outage. Without a listener, it goes to `console.warn`. */
+  warning: [message: string];
+  /** The worker has stopped, for example because its token was rejected. Without a listener, the process exits. */
+  error: [error: FanfoldError];
+}
+
+const maxWarningsPerMinute = 20;
+
+/** Runs tasks from its creation until `close`. Create it with `Fanfold.worker`. */
+export class Worker extends EventEmitter<WorkerEvents> {
+  readonly #thread: Thread;
+  readonly #runner: Runner;
+  readonly #unacknowledged = new Map<Ticket, { context: Context; value: unknown; failed: boolean }>();
+  readonly #connected: Promise<void>;
+  readonly #ended: Promise<void>;
+  #onConnected!: { resolve(): void; reject(error: Error): void };
+  #error: FanfoldError | undefined;
+  #warnings = { count: 0, until: 0 };
+
+  /** @internal */
+  constructor(target: Target, tasks: readonly AnyTask[], options: WorkerOptions) {
+    super();
+    only(options, ["concurrency", "prefetch", "leaseTtl", "name"], "worker");
+    const byName = checkTasks(tasks);
+    const slots = slotsOf([...byName.values()], options.concurrency ?? 8);
+    const shared = new Shared();
+    const setup: Setup = {
+      target,
+      memory: shared.memory,
+      maxPrefetch: checkInteger(options.prefetch ?? 2048, 0, maxSlots, "prefetch"),
+      hello: {
+        namespace: target.namespace,
+        worker: checkText(options.name ?? `${hostname()}-${process.pid}`, "name"),
+        ttlMs: millis(options.leaseTtl ?? "15s", "leaseTtl"),
+        queues: [...slots].map(([queue, slots]) => ({ queue, slots })),
+        kinds: [...byName].map(([name, task]) => ({ name, defaults: JSON.stringify(stepOptions(task.options)) })),
+      },
+    };
+    // The application's flags, such as a TypeScript loader, are of no use there.
+    const thread = (this.#thread = new Thread(join(__dirname, "thread.js"), { workerData: setup, execArgv: [] }));
+    const host = {
+      shared,
+      post: (message: ToSession) => thread.postMessage(message),
+      warn: this.#warn.bind(this),
+      finished: this.#finished.bind(this),
+    };
+    this.#runner = new Runner(host, new Map([...byName].map(([name, task]) => [name, task.handler!])), slots);
+    this.#connected = new Promise((resolve, reject) => (this.#onConnected = { resolve, reject }));
+    this.#connected.catch(() => {}); // nobody has to call ready
+    this.#ended = new Promise((resolve) => thread.once("exit", () => resolve()));
+    thread.on("message", (message: FromSession) => this.#receive(message));
+    thread.on("error", (cause: NodeJS.ErrnoException) => {
+      const hint = cause.code === "MODULE_NOT_FOUND" ? "; if you use a bundler, mark fanfold as external" : "";
+      this.#error = new FanfoldError("INTERNAL", `the worker's thread has failed: ${cause.message}${hint}`, { cause });
+    });
+    thread.on("exit", () => {
+      this.#runner.stopAll();
+      this.#onConnected.reject(this.#error ?? new FanfoldError("CLOSED", "the worker is closed"));
+      if (this.#error) this.emit("error", this.#error);
+    });
+  }
+
+  /** Resolves once the worker has connected. A worker keeps trying while the cluster is unavailable. */
+  ready(): Promise<void> {
+    return this.#connected;
+  }
+
+  /**
+   * Shuts down gracefully. Running handlers continue, and their signals are aborted halfway through
+   * `drain` (25 s by default). Tasks that then throw, or are still running at its end, are requeued
+   * without using up an attempt.
+   */
+  async close(options: { drain?: Duration } = {}): Promise<void> {
+    this.#thread.postMessage(["close", millis(only(options, ["drain"], "close").drain ?? "25s", "drain")] satisfies ToSession);
+    await this.#ended;
+  }
+
+  #receive(message: FromSession): void {
+    switch (message[0]) {
+      case "tasks":
+        return this.#runner.add(message[1], message[2]);
+      case "stop":
+        return this.#runner.stop(message[1], message[2], message[3], message[4]);
+      case "acknowledged":
+        return this.#acknowledged(message[1], message[2], message[3]);
+      case "connected":
+        return this.#onConnected.resolve();
+      case "warn":
+        return this.#warn(message[1]);
+      case "ended":
+        if (message[1]) this.#error = new FanfoldError(message[1].code, message[1].message);
+    }
+  }
+
+  #finished(ticket: Ticket, context: Context, value: unknown, failure?: Failure): boolean {
+    if (this.listenerCount(failure ? "failed" : "completed") > 0) {
+      this.#unacknowledged.set(ticket, { context, value, failed: failure !== undefined });
+      return true;
+    }
+    if (failure) {
+      // Quoting keeps control characters from the terminal.
+      const error = JSON.stringify(`${failure.error?.type}: ${failure.error?.message}`);
+      this.#warn(`task ${context.task} of job ${context.job} failed in attempt ${context.attempt}: ${error}`);
+    }
+    return false;
+  }
+
+  #acknowledged(ticket: Ticket, accepted: boolean, dead: boolean): void {
+    const report = this.#unacknowledged.get(ticket);
+    this.#unacknowledged.delete(ticket);
+    if (!report || !accepted) return;
+    if (report.failed) this.emit("failed", report.context, report.value, dead);
+    else this.emit("completed", report.context, report.value);
+  }
+
+  #warn(message: string): void {
+    // A listener that throws must not interrupt the report of an attempt.
+    if (this.listenerCount("warning") > 0) return process.nextTick(() => this.emit("warning", message));
+    if (now() >= this.#warnings.until) this.#warnings = { count: 0, until: now() + 60_000 };
+    const count = ++this.#warnings.count;
+    if (count > maxWarningsPerMinute) return;
+    console.warn(`fanfold: ${message}${count === maxWarningsPerMinute ? " (more warnings are suppressed for up to a minute)" : ""}`);
+  }
+}
+
+function checkTasks(tasks: readonly AnyTask[]): Map<string, Task<unknown, unknown>> {
+  if (!Array.isArray(tasks) || tasks.length === 0) throw invalid("a worker takes an array of at least one task");
+  const byName = new Map<string, Task<unknown, unknown>>();
+  for (const given of tasks as unknown[]) {
+    if (!(given instanceof Task)) throw invalid("a worker takes the results of Fanfold.task; for a workflow, list its tasks");
+    const task = given as Task<unknown, unknown>;
+    if (!task.handler) throw invalid(`task ${task.name} has no handler`);
+    if ((byName.get(task.name) ?? task) !== task) throw invalid(`two tasks are named ${task.name}`);
+    byName.set(task.name, task);
+  }
+  return byName;
+}
+
+function slotsOf(tasks: Task<unknown, unknown>[], concurrency: number | Record<string, number>): Map<string, number> {
+  const slots = new Map(
+    typeof concurrency === "object" ? Object.entries(concurrency) : tasks.map((task) => [task.options.queue ?? "default", concurrency]),
+  );
+  let total = 0;
+  for (const [queue, n] of slots) total += checkInteger(n, 1, maxSlots, `the concurrency of queue ${checkName(queue, "queue")}`);
+  checkInteger(total, 1, maxSlots, "the total concurrency");
+  return slots;
+}
