@@ -67,6 +67,8 @@ const (
 	VersionSessionKeys = Version6 // OpenSession.key
 	VersionSilence     = Version6 // sessions attach to each leader, their silence is stored, and workers report lost leases
 
+	VersionFunctions = Version6 // durable functions: dag.Options.Durable, WriteJournal and FailTask.step
+
 	VersionDiskPause = Version6 // the SetDiskPause command
 
 	VersionGroupTrials = Version6 // tasks that may have crashed workers are isolated in groups, for a bounded time

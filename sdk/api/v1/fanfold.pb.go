@@ -1303,6 +1303,7 @@ type StepStatus struct {
 	MaxParallel uint32                 `protobuf:"varint,90,opt,name=max_parallel,json=maxParallel,proto3" json:"max_parallel,omitempty"` // a map that has started: how many items may run at once
 	// a map that has started: how many items may be dead without failing the job
 	Tolerate      uint64 `protobuf:"varint,91,opt,name=tolerate,proto3" json:"tolerate,omitempty"`
+	Function      bool   `protobuf:"varint,53,opt,name=function,proto3" json:"function,omitempty"` // the task is a durable function: see ListJournal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1489,6 +1490,13 @@ func (x *StepStatus) GetTolerate() uint64 {
 		return x.Tolerate
 	}
 	return 0
+}
+
+func (x *StepStatus) GetFunction() bool {
+	if x != nil {
+		return x.Function
+	}
+	return false
 }
 
 type ListJobsRequest struct {
@@ -2690,6 +2698,7 @@ type ReadValueRequest struct {
 	//	*ReadValueRequest_Step
 	//	*ReadValueRequest_Task
 	//	*ReadValueRequest_Graph
+	//	*ReadValueRequest_Journal
 	What          isReadValueRequest_What `protobuf_oneof:"what"`
 	Consistency   Consistency             `protobuf:"varint,7,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
 	Partial       bool                    `protobuf:"varint,90,opt,name=partial,proto3" json:"partial,omitempty"` // with step: the results so far of an unfinished map
@@ -2793,6 +2802,15 @@ func (x *ReadValueRequest) GetGraph() bool {
 	return false
 }
 
+func (x *ReadValueRequest) GetJournal() *JournalRef {
+	if x != nil {
+		if x, ok := x.What.(*ReadValueRequest_Journal); ok {
+			return x.Journal
+		}
+	}
+	return nil
+}
+
 func (x *ReadValueRequest) GetConsistency() Consistency {
 	if x != nil {
 		return x.Consistency
@@ -2831,6 +2849,10 @@ type ReadValueRequest_Graph struct {
 	Graph bool `protobuf:"varint,8,opt,name=graph,proto3,oneof"` // in the form that SubmitJobs accepts
 }
 
+type ReadValueRequest_Journal struct {
+	Journal *JournalRef `protobuf:"bytes,9,opt,name=journal,proto3,oneof"` // the value of a journal entry
+}
+
 func (*ReadValueRequest_Input) isReadValueRequest_What() {}
 
 func (*ReadValueRequest_Result) isReadValueRequest_What() {}
@@ -2840,6 +2862,8 @@ func (*ReadValueRequest_Step) isReadValueRequest_What() {}
 func (*ReadValueRequest_Task) isReadValueRequest_What() {}
 
 func (*ReadValueRequest_Graph) isReadValueRequest_What() {}
+
+func (*ReadValueRequest_Journal) isReadValueRequest_What() {}
 
 // ReadValueResponse is the next chunk of the value, at most 256 KiB. The value ends with the
 // stream.
@@ -2960,7 +2984,9 @@ type WorkRequest struct {
 	Prefetch []*QueueSlots `protobuf:"bytes,7,rep,name=prefetch,proto3" json:"prefetch,omitempty"`
 	// Log lines of running tasks. The last lines of a task arrive with its report and are applied
 	// before it.
-	Logs          []*TaskLog `protobuf:"bytes,50,rep,name=logs,proto3" json:"logs,omitempty"`
+	Logs []*TaskLog `protobuf:"bytes,50,rep,name=logs,proto3" json:"logs,omitempty"`
+	// From durable functions. Each is answered by an Ack. Requires Welcome.journals.
+	JournalWrites []*JournalWrite `protobuf:"bytes,52,rep,name=journal_writes,json=journalWrites,proto3" json:"journal_writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3047,6 +3073,13 @@ func (x *WorkRequest) GetPrefetch() []*QueueSlots {
 func (x *WorkRequest) GetLogs() []*TaskLog {
 	if x != nil {
 		return x.Logs
+	}
+	return nil
+}
+
+func (x *WorkRequest) GetJournalWrites() []*JournalWrite {
+	if x != nil {
+		return x.JournalWrites
 	}
 	return nil
 }
@@ -3722,6 +3755,9 @@ type Failure struct {
 	// If positive, this is not a failure. The task keeps its position, and no task of its name starts
 	// in its partition for this long.
 	RateLimitedMs int64 `protobuf:"varint,25,opt,name=rate_limited_ms,json=rateLimitedMs,proto3" json:"rate_limited_ms,omitempty"`
+	// The step of a durable function that failed. If the task has no attempt left, the cluster records
+	// the error as this entry, and the function continues.
+	Step          *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3812,6 +3848,13 @@ func (x *Failure) GetRateLimitedMs() int64 {
 	return 0
 }
 
+func (x *Failure) GetStep() *JournalRecord {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
 type WorkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Welcome       *Welcome               `protobuf:"bytes,1,opt,name=welcome,proto3" json:"welcome,omitempty"`
@@ -3900,6 +3943,7 @@ type Welcome struct {
 	Drop          []*Fence `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                       // held attempts whose lease the worker has lost
 	StuckReports  bool     `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"`  // the cluster supports Failure.stuck
 	MarksOverlap  bool     `protobuf:"varint,21,opt,name=marks_overlap,json=marksOverlap,proto3" json:"marks_overlap,omitempty"` // the cluster sets Assignment.may_overlap wherever it applies
+	Journals      bool     `protobuf:"varint,22,opt,name=journals,proto3" json:"journals,omitempty"`                             // the node understands WorkRequest.journal_writes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3990,6 +4034,13 @@ func (x *Welcome) GetMarksOverlap() bool {
 	return false
 }
 
+func (x *Welcome) GetJournals() bool {
+	if x != nil {
+		return x.Journals
+	}
+	return false
+}
+
 type Assignment struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Fence     *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -4021,6 +4072,9 @@ type Assignment struct {
 	// before version 6 never set, the worker must stop it then, because it must not overlap with
 	// whatever the cluster starts next.
 	MayOverlap bool `protobuf:"varint,13,opt,name=may_overlap,json=mayOverlap,proto3" json:"may_overlap,omitempty"`
+	// For a durable function that has a journal: its length, and the entries that the function most
+	// likely needs next. ListJournal has the others.
+	Journal *JournalExcerpt `protobuf:"bytes,56,opt,name=journal,proto3" json:"journal,omitempty"`
 	// The cluster revokes the attempt after this long. A worker that it cannot reach should stop the
 	// attempt by itself then. 0: the task has no hard timeout of its own.
 	HardTimeoutMs int64 `protobuf:"varint,36,opt,name=hard_timeout_ms,json=hardTimeoutMs,proto3" json:"hard_timeout_ms,omitempty"`
@@ -4208,6 +4262,13 @@ func (x *Assignment) GetMayOverlap() bool {
 	return false
 }
 
+func (x *Assignment) GetJournal() *JournalExcerpt {
+	if x != nil {
+		return x.Journal
+	}
+	return nil
+}
+
 func (x *Assignment) GetHardTimeoutMs() int64 {
 	if x != nil {
 		return x.HardTimeoutMs
@@ -4228,7 +4289,9 @@ type Ack struct {
 	Accepted      bool                   `protobuf:"varint,2,opt,name=accepted,proto3" json:"accepted,omitempty"` // also true for a repeat of an accepted report
 	Code          string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`          // STALE, CANCELED, INVALID, TOO_LARGE when not accepted
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	Dead          bool                   `protobuf:"varint,5,opt,name=dead,proto3" json:"dead,omitempty"` // this failure was the task's last attempt
+	Dead          bool                   `protobuf:"varint,5,opt,name=dead,proto3" json:"dead,omitempty"`                                     // this failure was the task's last attempt
+	JournalWrite  uint64                 `protobuf:"varint,6,opt,name=journal_write,json=journalWrite,proto3" json:"journal_write,omitempty"` // if not 0, this answers the JournalWrite with that sequence
+	Paused        bool                   `protobuf:"varint,7,opt,name=paused,proto3" json:"paused,omitempty"`                                 // with journal_write: the job is paused, so the function must suspend
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4298,6 +4361,20 @@ func (x *Ack) GetDead() bool {
 	return false
 }
 
+func (x *Ack) GetJournalWrite() uint64 {
+	if x != nil {
+		return x.JournalWrite
+	}
+	return 0
+}
+
+func (x *Ack) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 type Revoke struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -4358,6 +4435,843 @@ func (x *Revoke) GetReason() string {
 	return ""
 }
 
+// JournalWrite changes the journal of a running function. All of it takes effect, or none. An
+// attempt has one write in flight at a time, and repeats it after a reconnect.
+type JournalWrite struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Fence    *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Task     *Task                  `protobuf:"bytes,2,opt,name=task,proto3" json:"task,omitempty"`
+	Sequence uint64                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"`    // numbers the attempt's writes from 1
+	After    uint64                 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`          // the length of the journal; the records get the following numbers
+	Records  []*JournalRecord       `protobuf:"bytes,5,rep,name=records,proto3" json:"records,omitempty"`       // at most 100
+	Cancel   []uint64               `protobuf:"varint,6,rep,packed,name=cancel,proto3" json:"cancel,omitempty"` // calls whose child jobs are to be canceled
+	Replies  []*Reply               `protobuf:"bytes,7,rep,name=replies,proto3" json:"replies,omitempty"`
+	// Ends the attempt, which needs no report. The task is dispatched again when all entries in await,
+	// at most 1,000, have finished.
+	Suspend bool     `protobuf:"varint,8,opt,name=suspend,proto3" json:"suspend,omitempty"`
+	Await   []uint64 `protobuf:"varint,9,rep,packed,name=await,proto3" json:"await,omitempty"`
+	// Continue-as-new: ends the attempt, and replaces the journal by one entry with this input.
+	NextInput     *Value `protobuf:"bytes,10,opt,name=next_input,json=nextInput,proto3" json:"next_input,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalWrite) Reset() {
+	*x = JournalWrite{}
+	mi := &file_v1_fanfold_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalWrite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalWrite) ProtoMessage() {}
+
+func (x *JournalWrite) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalWrite.ProtoReflect.Descriptor instead.
+func (*JournalWrite) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *JournalWrite) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetTask() *Task {
+	if x != nil {
+		return x.Task
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *JournalWrite) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *JournalWrite) GetRecords() []*JournalRecord {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetCancel() []uint64 {
+	if x != nil {
+		return x.Cancel
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetReplies() []*Reply {
+	if x != nil {
+		return x.Replies
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetSuspend() bool {
+	if x != nil {
+		return x.Suspend
+	}
+	return false
+}
+
+func (x *JournalWrite) GetAwait() []uint64 {
+	if x != nil {
+		return x.Await
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetNextInput() *Value {
+	if x != nil {
+		return x.NextInput
+	}
+	return nil
+}
+
+// JournalRecord is a new entry. Fields that JournalEntry has too are described there.
+type JournalRecord struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Kind       string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Occurrence uint64                 `protobuf:"varint,3,opt,name=occurrence,proto3" json:"occurrence,omitempty"`
+	Sum        uint64                 `protobuf:"varint,4,opt,name=sum,proto3" json:"sum,omitempty"`
+	Added      bool                   `protobuf:"varint,5,opt,name=added,proto3" json:"added,omitempty"`
+	// Failed calls whose errors the function has seen before this entry. A retry of the job does not
+	// run them again.
+	Handles       []uint64       `protobuf:"varint,6,rep,packed,name=handles,proto3" json:"handles,omitempty"`
+	Value         *Value         `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"`                      // step: its result; call, compensation: the input
+	Error         *TaskError     `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`                      // step: its final error
+	Graph         []byte         `protobuf:"bytes,9,opt,name=graph,proto3" json:"graph,omitempty"`                      // call, compensation; empty: that of the previous record
+	Options       *JobOptions    `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"`                 // call: only timeout_ms, attributes, and unique with the policy wait
+	DelayMs       int64          `protobuf:"varint,11,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"` // timer: its duration; signal: its timeout, or 0
+	Cases         []*JournalCase `protobuf:"bytes,12,rep,name=cases,proto3" json:"cases,omitempty"`                     // first: at most 1,000
+	Undoes        uint64         `protobuf:"varint,13,opt,name=undoes,proto3" json:"undoes,omitempty"`                  // compensation: the earlier entry that it undoes, or 0
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalRecord) Reset() {
+	*x = JournalRecord{}
+	mi := &file_v1_fanfold_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalRecord) ProtoMessage() {}
+
+func (x *JournalRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
+func (*JournalRecord) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *JournalRecord) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *JournalRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JournalRecord) GetOccurrence() uint64 {
+	if x != nil {
+		return x.Occurrence
+	}
+	return 0
+}
+
+func (x *JournalRecord) GetSum() uint64 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
+
+func (x *JournalRecord) GetAdded() bool {
+	if x != nil {
+		return x.Added
+	}
+	return false
+}
+
+func (x *JournalRecord) GetHandles() []uint64 {
+	if x != nil {
+		return x.Handles
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetValue() *Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetError() *TaskError {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetGraph() []byte {
+	if x != nil {
+		return x.Graph
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetOptions() *JobOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetDelayMs() int64 {
+	if x != nil {
+		return x.DelayMs
+	}
+	return 0
+}
+
+func (x *JournalRecord) GetCases() []*JournalCase {
+	if x != nil {
+		return x.Cases
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetUndoes() uint64 {
+	if x != nil {
+		return x.Undoes
+	}
+	return 0
+}
+
+// JournalCase is one of the things that an entry of the kind first waits for.
+type JournalCase struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Entry         uint64                 `protobuf:"varint,1,opt,name=entry,proto3" json:"entry,omitempty"`  // a call or a timer
+	Signal        string                 `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"` // or the name of a signal
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalCase) Reset() {
+	*x = JournalCase{}
+	mi := &file_v1_fanfold_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalCase) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalCase) ProtoMessage() {}
+
+func (x *JournalCase) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalCase.ProtoReflect.Descriptor instead.
+func (*JournalCase) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *JournalCase) GetEntry() uint64 {
+	if x != nil {
+		return x.Entry
+	}
+	return 0
+}
+
+func (x *JournalCase) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+type JournalExcerpt struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // changes when entries are removed or reopened
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Run           uint64                 `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
+	Entries       []*JournalEntry        `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalExcerpt) Reset() {
+	*x = JournalExcerpt{}
+	mi := &file_v1_fanfold_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalExcerpt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalExcerpt) ProtoMessage() {}
+
+func (x *JournalExcerpt) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalExcerpt.ProtoReflect.Descriptor instead.
+func (*JournalExcerpt) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *JournalExcerpt) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *JournalExcerpt) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *JournalExcerpt) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *JournalExcerpt) GetEntries() []*JournalEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+type JournalEntry struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // from 1
+	// step, call, timer, signal, first (which of several finished first), compensation, or input (of
+	// a run after continue-as-new)
+	Kind       string     `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name       string     `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Occurrence uint64     `protobuf:"varint,4,opt,name=occurrence,proto3" json:"occurrence,omitempty"`                // counts the entries with this name, from 1, in the function's order
+	State      string     `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`                           // WAITING, SUCCESS, FAILURE, or CANCELED if the function ended first
+	StartedMs  int64      `protobuf:"varint,6,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"` // for a step: when it was recorded
+	FinishedMs int64      `protobuf:"varint,7,opt,name=finished_ms,json=finishedMs,proto3" json:"finished_ms,omitempty"`
+	DueMs      int64      `protobuf:"varint,8,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"` // timer; signal with a timeout
+	Job        string     `protobuf:"bytes,9,opt,name=job,proto3" json:"job,omitempty"`                   // call: its child job
+	Error      *TaskError `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
+	Size       uint64     `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"` // of the value, in bytes
+	// step, call: the result; signal, first: the signal as a step of a graph receives it;
+	// compensation, input: the input
+	Value         []byte   `protobuf:"bytes,12,opt,name=value,proto3" json:"value,omitempty"`
+	Large         bool     `protobuf:"varint,13,opt,name=large,proto3" json:"large,omitempty"`   // the value is not inline: use ReadValue
+	Cases         []string `protobuf:"bytes,14,rep,name=cases,proto3" json:"cases,omitempty"`    // first: what it waits for, or what has won; only in ListJournal
+	Winner        uint32   `protobuf:"varint,15,opt,name=winner,proto3" json:"winner,omitempty"` // first: the position of the case that has won, from 0
+	Sum           uint64   `protobuf:"varint,16,opt,name=sum,proto3" json:"sum,omitempty"`       // the worker's checksum of a call's input or of the cases
+	Added         bool     `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`   // written by newer code, in the middle of the recorded entries
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalEntry) Reset() {
+	*x = JournalEntry{}
+	mi := &file_v1_fanfold_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalEntry) ProtoMessage() {}
+
+func (x *JournalEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalEntry.ProtoReflect.Descriptor instead.
+func (*JournalEntry) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *JournalEntry) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *JournalEntry) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JournalEntry) GetOccurrence() uint64 {
+	if x != nil {
+		return x.Occurrence
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *JournalEntry) GetStartedMs() int64 {
+	if x != nil {
+		return x.StartedMs
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetFinishedMs() int64 {
+	if x != nil {
+		return x.FinishedMs
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetDueMs() int64 {
+	if x != nil {
+		return x.DueMs
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *JournalEntry) GetError() *TaskError {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *JournalEntry) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *JournalEntry) GetLarge() bool {
+	if x != nil {
+		return x.Large
+	}
+	return false
+}
+
+func (x *JournalEntry) GetCases() []string {
+	if x != nil {
+		return x.Cases
+	}
+	return nil
+}
+
+func (x *JournalEntry) GetWinner() uint32 {
+	if x != nil {
+		return x.Winner
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetSum() uint64 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetAdded() bool {
+	if x != nil {
+		return x.Added
+	}
+	return false
+}
+
+type JournalRef struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalRef) Reset() {
+	*x = JournalRef{}
+	mi := &file_v1_fanfold_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalRef) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalRef) ProtoMessage() {}
+
+func (x *JournalRef) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalRef.ProtoReflect.Descriptor instead.
+func (*JournalRef) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *JournalRef) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *JournalRef) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+type ListJournalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Step          string                 `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`                          // "": the job's first function
+	After         uint64                 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`                       // list the entries after this number
+	Tail          bool                   `protobuf:"varint,5,opt,name=tail,proto3" json:"tail,omitempty"`                         // instead: list the last page
+	Numbers       []uint64               `protobuf:"varint,6,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`            // instead: list these entries, at most 1,000
+	PageSize      uint32                 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"` // default 100, at most 1,000; a page also ends after 1 MiB
+	WithValues    bool                   `protobuf:"varint,8,opt,name=with_values,json=withValues,proto3" json:"with_values,omitempty"`
+	Consistency   Consistency            `protobuf:"varint,9,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListJournalRequest) Reset() {
+	*x = ListJournalRequest{}
+	mi := &file_v1_fanfold_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListJournalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListJournalRequest) ProtoMessage() {}
+
+func (x *ListJournalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListJournalRequest.ProtoReflect.Descriptor instead.
+func (*ListJournalRequest) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *ListJournalRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ListJournalRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ListJournalRequest) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *ListJournalRequest) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *ListJournalRequest) GetTail() bool {
+	if x != nil {
+		return x.Tail
+	}
+	return false
+}
+
+func (x *ListJournalRequest) GetNumbers() []uint64 {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
+func (x *ListJournalRequest) GetPageSize() uint32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *ListJournalRequest) GetWithValues() bool {
+	if x != nil {
+		return x.WithValues
+	}
+	return false
+}
+
+func (x *ListJournalRequest) GetConsistency() Consistency {
+	if x != nil {
+		return x.Consistency
+	}
+	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+type ListJournalResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Entries       []*JournalEntry        `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // the page has ended before the last entry that was asked for
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	JournalId     uint64                 `protobuf:"varint,5,opt,name=journal_id,json=journalId,proto3" json:"journal_id,omitempty"`    // as in JournalExcerpt
+	Count         uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`                             // entries in the journal
+	Bytes         uint64                 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // their size
+	Run           uint64                 `protobuf:"varint,8,opt,name=run,proto3" json:"run,omitempty"`                                 // how many times the function has continued as new
+	Awaited       []uint64               `protobuf:"varint,9,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`                  // while the function is suspended: the entries that it waits for
+	WaitingFor    string                 `protobuf:"bytes,10,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"` // the same, as a line of text
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListJournalResponse) Reset() {
+	*x = ListJournalResponse{}
+	mi := &file_v1_fanfold_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListJournalResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListJournalResponse) ProtoMessage() {}
+
+func (x *ListJournalResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListJournalResponse.ProtoReflect.Descriptor instead.
+func (*ListJournalResponse) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *ListJournalResponse) GetEntries() []*JournalEntry {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+func (x *ListJournalResponse) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *ListJournalResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ListJournalResponse) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *ListJournalResponse) GetJournalId() uint64 {
+	if x != nil {
+		return x.JournalId
+	}
+	return 0
+}
+
+func (x *ListJournalResponse) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *ListJournalResponse) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *ListJournalResponse) GetRun() uint64 {
+	if x != nil {
+		return x.Run
+	}
+	return 0
+}
+
+func (x *ListJournalResponse) GetAwaited() []uint64 {
+	if x != nil {
+		return x.Awaited
+	}
+	return nil
+}
+
+func (x *ListJournalResponse) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
 type ListWorkersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -4369,7 +5283,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4381,7 +5295,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4394,7 +5308,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListWorkersRequest) GetNamespace() string {
@@ -4428,7 +5342,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4440,7 +5354,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4453,7 +5367,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -4496,7 +5410,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4508,7 +5422,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4521,7 +5435,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Worker) GetSession() uint64 {
@@ -4646,7 +5560,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4658,7 +5572,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4671,7 +5585,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -4698,7 +5612,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4710,7 +5624,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4723,7 +5637,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -4753,7 +5667,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4765,7 +5679,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4778,7 +5692,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ClusterStatusRequest) GetBrief() bool {
@@ -4815,7 +5729,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4827,7 +5741,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4840,7 +5754,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -4911,7 +5825,7 @@ type NodeConnections struct {
 
 func (x *NodeConnections) Reset() {
 	*x = NodeConnections{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4923,7 +5837,7 @@ func (x *NodeConnections) String() string {
 func (*NodeConnections) ProtoMessage() {}
 
 func (x *NodeConnections) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4936,7 +5850,7 @@ func (x *NodeConnections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConnections.ProtoReflect.Descriptor instead.
 func (*NodeConnections) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *NodeConnections) GetOpen() uint64 {
@@ -5012,7 +5926,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5024,7 +5938,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5037,7 +5951,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -5291,7 +6205,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5303,7 +6217,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5316,7 +6230,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -5361,7 +6275,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5373,7 +6287,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5386,7 +6300,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -5436,7 +6350,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5448,7 +6362,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5461,7 +6375,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -5506,7 +6420,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5518,7 +6432,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5531,7 +6445,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Node) GetId() string {
@@ -5650,7 +6564,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5662,7 +6576,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5675,7 +6589,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -5942,7 +6856,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5954,7 +6868,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5967,7 +6881,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -6007,7 +6921,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6019,7 +6933,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6032,7 +6946,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -6051,7 +6965,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6063,7 +6977,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6076,7 +6990,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -6094,7 +7008,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6106,7 +7020,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6119,7 +7033,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
 }
 
 type TransferLeadershipRequest struct {
@@ -6131,7 +7045,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6143,7 +7057,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6156,7 +7070,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -6174,7 +7088,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6186,7 +7100,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6199,7 +7113,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
 }
 
 type FinishUpgradeRequest struct {
@@ -6210,7 +7124,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6222,7 +7136,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6235,7 +7149,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -6248,7 +7162,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6260,7 +7174,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6273,7 +7187,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -6291,7 +7205,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +7217,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +7230,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{80}
 }
 
 type HashStateResponse struct {
@@ -6329,7 +7243,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6341,7 +7255,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6354,7 +7268,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -6381,7 +7295,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6393,7 +7307,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6406,7 +7320,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -6435,7 +7349,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6447,7 +7361,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6460,7 +7374,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -6612,7 +7526,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12!\n" +
 	"\ffinally_only\x18\x04 \x01(\bR\vfinallyOnly\x12,\n" +
-	"\x12keeps_earlier_runs\x18\x05 \x01(\bR\x10keepsEarlierRuns\"\xf0\x04\n" +
+	"\x12keeps_earlier_runs\x18\x05 \x01(\bR\x10keepsEarlierRuns\"\x8c\x05\n" +
 	"\n" +
 	"StepStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
@@ -6637,7 +7551,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05fence\x184 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x1c\n" +
 	"\tdiscarded\x18# \x01(\x04R\tdiscarded\x12!\n" +
 	"\fmax_parallel\x18Z \x01(\rR\vmaxParallel\x12\x1a\n" +
-	"\btolerate\x18[ \x01(\x04R\btolerate\"\xcc\x04\n" +
+	"\btolerate\x18[ \x01(\x04R\btolerate\x12\x1a\n" +
+	"\bfunction\x185 \x01(\bR\bfunction\"\xcc\x04\n" +
 	"\x0fListJobsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
@@ -6737,7 +7652,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\x16\n" +
 	"\x06result\x18\x04 \x01(\bR\x06result\"(\n" +
 	"\x10PutChunkResponse\x12\x14\n" +
-	"\x05index\x18\x01 \x01(\x04R\x05index\"\xa5\x02\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\"\xd9\x02\n" +
 	"\x10ReadValueRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x16\n" +
@@ -6745,7 +7660,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06result\x18\x04 \x01(\bH\x00R\x06result\x12\x14\n" +
 	"\x04step\x18\x05 \x01(\tH\x00R\x04step\x12&\n" +
 	"\x04task\x18\x06 \x01(\v2\x10.fanfold.v1.TaskH\x00R\x04task\x12\x16\n" +
-	"\x05graph\x18\b \x01(\bH\x00R\x05graph\x129\n" +
+	"\x05graph\x18\b \x01(\bH\x00R\x05graph\x122\n" +
+	"\ajournal\x18\t \x01(\v2\x16.fanfold.v1.JournalRefH\x00R\ajournal\x129\n" +
 	"\vconsistency\x18\a \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12\x18\n" +
 	"\apartial\x18Z \x01(\bR\apartialB\x06\n" +
 	"\x04what\"'\n" +
@@ -6754,7 +7670,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04Task\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xc1\x02\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\x82\x03\n" +
 	"\vWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12,\n" +
 	"\areports\x18\x02 \x03(\v2\x12.fanfold.v1.ReportR\areports\x12\x1c\n" +
@@ -6763,7 +7679,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\agoodbye\x18\x05 \x01(\bR\agoodbye\x120\n" +
 	"\bprogress\x18\x06 \x03(\v2\x14.fanfold.v1.ProgressR\bprogress\x122\n" +
 	"\bprefetch\x18\a \x03(\v2\x16.fanfold.v1.QueueSlotsR\bprefetch\x12'\n" +
-	"\x04logs\x182 \x03(\v2\x13.fanfold.v1.TaskLogR\x04logs\"\xc1\x01\n" +
+	"\x04logs\x182 \x03(\v2\x13.fanfold.v1.TaskLogR\x04logs\x12?\n" +
+	"\x0ejournal_writes\x184 \x03(\v2\x18.fanfold.v1.JournalWriteR\rjournalWrites\"\xc1\x01\n" +
 	"\x0fPollWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12\x1f\n" +
 	"\vresume_only\x18\x02 \x01(\bR\n" +
@@ -6822,7 +7739,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12+\n" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
-	"\aoutcome\"\x84\x02\n" +
+	"\aoutcome\"\xb3\x02\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -6831,13 +7748,14 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\adiscard\x18# \x01(\bR\adiscard\x12\x18\n" +
 	"\atimeout\x18$ \x01(\bR\atimeout\x12\x14\n" +
 	"\x05stuck\x18% \x01(\bR\x05stuck\x12&\n" +
-	"\x0frate_limited_ms\x18\x19 \x01(\x03R\rrateLimitedMs\"\xe8\x01\n" +
+	"\x0frate_limited_ms\x18\x19 \x01(\x03R\rrateLimitedMs\x12-\n" +
+	"\x04step\x184 \x01(\v2\x19.fanfold.v1.JournalRecordR\x04step\"\xe8\x01\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
 	"\x04acks\x18\x03 \x03(\v2\x0f.fanfold.v1.AckR\x04acks\x12,\n" +
 	"\arevokes\x18\x04 \x03(\v2\x12.fanfold.v1.RevokeR\arevokes\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xf8\x01\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\x94\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x0e\n" +
 	"\x02id\x18\x14 \x01(\x04R\x02id\x12\x15\n" +
@@ -6846,7 +7764,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\aresumed\x18\x04 \x01(\bR\aresumed\x12%\n" +
 	"\x04drop\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\x04drop\x12#\n" +
 	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\x12#\n" +
-	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\"\xeb\x05\n" +
+	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
+	"\bjournals\x18\x16 \x01(\bR\bjournals\"\xa1\x06\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -6872,22 +7791,115 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06undone\x186 \x01(\rR\x06undone\x12/\n" +
 	"\aoutcome\x187 \x01(\v2\x15.fanfold.v1.JobResultR\aoutcome\x12\x1f\n" +
 	"\vmay_overlap\x18\r \x01(\bR\n" +
-	"mayOverlap\x12&\n" +
+	"mayOverlap\x124\n" +
+	"\ajournal\x188 \x01(\v2\x1a.fanfold.v1.JournalExcerptR\ajournal\x12&\n" +
 	"\x0fhard_timeout_ms\x18$ \x01(\x03R\rhardTimeoutMs\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x01\n" +
 	"\x03Ack\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\x12\x12\n" +
 	"\x04code\x18\x03 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x12\n" +
-	"\x04dead\x18\x05 \x01(\bR\x04dead\"_\n" +
+	"\x04dead\x18\x05 \x01(\bR\x04dead\x12#\n" +
+	"\rjournal_write\x18\x06 \x01(\x04R\fjournalWrite\x12\x16\n" +
+	"\x06paused\x18\a \x01(\bR\x06paused\"_\n" +
 	"\x06Revoke\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x182 \x01(\tR\x06reason\"\x90\x01\n" +
+	"\x06reason\x182 \x01(\tR\x06reason\"\xeb\x02\n" +
+	"\fJournalWrite\x12'\n" +
+	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
+	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12\x1a\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\x04R\x05after\x123\n" +
+	"\arecords\x18\x05 \x03(\v2\x19.fanfold.v1.JournalRecordR\arecords\x12\x16\n" +
+	"\x06cancel\x18\x06 \x03(\x04R\x06cancel\x12+\n" +
+	"\areplies\x18\a \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x18\n" +
+	"\asuspend\x18\b \x01(\bR\asuspend\x12\x14\n" +
+	"\x05await\x18\t \x03(\x04R\x05await\x120\n" +
+	"\n" +
+	"next_input\x18\n" +
+	" \x01(\v2\x11.fanfold.v1.ValueR\tnextInput\"\x99\x03\n" +
+	"\rJournalRecord\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"occurrence\x18\x03 \x01(\x04R\n" +
+	"occurrence\x12\x10\n" +
+	"\x03sum\x18\x04 \x01(\x04R\x03sum\x12\x14\n" +
+	"\x05added\x18\x05 \x01(\bR\x05added\x12\x18\n" +
+	"\ahandles\x18\x06 \x03(\x04R\ahandles\x12'\n" +
+	"\x05value\x18\a \x01(\v2\x11.fanfold.v1.ValueR\x05value\x12+\n" +
+	"\x05error\x18\b \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x14\n" +
+	"\x05graph\x18\t \x01(\fR\x05graph\x120\n" +
+	"\aoptions\x18\n" +
+	" \x01(\v2\x16.fanfold.v1.JobOptionsR\aoptions\x12\x19\n" +
+	"\bdelay_ms\x18\v \x01(\x03R\adelayMs\x12-\n" +
+	"\x05cases\x18\f \x03(\v2\x17.fanfold.v1.JournalCaseR\x05cases\x12\x16\n" +
+	"\x06undoes\x18\r \x01(\x04R\x06undoes\";\n" +
+	"\vJournalCase\x12\x14\n" +
+	"\x05entry\x18\x01 \x01(\x04R\x05entry\x12\x16\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\"|\n" +
+	"\x0eJournalExcerpt\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x10\n" +
+	"\x03run\x18\x03 \x01(\x04R\x03run\x122\n" +
+	"\aentries\x18\x04 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\"\xb0\x03\n" +
+	"\fJournalEntry\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"occurrence\x18\x04 \x01(\x04R\n" +
+	"occurrence\x12\x14\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12\x1d\n" +
+	"\n" +
+	"started_ms\x18\x06 \x01(\x03R\tstartedMs\x12\x1f\n" +
+	"\vfinished_ms\x18\a \x01(\x03R\n" +
+	"finishedMs\x12\x15\n" +
+	"\x06due_ms\x18\b \x01(\x03R\x05dueMs\x12\x10\n" +
+	"\x03job\x18\t \x01(\tR\x03job\x12+\n" +
+	"\x05error\x18\n" +
+	" \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x12\n" +
+	"\x04size\x18\v \x01(\x04R\x04size\x12\x14\n" +
+	"\x05value\x18\f \x01(\fR\x05value\x12\x14\n" +
+	"\x05large\x18\r \x01(\bR\x05large\x12\x14\n" +
+	"\x05cases\x18\x0e \x03(\tR\x05cases\x12\x16\n" +
+	"\x06winner\x18\x0f \x01(\rR\x06winner\x12\x10\n" +
+	"\x03sum\x18\x10 \x01(\x04R\x03sum\x12\x14\n" +
+	"\x05added\x18\x11 \x01(\bR\x05added\"8\n" +
+	"\n" +
+	"JournalRef\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x93\x02\n" +
+	"\x12ListJournalRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04step\x18\x03 \x01(\tR\x04step\x12\x14\n" +
+	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x12\n" +
+	"\x04tail\x18\x05 \x01(\bR\x04tail\x12\x18\n" +
+	"\anumbers\x18\x06 \x03(\x04R\anumbers\x12\x1b\n" +
+	"\tpage_size\x18\a \x01(\rR\bpageSize\x12\x1f\n" +
+	"\vwith_values\x18\b \x01(\bR\n" +
+	"withValues\x129\n" +
+	"\vconsistency\x18\t \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"\x9f\x02\n" +
+	"\x13ListJournalResponse\x122\n" +
+	"\aentries\x18\x01 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x12\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12\x1d\n" +
+	"\n" +
+	"journal_id\x18\x05 \x01(\x04R\tjournalId\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\x04R\x05count\x12\x14\n" +
+	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12\x10\n" +
+	"\x03run\x18\b \x01(\x04R\x03run\x12\x18\n" +
+	"\aawaited\x18\t \x03(\x04R\aawaited\x12\x1f\n" +
+	"\vwaiting_for\x18\n" +
+	" \x01(\tR\n" +
+	"waitingFor\"\x90\x01\n" +
 	"\x12ListWorkersRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
@@ -7087,7 +8099,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xd9;\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xa9<\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -7191,7 +8203,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\aTellJob\x12\x1a.fanfold.v1.TellJobRequest\x1a\x1b.fanfold.v1.TellJobResponse\x12H\n" +
 	"\tKnownJobs\x12\x1c.fanfold.v1.KnownJobsRequest\x1a\x1d.fanfold.v1.KnownJobsResponse\x12H\n" +
 	"\tListShown\x12\x1c.fanfold.v1.ListShownRequest\x1a\x1d.fanfold.v1.ListShownResponse\x12H\n" +
-	"\tListSaved\x12\x1c.fanfold.v1.ListSavedRequest\x1a\x1d.fanfold.v1.ListSavedResponse\x12E\n" +
+	"\tListSaved\x12\x1c.fanfold.v1.ListSavedRequest\x1a\x1d.fanfold.v1.ListSavedResponse\x12N\n" +
+	"\vListJournal\x12\x1e.fanfold.v1.ListJournalRequest\x1a\x1f.fanfold.v1.ListJournalResponse\x12E\n" +
 	"\bListLogs\x12\x1b.fanfold.v1.ListLogsRequest\x1a\x1c.fanfold.v1.ListLogsResponse\x12N\n" +
 	"\vExplainTask\x12\x1e.fanfold.v1.ExplainTaskRequest\x1a\x1f.fanfold.v1.ExplainTaskResponse\x12N\n" +
 	"\vCreateToken\x12\x1e.fanfold.v1.CreateTokenRequest\x1a\x1f.fanfold.v1.CreateTokenResponse\x12K\n" +
@@ -7216,7 +8229,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -7268,482 +8281,510 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*Assignment)(nil),                 // 47: fanfold.v1.Assignment
 	(*Ack)(nil),                        // 48: fanfold.v1.Ack
 	(*Revoke)(nil),                     // 49: fanfold.v1.Revoke
-	(*ListWorkersRequest)(nil),         // 50: fanfold.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 51: fanfold.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 52: fanfold.v1.Worker
-	(*ListQueuesRequest)(nil),          // 53: fanfold.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 54: fanfold.v1.ListQueuesResponse
-	(*ClusterStatusRequest)(nil),       // 55: fanfold.v1.ClusterStatusRequest
-	(*NodeDisk)(nil),                   // 56: fanfold.v1.NodeDisk
-	(*NodeConnections)(nil),            // 57: fanfold.v1.NodeConnections
-	(*ClusterStatusResponse)(nil),      // 58: fanfold.v1.ClusterStatusResponse
-	(*SharedLimit)(nil),                // 59: fanfold.v1.SharedLimit
-	(*InternalError)(nil),              // 60: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 61: fanfold.v1.ReleasedTask
-	(*Node)(nil),                       // 62: fanfold.v1.Node
-	(*Counters)(nil),                   // 63: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 64: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 65: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 66: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 67: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 68: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 69: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 70: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 71: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 72: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 73: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 74: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 75: fanfold.v1.NodeHashResponse
-	nil,                                // 76: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 77: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 78: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 79: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 80: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 81: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 82: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 83: fanfold.v1.ErrorInfo
-	(Consistency)(0),                   // 84: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 85: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 86: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 87: fanfold.v1.Activity
-	(*Progress)(nil),                   // 88: fanfold.v1.Progress
-	(*Fence)(nil),                      // 89: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 90: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 91: fanfold.v1.LogLine
-	(*Value)(nil),                      // 92: fanfold.v1.Value
-	(*RunningTask)(nil),                // 93: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 94: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 95: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 96: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 97: fanfold.v1.GetHistoryRequest
-	(*RetryNowRequest)(nil),            // 98: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 99: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 100: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 101: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 102: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 103: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 104: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 105: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 106: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 107: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 108: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 109: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 110: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 111: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 112: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 113: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 114: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 115: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 116: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 117: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 118: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 119: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 120: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 121: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 122: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 123: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 124: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 125: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 126: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 127: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 128: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 129: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 130: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 131: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 132: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 133: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 134: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 135: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 136: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 137: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 138: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 139: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 140: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 141: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 142: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 143: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 144: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 145: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 146: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 147: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 148: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 149: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 150: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 151: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 152: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 153: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 154: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 155: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 156: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 157: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 158: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 159: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 160: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 161: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 162: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 163: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 164: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 165: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 166: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 167: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 168: fanfold.v1.GetHistoryResponse
-	(*RetryNowResponse)(nil),           // 169: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 170: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 171: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 172: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 173: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 174: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 175: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 176: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 177: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 178: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 179: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 180: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 181: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 182: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 183: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 184: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 185: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 186: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 187: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 188: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 189: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 190: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 191: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 192: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 193: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 194: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 195: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 196: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 197: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 198: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 199: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 200: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 201: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 202: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 203: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 204: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 205: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 206: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 207: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 208: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 209: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 210: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 211: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 212: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 213: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 214: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 215: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 216: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 217: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 218: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 219: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 220: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 221: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 222: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 223: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 224: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 225: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 226: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 227: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 228: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 229: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 230: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 231: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 232: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 233: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 234: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 235: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 236: fanfold.v1.DeleteNamespaceResponse
+	(*JournalWrite)(nil),               // 50: fanfold.v1.JournalWrite
+	(*JournalRecord)(nil),              // 51: fanfold.v1.JournalRecord
+	(*JournalCase)(nil),                // 52: fanfold.v1.JournalCase
+	(*JournalExcerpt)(nil),             // 53: fanfold.v1.JournalExcerpt
+	(*JournalEntry)(nil),               // 54: fanfold.v1.JournalEntry
+	(*JournalRef)(nil),                 // 55: fanfold.v1.JournalRef
+	(*ListJournalRequest)(nil),         // 56: fanfold.v1.ListJournalRequest
+	(*ListJournalResponse)(nil),        // 57: fanfold.v1.ListJournalResponse
+	(*ListWorkersRequest)(nil),         // 58: fanfold.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 59: fanfold.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 60: fanfold.v1.Worker
+	(*ListQueuesRequest)(nil),          // 61: fanfold.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 62: fanfold.v1.ListQueuesResponse
+	(*ClusterStatusRequest)(nil),       // 63: fanfold.v1.ClusterStatusRequest
+	(*NodeDisk)(nil),                   // 64: fanfold.v1.NodeDisk
+	(*NodeConnections)(nil),            // 65: fanfold.v1.NodeConnections
+	(*ClusterStatusResponse)(nil),      // 66: fanfold.v1.ClusterStatusResponse
+	(*SharedLimit)(nil),                // 67: fanfold.v1.SharedLimit
+	(*InternalError)(nil),              // 68: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 69: fanfold.v1.ReleasedTask
+	(*Node)(nil),                       // 70: fanfold.v1.Node
+	(*Counters)(nil),                   // 71: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 72: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 73: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 74: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 75: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 76: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 77: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 78: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 79: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 80: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 81: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 82: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 83: fanfold.v1.NodeHashResponse
+	nil,                                // 84: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 85: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 86: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 87: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 88: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 89: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 90: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 91: fanfold.v1.ErrorInfo
+	(Consistency)(0),                   // 92: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 93: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 94: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 95: fanfold.v1.Activity
+	(*Progress)(nil),                   // 96: fanfold.v1.Progress
+	(*Fence)(nil),                      // 97: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 98: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 99: fanfold.v1.LogLine
+	(*Value)(nil),                      // 100: fanfold.v1.Value
+	(*JobOptions)(nil),                 // 101: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 102: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 103: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 104: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 105: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 106: fanfold.v1.GetHistoryRequest
+	(*RetryNowRequest)(nil),            // 107: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 108: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 109: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 110: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 111: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 112: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 113: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 114: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 115: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 116: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 117: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 118: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 119: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 120: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 121: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 122: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 123: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 124: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 125: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 126: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 127: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 128: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 129: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 130: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 131: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 132: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 133: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 134: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 135: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 136: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 137: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 138: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 139: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 140: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 141: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 142: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 143: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 144: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 145: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 146: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 147: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 148: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 149: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 150: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 151: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 152: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 153: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 154: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 155: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 156: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 157: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 158: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 159: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 160: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 161: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 162: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 163: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 164: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 165: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 166: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 167: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 168: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 169: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 170: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 171: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 172: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 173: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 174: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 175: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 176: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 177: fanfold.v1.GetHistoryResponse
+	(*RetryNowResponse)(nil),           // 178: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 179: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 180: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 181: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 182: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 183: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 184: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 185: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 186: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 187: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 188: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 189: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 190: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 191: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 192: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 193: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 194: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 195: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 196: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 197: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 198: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 199: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 200: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 201: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 202: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 203: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 204: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 205: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 206: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 207: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 208: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 209: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 210: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 211: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 212: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 213: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 214: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 215: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 216: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 217: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 218: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 219: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 220: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 221: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 222: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 223: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 224: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 225: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 226: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 227: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 228: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 229: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 230: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 231: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 232: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 233: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 234: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 235: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 236: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 237: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 238: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 239: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 240: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 241: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 242: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 243: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 244: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 245: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	82,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	90,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	83,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	91,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
 	7,   // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	14,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	83,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	91,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
 	7,   // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
 	7,   // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	84,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	92,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	13,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	85,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	93,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
 	7,   // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	15,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	76,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	84,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	14,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	86,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	77,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	87,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	94,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	85,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	95,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
 	7,   // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	88,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	89,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	84,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	78,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	90,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	96,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	97,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	92,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	86,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	98,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
 	13,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	84,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	92,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	20,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
 	7,   // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	88,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	89,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	96,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	97,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	13,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
 	35,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	84,  // 34: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	40,  // 35: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	43,  // 36: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	88,  // 37: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	41,  // 38: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	39,  // 39: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	40,  // 40: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	89,  // 41: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	36,  // 42: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	89,  // 43: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	89,  // 44: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	89,  // 45: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	35,  // 46: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	91,  // 47: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	89,  // 48: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	41,  // 49: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	42,  // 50: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	79,  // 51: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	89,  // 52: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	35,  // 53: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	92,  // 54: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	44,  // 55: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	8,   // 56: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	7,   // 57: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	46,  // 58: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	47,  // 59: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	48,  // 60: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	49,  // 61: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	89,  // 62: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	89,  // 63: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	35,  // 64: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	80,  // 65: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	6,   // 66: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	89,  // 67: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	89,  // 68: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	84,  // 69: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	52,  // 70: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	41,  // 71: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	41,  // 72: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	42,  // 73: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	81,  // 74: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	41,  // 75: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	93,  // 76: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	84,  // 77: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	94,  // 78: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	62,  // 79: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	63,  // 80: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	56,  // 81: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	57,  // 82: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	60,  // 83: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	61,  // 84: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	59,  // 85: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	0,   // 86: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 87: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 88: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	11,  // 89: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 90: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	95,  // 91: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	96,  // 92: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	97,  // 93: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	18,  // 94: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	21,  // 95: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	23,  // 96: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	25,  // 97: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	98,  // 98: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	27,  // 99: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	99,  // 100: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	100, // 101: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	101, // 102: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	102, // 103: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	103, // 104: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	104, // 105: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	105, // 106: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	106, // 107: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	107, // 108: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	108, // 109: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	9,   // 110: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	109, // 111: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 112: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 113: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 114: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 115: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 116: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 117: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 118: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	50,  // 119: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	53,  // 120: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	55,  // 121: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	64,  // 122: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	66,  // 123: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	68,  // 124: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	70,  // 125: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	72,  // 126: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	74,  // 127: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	110, // 128: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	111, // 129: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	112, // 130: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	113, // 131: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	114, // 132: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	115, // 133: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	116, // 134: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	117, // 135: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	118, // 136: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	119, // 137: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	120, // 138: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	121, // 139: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	122, // 140: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	123, // 141: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	124, // 142: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	125, // 143: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	126, // 144: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	127, // 145: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	128, // 146: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	129, // 147: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	130, // 148: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	131, // 149: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	132, // 150: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	133, // 151: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	134, // 152: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	135, // 153: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	136, // 154: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	137, // 155: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	138, // 156: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	139, // 157: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	140, // 158: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	141, // 159: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	142, // 160: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	143, // 161: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	144, // 162: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	145, // 163: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	146, // 164: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	147, // 165: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	148, // 166: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	149, // 167: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	150, // 168: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	151, // 169: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	152, // 170: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	153, // 171: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	154, // 172: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	155, // 173: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	156, // 174: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	157, // 175: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	158, // 176: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	159, // 177: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	160, // 178: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	161, // 179: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	162, // 180: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	163, // 181: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	164, // 182: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	165, // 183: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 184: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 185: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 186: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	12,  // 187: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 188: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	166, // 189: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	167, // 190: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	168, // 191: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	19,  // 192: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 193: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 194: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 195: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	169, // 196: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 197: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	170, // 198: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	171, // 199: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	172, // 200: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	173, // 201: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	174, // 202: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	175, // 203: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	176, // 204: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	177, // 205: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	178, // 206: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	179, // 207: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	10,  // 208: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	180, // 209: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 210: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 211: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 212: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 213: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 214: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 215: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 216: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	51,  // 217: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	54,  // 218: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	58,  // 219: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	65,  // 220: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	67,  // 221: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	69,  // 222: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	71,  // 223: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	73,  // 224: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	75,  // 225: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	181, // 226: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	182, // 227: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	183, // 228: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	184, // 229: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	185, // 230: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	186, // 231: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	187, // 232: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	188, // 233: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	189, // 234: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	190, // 235: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	191, // 236: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	192, // 237: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	193, // 238: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	194, // 239: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	195, // 240: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	196, // 241: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	197, // 242: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	198, // 243: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	199, // 244: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	200, // 245: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	201, // 246: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	202, // 247: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	203, // 248: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	204, // 249: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	205, // 250: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	206, // 251: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	207, // 252: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	208, // 253: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	209, // 254: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	210, // 255: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	211, // 256: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	212, // 257: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	213, // 258: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	214, // 259: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	215, // 260: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	216, // 261: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	217, // 262: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	218, // 263: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	219, // 264: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	220, // 265: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	221, // 266: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	222, // 267: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	223, // 268: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	224, // 269: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	225, // 270: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	226, // 271: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	227, // 272: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	228, // 273: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	229, // 274: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	230, // 275: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	231, // 276: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	232, // 277: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	233, // 278: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	234, // 279: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	235, // 280: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	236, // 281: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	184, // [184:282] is the sub-list for method output_type
-	86,  // [86:184] is the sub-list for method input_type
-	86,  // [86:86] is the sub-list for extension type_name
-	86,  // [86:86] is the sub-list for extension extendee
-	0,   // [0:86] is the sub-list for field type_name
+	55,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	92,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	40,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	43,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	96,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	41,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	39,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	50,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	40,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	97,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	36,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	97,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	97,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	97,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	35,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	99,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	97,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	41,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	42,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	87,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	97,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	35,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	100, // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	44,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	8,   // 58: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	7,   // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	51,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	46,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	47,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	48,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	49,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	97,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	97,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	35,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	88,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	6,   // 69: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
+	53,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	97,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	97,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	97,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	35,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	51,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	8,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	100, // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	100, // 78: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	7,   // 79: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	101, // 80: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	52,  // 81: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	54,  // 82: fanfold.v1.JournalExcerpt.entries:type_name -> fanfold.v1.JournalEntry
+	7,   // 83: fanfold.v1.JournalEntry.error:type_name -> fanfold.v1.TaskError
+	92,  // 84: fanfold.v1.ListJournalRequest.consistency:type_name -> fanfold.v1.Consistency
+	54,  // 85: fanfold.v1.ListJournalResponse.entries:type_name -> fanfold.v1.JournalEntry
+	92,  // 86: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	60,  // 87: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	41,  // 88: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	41,  // 89: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	42,  // 90: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	89,  // 91: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	41,  // 92: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	102, // 93: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	92,  // 94: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	103, // 95: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	70,  // 96: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	71,  // 97: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	64,  // 98: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	65,  // 99: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	68,  // 100: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	69,  // 101: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	67,  // 102: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	0,   // 103: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 104: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 105: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	11,  // 106: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 107: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	104, // 108: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	105, // 109: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	106, // 110: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	18,  // 111: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	21,  // 112: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	23,  // 113: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	25,  // 114: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	107, // 115: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	27,  // 116: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	108, // 117: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	109, // 118: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	110, // 119: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	111, // 120: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	112, // 121: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	113, // 122: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	114, // 123: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	115, // 124: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	116, // 125: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	117, // 126: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	9,   // 127: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	118, // 128: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 129: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 130: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 131: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 132: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 133: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 134: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 135: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	58,  // 136: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	61,  // 137: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	63,  // 138: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	72,  // 139: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	74,  // 140: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	76,  // 141: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	78,  // 142: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	80,  // 143: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	82,  // 144: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	119, // 145: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	120, // 146: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	121, // 147: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	122, // 148: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	123, // 149: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	124, // 150: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	125, // 151: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	126, // 152: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	127, // 153: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	128, // 154: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	129, // 155: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	130, // 156: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	131, // 157: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	132, // 158: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	133, // 159: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	134, // 160: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	135, // 161: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	136, // 162: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	137, // 163: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	138, // 164: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	139, // 165: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	140, // 166: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	141, // 167: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	142, // 168: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	143, // 169: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	144, // 170: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	145, // 171: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	146, // 172: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	147, // 173: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	148, // 174: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	149, // 175: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	150, // 176: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	151, // 177: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	152, // 178: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	153, // 179: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	154, // 180: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	155, // 181: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	156, // 182: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	157, // 183: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	158, // 184: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	159, // 185: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	160, // 186: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	161, // 187: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	162, // 188: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	163, // 189: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	164, // 190: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	56,  // 191: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	165, // 192: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	166, // 193: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	167, // 194: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	168, // 195: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	169, // 196: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	170, // 197: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	171, // 198: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	172, // 199: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	173, // 200: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	174, // 201: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 202: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 203: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 204: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	12,  // 205: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 206: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	175, // 207: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	176, // 208: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	177, // 209: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	19,  // 210: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 211: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 212: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 213: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	178, // 214: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 215: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	179, // 216: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	180, // 217: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	181, // 218: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	182, // 219: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	183, // 220: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	184, // 221: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	185, // 222: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	186, // 223: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	187, // 224: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	188, // 225: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	10,  // 226: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	189, // 227: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 228: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 229: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 230: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 231: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 232: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 233: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 234: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	59,  // 235: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	62,  // 236: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	66,  // 237: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	73,  // 238: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	75,  // 239: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	77,  // 240: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	79,  // 241: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	81,  // 242: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	83,  // 243: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	190, // 244: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	191, // 245: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	192, // 246: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	193, // 247: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	194, // 248: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	195, // 249: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	196, // 250: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	197, // 251: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	198, // 252: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	199, // 253: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	200, // 254: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	201, // 255: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	202, // 256: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	203, // 257: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	204, // 258: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	205, // 259: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	206, // 260: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	207, // 261: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	208, // 262: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	209, // 263: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	210, // 264: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	211, // 265: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	212, // 266: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	213, // 267: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	214, // 268: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	215, // 269: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	216, // 270: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	217, // 271: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	218, // 272: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	219, // 273: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	220, // 274: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	221, // 275: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	222, // 276: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	223, // 277: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	224, // 278: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	225, // 279: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	226, // 280: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	227, // 281: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	228, // 282: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	229, // 283: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	230, // 284: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	231, // 285: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	232, // 286: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	233, // 287: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	234, // 288: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	235, // 289: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	57,  // 290: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	236, // 291: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	237, // 292: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	238, // 293: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	239, // 294: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	240, // 295: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	241, // 296: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	242, // 297: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	243, // 298: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	244, // 299: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	245, // 300: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	202, // [202:301] is the sub-list for method output_type
+	103, // [103:202] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -7771,6 +8812,7 @@ func file_v1_fanfold_proto_init() {
 		(*ReadValueRequest_Step)(nil),
 		(*ReadValueRequest_Task)(nil),
 		(*ReadValueRequest_Graph)(nil),
+		(*ReadValueRequest_Journal)(nil),
 	}
 	file_v1_fanfold_proto_msgTypes[43].OneofWrappers = []any{
 		(*Report_Result)(nil),
@@ -7783,7 +8825,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   82,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -217,6 +217,8 @@ const (
 	FanfoldListShownProcedure = "/fanfold.v1.Fanfold/ListShown"
 	// FanfoldListSavedProcedure is the fully-qualified name of the Fanfold's ListSaved RPC.
 	FanfoldListSavedProcedure = "/fanfold.v1.Fanfold/ListSaved"
+	// FanfoldListJournalProcedure is the fully-qualified name of the Fanfold's ListJournal RPC.
+	FanfoldListJournalProcedure = "/fanfold.v1.Fanfold/ListJournal"
 	// FanfoldListLogsProcedure is the fully-qualified name of the Fanfold's ListLogs RPC.
 	FanfoldListLogsProcedure = "/fanfold.v1.Fanfold/ListLogs"
 	// FanfoldExplainTaskProcedure is the fully-qualified name of the Fanfold's ExplainTask RPC.
@@ -419,6 +421,8 @@ type FanfoldClient interface {
 	ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error)
 	// ListSaved returns the checkpoints of an unfinished task.
 	ListSaved(context.Context, *connect.Request[v1.ListSavedRequest]) (*connect.Response[v1.ListSavedResponse], error)
+	// ListJournal returns what a durable function has recorded, oldest first, a page at a time.
+	ListJournal(context.Context, *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error)
 	// ListLogs returns the log lines of a job's tasks, oldest first, a page at a time. With wait_ms
 	// it waits for a line.
 	ListLogs(context.Context, *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error)
@@ -981,6 +985,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(fanfoldMethods.ByName("ListSaved")),
 			connect.WithClientOptions(opts...),
 		),
+		listJournal: connect.NewClient[v1.ListJournalRequest, v1.ListJournalResponse](
+			httpClient,
+			baseURL+FanfoldListJournalProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("ListJournal")),
+			connect.WithClientOptions(opts...),
+		),
 		listLogs: connect.NewClient[v1.ListLogsRequest, v1.ListLogsResponse](
 			httpClient,
 			baseURL+FanfoldListLogsProcedure,
@@ -1134,6 +1144,7 @@ type fanfoldClient struct {
 	knownJobs          *connect.Client[v1.KnownJobsRequest, v1.KnownJobsResponse]
 	listShown          *connect.Client[v1.ListShownRequest, v1.ListShownResponse]
 	listSaved          *connect.Client[v1.ListSavedRequest, v1.ListSavedResponse]
+	listJournal        *connect.Client[v1.ListJournalRequest, v1.ListJournalResponse]
 	listLogs           *connect.Client[v1.ListLogsRequest, v1.ListLogsResponse]
 	explainTask        *connect.Client[v1.ExplainTaskRequest, v1.ExplainTaskResponse]
 	createToken        *connect.Client[v1.CreateTokenRequest, v1.CreateTokenResponse]
@@ -1586,6 +1597,11 @@ func (c *fanfoldClient) ListSaved(ctx context.Context, req *connect.Request[v1.L
 	return c.listSaved.CallUnary(ctx, req)
 }
 
+// ListJournal calls fanfold.v1.Fanfold.ListJournal.
+func (c *fanfoldClient) ListJournal(ctx context.Context, req *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error) {
+	return c.listJournal.CallUnary(ctx, req)
+}
+
 // ListLogs calls fanfold.v1.Fanfold.ListLogs.
 func (c *fanfoldClient) ListLogs(ctx context.Context, req *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error) {
 	return c.listLogs.CallUnary(ctx, req)
@@ -1816,6 +1832,8 @@ type FanfoldHandler interface {
 	ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error)
 	// ListSaved returns the checkpoints of an unfinished task.
 	ListSaved(context.Context, *connect.Request[v1.ListSavedRequest]) (*connect.Response[v1.ListSavedResponse], error)
+	// ListJournal returns what a durable function has recorded, oldest first, a page at a time.
+	ListJournal(context.Context, *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error)
 	// ListLogs returns the log lines of a job's tasks, oldest first, a page at a time. With wait_ms
 	// it waits for a line.
 	ListLogs(context.Context, *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error)
@@ -2374,6 +2392,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("ListSaved")),
 		connect.WithHandlerOptions(opts...),
 	)
+	fanfoldListJournalHandler := connect.NewUnaryHandler(
+		FanfoldListJournalProcedure,
+		svc.ListJournal,
+		connect.WithSchema(fanfoldMethods.ByName("ListJournal")),
+		connect.WithHandlerOptions(opts...),
+	)
 	fanfoldListLogsHandler := connect.NewUnaryHandler(
 		FanfoldListLogsProcedure,
 		svc.ListLogs,
@@ -2612,6 +2636,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldListShownHandler.ServeHTTP(w, r)
 		case FanfoldListSavedProcedure:
 			fanfoldListSavedHandler.ServeHTTP(w, r)
+		case FanfoldListJournalProcedure:
+			fanfoldListJournalHandler.ServeHTTP(w, r)
 		case FanfoldListLogsProcedure:
 			fanfoldListLogsHandler.ServeHTTP(w, r)
 		case FanfoldExplainTaskProcedure:
@@ -2991,6 +3017,10 @@ func (UnimplementedFanfoldHandler) ListShown(context.Context, *connect.Request[v
 
 func (UnimplementedFanfoldHandler) ListSaved(context.Context, *connect.Request[v1.ListSavedRequest]) (*connect.Response[v1.ListSavedResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListSaved is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) ListJournal(context.Context, *connect.Request[v1.ListJournalRequest]) (*connect.Response[v1.ListJournalResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListJournal is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) ListLogs(context.Context, *connect.Request[v1.ListLogsRequest]) (*connect.Response[v1.ListLogsResponse], error) {
