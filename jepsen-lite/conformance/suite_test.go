@@ -39,6 +39,7 @@ func TestMain(m *testing.M) {
 	}
 	defer os.RemoveAll(cache)
 	_ = os.Setenv("PYTHONPYCACHEPREFIX", cache)
+	_ = os.Unsetenv("PYTHONDONTWRITEBYTECODE")
 	m.Run()
 }
 

@@ -62,6 +62,9 @@ func newWorld(t *testing.T, d driver, c *nodes) *world {
 func (w *world) use(c *nodes) *nodes {
 	w.api = c.client(w.T, w.namespace)
 	w.env["FANFOLD_ADDR"] = c.addresses()
+	if len(c.layout) == 1 { // so that both forms of an address occur
+		w.env["FANFOLD_ADDR"] = "http://" + c.addresses()
+	}
 	return c
 }
 
