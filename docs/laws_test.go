@@ -8,7 +8,7 @@ import (
 )
 
 // testName is how the pages name a test: the package's folder, a dot, the function.
-var testName = regexp.MustCompile("`([a-z][a-z/]*)\\.((?:Test|Fuzz)[A-Za-z0-9_]*)`")
+var testName = regexp.MustCompile("`([a-z][a-z/-]*)\\.((?:Test|Fuzz)[A-Za-z0-9_]*)`")
 
 // testFunc finds the tests of a file.
 var testFunc = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)[A-Za-z0-9_]*)\(`)

@@ -8,4 +8,5 @@ export default [
 		languageOptions: { sourceType: "script", globals: globals.browser },
 		rules: { eqeqeq: "error", "no-var": "error", "prefer-const": "error", strict: ["error", "global"], "no-eval": "error" },
 	},
+	{ files: ["**/*.mjs"], languageOptions: { sourceType: "module", globals: globals.node } },
 ];
