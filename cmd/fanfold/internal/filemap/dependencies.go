@@ -79,8 +79,10 @@ func (r *runner) outdated(in *input, done *record, editsInputs bool) bool {
 		return r.in.changed(in, done.Stamps) // anything else would apply the command twice
 	case done.stale, done.Edited:
 		return !r.in.deleted(in, done.Stamps)
-	case done.Read == nil, r.in.bucket:
+	case done.Read == nil:
 		return r.in.changed(in, done.Stamps)
+	case r.in.bucket && r.in.changed(in, done.Stamps): // Read has only local files
+		return true
 	}
 	return !r.in.deleted(in, done.Stamps) && len(r.watch(in).Stale(done.Read, r.journal.outputs)) > 0
 }

@@ -90,12 +90,17 @@ func (e *remoteExecutor) submit(ctx context.Context, id string, list []*input, o
 	return err
 }
 
-// stamp identifies the present versions of the files that only an input's command names.
-func (e *remoteExecutor) stamp(in *input) string {
+// watch tracks the files that only an input's command names, from the first call on.
+func (e *remoteExecutor) watch(in *input) *resume.Watch {
 	if e.read[in] == nil {
 		e.read[in] = e.runner.watch(in)
 	}
-	stamp := e.read[in].Start.Sum()
+	return e.read[in]
+}
+
+// stamp identifies the versions of an input and of those files.
+func (e *remoteExecutor) stamp(in *input) string {
+	stamp := e.watch(in).Start.Sum()
 	if e.runner.in.bucket {
 		stamp += in.listed
 	}
@@ -119,8 +124,7 @@ func (e *remoteExecutor) stageInputs(ctx context.Context, id string, list []*inp
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(maxUploads)
 	for _, in := range list {
-		e.stamp(in)
-		read := e.read[in].Start
+		read := e.watch(in).Start
 		all.Go(func() error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -266,12 +270,11 @@ func (e *remoteExecutor) receive(ctx context.Context, file string) (*input, erro
 	if e.outdated[in] && !inPlace {
 		return nil, nil
 	}
-	e.stamp(in)
-	result, steady := &record{Read: e.read[in].Start, Stamps: []string{in.listed}}, true
+	result, steady := &record{Read: e.watch(in).Start, Stamps: []string{in.listed}}, true
 	if e.runner.in.files { // the command has read the uploaded copy
 		err = e.runner.observeShared()
 	} else {
-		steady, err = e.runner.observe(in, e.read[in], r.Size > 0, result)
+		steady, err = e.runner.observe(in, e.watch(in), r.Size > 0, result)
 	}
 	if err != nil {
 		return nil, err
