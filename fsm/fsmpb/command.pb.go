@@ -4346,6 +4346,7 @@ type FailTask struct {
 	Discard       bool  `protobuf:"varint,35,opt,name=discard,proto3" json:"discard,omitempty"` // the task is unwanted: it ends CANCELED instead of DEAD
 	Timeout       bool  `protobuf:"varint,36,opt,name=timeout,proto3" json:"timeout,omitempty"` // the error is a timeout
 	Stuck         bool  `protobuf:"varint,37,opt,name=stuck,proto3" json:"stuck,omitempty"`     // the handler still runs, so the lease keeps its slot; from version 5
+	Crash         bool  `protobuf:"varint,38,opt,name=crash,proto3" json:"crash,omitempty"`     // the attempt's process died, which counts as a crash; from version 6
 	// The step of a durable function that failed; from version 6. If the task has no attempt left,
 	// the error is recorded as this entry and the function continues.
 	Step          *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
@@ -4456,6 +4457,13 @@ func (x *FailTask) GetTimeout() bool {
 func (x *FailTask) GetStuck() bool {
 	if x != nil {
 		return x.Stuck
+	}
+	return false
+}
+
+func (x *FailTask) GetCrash() bool {
+	if x != nil {
+		return x.Crash
 	}
 	return false
 }
@@ -8134,7 +8142,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x18\n" +
-	"\aresults\x18\x04 \x03(\fR\aresults\"\xac\x03\n" +
+	"\aresults\x18\x04 \x03(\fR\aresults\"\xc2\x03\n" +
 	"\bFailTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8146,7 +8154,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x0frate_limited_ms\x18\x14 \x01(\x03R\rrateLimitedMs\x12\x18\n" +
 	"\adiscard\x18# \x01(\bR\adiscard\x12\x18\n" +
 	"\atimeout\x18$ \x01(\bR\atimeout\x12\x14\n" +
-	"\x05stuck\x18% \x01(\bR\x05stuck\x121\n" +
+	"\x05stuck\x18% \x01(\bR\x05stuck\x12\x14\n" +
+	"\x05crash\x18& \x01(\bR\x05crash\x121\n" +
 	"\x04step\x184 \x01(\v2\x1d.fanfold.fsm.v1.JournalRecordR\x04step\"{\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +

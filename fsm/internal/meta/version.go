@@ -71,6 +71,8 @@ const (
 
 	VersionDiskPause = Version6 // the SetDiskPause command
 
+	VersionProcessCrash = Version6 // FailTask.crash
+
 	VersionGroupTrials = Version6 // tasks that may have crashed workers are isolated in groups, for a bounded time
 
 	VersionFamilyRetry     = Version6 // a retry answers to the unique key, schedule and compensation of the whole family

@@ -19,7 +19,7 @@ import (
 
 // FailTask handles a worker's report of failure. The task waits for its backoff, or dies if it has
 // no attempts left or the error is permanent. The report may instead ask to snooze, requeue after a
-// rate limit, or discard the task, none of which counts as an attempt.
+// rate limit, or discard the task, or say that it crashed. None of these counts as an attempt.
 //
 // Refusals: STALE, CANCELED and INVALID as for CompleteTask.
 //
@@ -41,6 +41,11 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	}
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
+	if c.Crash && t.Since(meta.VersionProcessCrash) {
+		dead := t.M.State.Dead
+		countProcessCrash(t, j, ref, tk, s, fence, l, truncateError(t, c.Error))
+		return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+	}
 	after := min(c.RetryAfterMs, dag.MaxDurationMS) // the sum must not overflow
 	if waitsPastDeadline(t, j, ref, tk, c) {
 		dead := t.M.State.Dead

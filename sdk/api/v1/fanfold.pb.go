@@ -3752,6 +3752,9 @@ type Failure struct {
 	// The handler is still running. The attempt fails, but keeps its slot until it is reported again.
 	// Requires Welcome.stuck_reports.
 	Stuck bool `protobuf:"varint,37,opt,name=stuck,proto3" json:"stuck,omitempty"`
+	// The process that ran only this attempt has died. From cluster version 6, that counts toward the
+	// crash limit instead of the attempts, and of the other fields only error applies.
+	Crash bool `protobuf:"varint,38,opt,name=crash,proto3" json:"crash,omitempty"`
 	// If positive, this is not a failure. The task keeps its position, and no task of its name starts
 	// in its partition for this long.
 	RateLimitedMs int64 `protobuf:"varint,25,opt,name=rate_limited_ms,json=rateLimitedMs,proto3" json:"rate_limited_ms,omitempty"`
@@ -3837,6 +3840,13 @@ func (x *Failure) GetTimeout() bool {
 func (x *Failure) GetStuck() bool {
 	if x != nil {
 		return x.Stuck
+	}
+	return false
+}
+
+func (x *Failure) GetCrash() bool {
+	if x != nil {
+		return x.Crash
 	}
 	return false
 }
@@ -7739,7 +7749,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12+\n" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
-	"\aoutcome\"\xb3\x02\n" +
+	"\aoutcome\"\xc9\x02\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -7747,7 +7757,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06snooze\x18\x04 \x01(\bR\x06snooze\x12\x18\n" +
 	"\adiscard\x18# \x01(\bR\adiscard\x12\x18\n" +
 	"\atimeout\x18$ \x01(\bR\atimeout\x12\x14\n" +
-	"\x05stuck\x18% \x01(\bR\x05stuck\x12&\n" +
+	"\x05stuck\x18% \x01(\bR\x05stuck\x12\x14\n" +
+	"\x05crash\x18& \x01(\bR\x05crash\x12&\n" +
 	"\x0frate_limited_ms\x18\x19 \x01(\x03R\rrateLimitedMs\x12-\n" +
 	"\x04step\x184 \x01(\v2\x19.fanfold.v1.JournalRecordR\x04step\"\xe8\x01\n" +
 	"\fWorkResponse\x12-\n" +
