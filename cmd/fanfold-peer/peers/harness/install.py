@@ -52,10 +52,11 @@ def go_version(module: str, dependency: str) -> str:
     return found[1] if found else "?"
 
 
-def npm_install(name: str) -> None:
+def npm_install(name: str, *archives: Path) -> None:
     for directory in (name, "nodelib"):
         shutil.copytree(PEERS / directory, CACHE / directory, dirs_exist_ok=True)
-    call(["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund"], cwd=CACHE / name)
+    flags = ["--ignore-scripts", "--no-audit", "--no-fund"]
+    call(["npm", "install", *flags, *archives], cwd=CACHE / name)
 
 
 def npm_version(name: str, package: str) -> str:

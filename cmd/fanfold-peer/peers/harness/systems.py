@@ -75,6 +75,20 @@ class Fanfold(System):
         return [self.directory / "fanfold-peer"]
 
 
+class FanfoldNode(Fanfold):
+    """Fanfold with a client in Node.js, which uses the TypeScript SDK of this checkout."""
+
+    def install(self) -> str:
+        if not os.environ.get("FANFOLD_BIN"):
+            go_build(REPOSITORY, "fanfold", "./cmd/fanfold")
+        package = output(REPOSITORY / "sdk/typescript/pack", CACHE)
+        npm_install(self.name, CACHE / package)
+        return f"{output(self.directory / 'fanfold', 'version')}, Node {output('node', '-v')}"
+
+    def client(self) -> Command:
+        return ["node", CACHE / self.name / "bench.mjs"]
+
+
 class OnRedis(System):
     def install(self) -> str:
         apt("redis-server")
@@ -225,6 +239,7 @@ SYSTEMS: dict[str, System] = {
                 "three-bolt": "three nodes, --log-store bolt",
             },
         ),
+        FanfoldNode("fanfold-node", {"one": "one node", "three": "three nodes"}),
         Bull("bull", REDIS, REDIS_LOSSY),
         Bull("bullmq", REDIS, REDIS_LOSSY),
         Sidekiq("sidekiq", REDIS, REDIS_LOSSY),

@@ -1,6 +1,6 @@
-// What the BullMQ and Bull peers share.
+// What the clients in Node.js share.
 export const conc = 64, steps = 10
-export const [host, port] = process.env.PEER_REDIS.split(':')
+export const [host, port] = (process.env.PEER_REDIS ?? '').split(':')
 export const connection = { host, port: +port, maxRetriesPerRequest: null }
 export const now = () => Number(process.hrtime.bigint()) / 1e6
 export const sleep = ms => new Promise(r => setTimeout(r, ms))
