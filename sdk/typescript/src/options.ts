@@ -52,7 +52,7 @@ export interface AddOptions extends JobOptions {
   key?: string;
   /** A ULID from `newId`. Adding the same ID and input again returns the same job. */
   id?: string;
-  /** Allows one unfinished job for each key. */
+  /** Allows one unfinished job for each key, or with `onConflict: "wait"` one running job. */
   unique?: string | Unique;
   /** Creates at most one job for each key and period. */
   throttle?: { key: string; period: Duration };
@@ -64,8 +64,13 @@ export interface AddOptions extends JobOptions {
 
 export interface Unique {
   key: string;
-  /** What a submission does while another job holds the key. The default is `"existing"`. */
-  onConflict?: "existing" | "replace" | "reject";
+  /**
+   * What a submission does while another job holds the key. The default is `"existing"`. With
+   * `"wait"`, the jobs of a key run one at a time, in the order of their submission.
+   */
+  onConflict?: "existing" | "replace" | "reject" | "wait";
+  /** With `"wait"` or `"reject"`: all tasks and workflows that name this scope share their keys. */
+  sharedScope?: string;
   /** The default is `"until-done"`. */
   scope?: "until-done" | "until-success" | "until-start";
   /** Releases the key after this time, even if the job is unfinished. */
@@ -162,7 +167,7 @@ export function jobFields(given: AddOptions & TaskOptions): api.Job {
   return {
     id: optional(given.id, checkKey, "id"),
     key: optional(given.key, checkKey, "key"),
-    notBeforeMs: optional(given.at, unixMillis, "at"),
+    notBeforeMs: delay ? Date.now() + delay : optional(given.at, unixMillis, "at"), // older clusters ignore startInMs
     retainMs: optional(given.retain, (duration, what) => Math.max(1, millis(duration, what)), "retain"),
     options: {
       partition: optional(given.partition, checkText, "partition"),
@@ -187,10 +192,11 @@ function uniqueOf({ unique, throttle, debounce, keepLatest }: AddOptions): api.U
   }
   if (unique !== undefined) {
     const full = typeof unique === "string" ? { key: unique } : unique;
-    const { key, onConflict, scope, ttl } = only<Unique>(full, ["key", "onConflict", "scope", "ttl"], "unique");
+    const { key, onConflict, sharedScope, scope, ttl } = only<Unique>(full, ["key", "onConflict", "sharedScope", "scope", "ttl"], "unique");
     return {
       key: checkKey(key, "the unique key"),
       onConflict: optional(onConflict, checkText, "onConflict"),
+      sharedScope: optional(sharedScope, checkName, "sharedScope"),
       scope: optional(scope, checkText, "scope"),
       periodMs: optional(ttl, millis, "ttl"),
     };

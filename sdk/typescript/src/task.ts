@@ -133,9 +133,12 @@ export abstract class Submittable<In, Out, More> {
   }
 
   #submit({ message, input }: Prepared): Promise<Outcome> {
-    const { submitter, nodes, deadline } = this.#api;
-    if (message.input) return submitter.submit(message);
-    return upload(nodes, input, false, deadline).then((blob) => submitter.submit({ ...message, input: blob }), asFanfoldError);
+    const api = this.#api;
+    const shared = message.options?.unique?.sharedScope;
+    if (message.input && !shared) return api.submitter.submit(message);
+    return Promise.resolve(shared && api.requireVersion(6, "sharedScope"))
+      .then(() => message.input ?? upload(api.nodes, input, false, api.deadline))
+      .then((value) => api.submitter.submit({ ...message, input: value }), asFanfoldError);
   }
 
   #job({ message, ownId }: Prepared, { id, existing }: { id: string; existing: boolean }): Job<Out> {

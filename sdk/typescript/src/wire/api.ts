@@ -1,4 +1,5 @@
 import { now } from "../duration";
+import { FanfoldError } from "../errors";
 import { asFanfoldError } from "./connect";
 import { Nodes } from "./nodes";
 import { Submitter } from "./submitter";
@@ -11,6 +12,7 @@ export class Api {
   readonly submitter: Submitter;
   readonly waiter: Waiter;
   readonly namespace: string;
+  #version: Promise<number> | undefined;
 
   constructor(target: Target, readonly timeout: number) {
     this.nodes = new Nodes(target, target.token);
@@ -37,6 +39,17 @@ export class Api {
 
   async read<Response>(method: string, request: object): Promise<Response> {
     return JSON.parse(String(await this.#call(method, request, false))) as Response;
+  }
+
+  /** Rejects a feature that a node of an earlier release would silently ignore. */
+  async requireVersion(version: number, feature: string): Promise<void> {
+    this.#version ??= this.read<{ newestVersion?: number }>("ClusterStatus", { brief: true }).then((status) => status.newestVersion ?? 0);
+    try {
+      if ((await this.#version) < version) throw new FanfoldError("CONFLICT", `the nodes do not support ${feature}: upgrade them first`);
+    } catch (error) {
+      this.#version = undefined;
+      throw error;
+    }
   }
 
   #call(method: string, request: object, changes: boolean): Promise<Buffer> {

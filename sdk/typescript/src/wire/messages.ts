@@ -16,6 +16,7 @@ export const ReadValueResponse = message({ data: [1, bytes] });
 
 export const Unique = message({
   mode: [1, text], key: [2, text], scope: [4, text], onConflict: [5, text], periodMs: [6, uint], maxMs: [7, uint],
+  sharedScope: [9, text],
 });
 export const JobOptions = message({
   partition: [1, text], priority: [2, uint], timeoutMs: [12, uint], noDefaults: [13, list(text)], startInMs: [19, uint],
@@ -75,7 +76,7 @@ export const Welcome = message({
 export const Assignment = message({
   fence: [1, opaque], task: [2, opaque], kind: [3, text], step: [4, text], job: [5, text], attempt: [7, uint],
   timeoutMs: [9, uint], input: [10, text], large: [11, bool], queue: [12, text], mayOverlap: [13, bool],
-  headers: [51, list(MapEntry)], undone: [54, uint],
+  hardTimeoutMs: [36, uint], headers: [51, list(MapEntry)], undone: [54, uint],
 });
 export const Ack = message({ fence: [1, opaque], accepted: [2, bool], code: [3, text], message: [4, text], dead: [5, bool] });
 export const Revoke = message({ fence: [1, opaque], cause: [2, text], reason: [50, text] });

@@ -96,8 +96,10 @@ export class Runner {
     const running = { attempt, lane };
     lane.free--;
     this.#running.set(ticket, running);
-    const { timeoutMs } = assignment;
+    const { timeoutMs, hardTimeoutMs } = assignment;
     const watch = timeoutMs > 0 ? this.#watch(ticket, attempt, timeoutMs) : undefined;
+    // The leader revokes the attempt then, but it may be out of reach.
+    const cancelHard = hardTimeoutMs > 0 ? after(hardTimeoutMs, () => Attempt.stop(attempt, timedOut(hardTimeoutMs)), false) : undefined;
     const started = now();
     const call = this.#call(assignment, attempt);
     const blocked = now() - started;
@@ -116,11 +118,11 @@ export class Runner {
     }
     const took = now() - started;
     watch?.cancel();
+    cancelHard?.();
     const stopped = Attempt.end(attempt);
     // The clock counts as well as the timers, which do not fire while the event loop is blocked.
     if (watch && (watch.stuck || took > timeoutMs + timeoutGrace)) {
-      value = timedOut(timeoutMs);
-      outcome = { failure: timeoutFailure(value) };
+      outcome = { failure: timeoutFailure((value = timedOut(timeoutMs))) };
     } else if (typeof outcome !== "string") {
       if (stopped && stopped.kind !== "timeout") outcome = { release: true, leaseLost: stopped.kind === "lost" };
       else if (stopped || (watch && took > timeoutMs)) outcome = { failure: afterTimeout(outcome.failure) };
@@ -173,8 +175,8 @@ function timedOut(timeout: number): Stopped {
   return new Stopped("timeout", `the attempt has exceeded its timeout of ${timeout} ms`);
 }
 
-function timeoutFailure(reason: unknown): Failure {
-  return { error: { type: "fanfold.Timeout", message: (reason as Stopped).message }, timeout: true };
+function timeoutFailure(reason: Stopped): Failure {
+  return { error: { type: "fanfold.Timeout", message: reason.message }, timeout: true };
 }
 
 /** Node.js wraps a signal's reason in an AbortError. Any other error keeps its type. */

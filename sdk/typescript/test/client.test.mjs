@@ -1,0 +1,206 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { BulkError, Fanfold, JobCanceled, JobFailed, newId } from "fanfold";
+import { gate, startNode, startRelay, until, unusedAddress } from "./cluster.mjs";
+
+const node = await startNode();
+const results = (jobs) => Promise.all(jobs.map((job) => job.result()));
+const range = (n) => Array.from({ length: n }, (_, i) => i);
+
+describe("a client", { concurrency: true }, () => {
+  test("rejects bad options before it stores anything", async (t) => {
+    const { ff, ask } = node.client(t);
+    const task = ff.task("t");
+    const bad = [
+      { jobId: "a" }, { delay: "soon" }, { priority: 10 }, { attempts: 0 }, { backoff: { type: "fixed", delay: 1 } }, { key: "" },
+      { key: 7 }, { key: "\ud800" }, { at: 5 }, { delay: 1, at: new Date() }, { unique: "a", keepLatest: "a" }, { debounce: { wait: 1 } },
+      { headers: { a: 1 } }, { headers: new Map() }, { queue: "a:b" }, { id: "not a ULID" }, { unique: { key: "a", onConflict: "x" } }, null,
+    ];
+    for (const options of bad) await assert.rejects(task.add(1, options), { code: "INVALID" }, JSON.stringify(options));
+    await assert.rejects(task.addBulk([...range(1500), NaN]), { code: "INVALID", message: /input 1500/ });
+    await assert.rejects(task.addBulk([1, 2], { key: "a" }), { code: "INVALID" });
+    await assert.rejects(task.addBulk("ab"), { code: "INVALID" });
+    assert.deepEqual((await ask("ListJobs")).jobs, undefined);
+  });
+
+  test("runs jobs by priority, and otherwise in the order of their calls", async (t) => {
+    const { ff, work } = node.client(t);
+    const seen = [];
+    const task = ff.task("t", (n) => void seen.push(n));
+    const jobs = await Promise.all([task.add("last", { priority: 9 }), ...range(50).map((n) => task.add(n)), task.add("first", { priority: 0 })]);
+    work([task], { concurrency: 1, prefetch: 0 });
+    await results(jobs);
+    assert.deepEqual(seen, ["first", ...range(50), "last"]);
+  });
+
+  test("delays a job, waits with a timeout or signal, and cancels", async (t) => {
+    const { ff, ask } = node.client(t);
+    const at = new Date(Date.now() + 7_200_000);
+    const [job, dated] = await ff.task("t").addBulk([1, 2], (n) => (n === 1 ? { delay: "1h" } : { at }));
+    const { startsMs, createdMs } = (await ask("GetJob", { id: job.id })).job;
+    assert.equal(Math.round((startsMs - createdMs) / 60_000), 60);
+    assert.equal(Number((await ask("GetJob", { id: dated.id })).job.startsMs), at.getTime());
+    const long = assert.rejects(job.result({ timeout: "30d" }), (error) => error instanceof JobCanceled && error.reason.includes("no need"));
+    await assert.rejects(job.result({ timeout: 50 }), { code: "NOT_ENDED" });
+    await assert.rejects(job.result({ signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+    await job.cancel("no need");
+    await long;
+    await assert.rejects(ff.job(newId()).result(), { code: "NOT_FOUND" });
+    await assert.rejects(ff.job("nonsense").result(), { code: "INVALID" });
+  });
+
+  test("passes the retry policy, with the submission's options over the task's", async (t) => {
+    const { ff, work, ask } = node.client(t);
+    const task = ff.task("t", { attempts: 9, backoff: 1 }, (_, { attempt }) => Promise.reject(new RangeError(`try ${attempt}`)));
+    work([task]);
+    await assert.rejects((await task.add(0, { attempts: 3 })).result(), (error) => {
+      assert.ok(error instanceof JobFailed);
+      assert.deepEqual([error.error.type, error.error.message], ["RangeError", "try 3"]);
+      return /client\.test\.mjs/.test(error.error.stack);
+    });
+    const slow = await task.add(0, { backoff: { first: "1h", jitter: 0 } });
+    await until(async () => (await slow.status()).steps[0].state === "RETRY");
+    const { steps, createdMs } = (await ask("GetJob", { id: slow.id })).job;
+    assert.equal(Math.floor((steps[0].dueMs - createdMs) / 600_000), 6);
+    await assert.rejects((await ff.task("t").add(0)).result(), /try 9/, "the worker has announced its options");
+  });
+
+  test("deduplicates", async (t) => {
+    const { ff, work } = node.client(t);
+    const task = ff.task("t", (n) => n);
+    const id = newId();
+    for (const options of [{ id }, { key: "k" }, { unique: "u" }, { throttle: { key: "t", period: "1h" } }]) {
+      const [first, second] = [await task.add(1, options), await task.add(1, options)];
+      assert.deepEqual([first.existing, second.existing, second.id], [false, true, first.id]);
+    }
+    await assert.rejects(task.add(1, { unique: { key: "u", onConflict: "reject" } }), { code: "EXISTS" });
+    const debounced = await task.addBulk([1, 2, 3], { debounce: { key: "d", wait: 300 } });
+    const latest = await task.addBulk([1, 2, 3], { keepLatest: "l" });
+    work([task]);
+    assert.deepEqual(await results(debounced), [3, 3, 3]);
+    await assert.rejects(latest[1].result(), JobCanceled);
+    assert.equal(await latest[2].result(), 3);
+  });
+
+  test("runs the jobs of a key in order with the policy wait", async (t) => {
+    const { ff, work } = node.client(t);
+    const seen = [];
+    const handler = async (n) => {
+      seen.push(n);
+      await new Promise((resolve) => setTimeout(resolve, 20));
+      seen.push(n);
+    };
+    const tasks = [ff.task("a", handler), ff.task("b", handler)];
+    const unique = { key: "k", onConflict: "wait", sharedScope: "both" };
+    const jobs = await Promise.all(range(6).map((n) => tasks[n % 2].add(n, { unique })));
+    work(tasks);
+    await results(jobs);
+    assert.deepEqual(seen, range(6).flatMap((n) => [n, n]));
+  });
+
+  test("says which jobs of a failed bulk exist, and keeps one caller's error from the others", async (t) => {
+    const { ff } = node.client(t);
+    const task = ff.task("t");
+    await task.add("other", { key: "k1" });
+    await assert.rejects(task.addBulk([0, 1, 2], (n) => ({ key: `k${n}` })), (error) => {
+      assert.ok(error instanceof BulkError);
+      assert.deepEqual([error.code, [...error.created.keys()], error.unknown.size], ["CONFLICT", [0, 2], 0]);
+      return true;
+    });
+    const together = await Promise.allSettled([task.add(1), task.add(1, { key: "x".repeat(100_000) }), task.add(1, { id: "x" }), task.add(1)]);
+    assert.deepEqual(together.map(({ status }) => status), ["fulfilled", "rejected", "rejected", "fulfilled"]);
+  });
+
+  test("tells an unknown outcome from a call that was never sent", async (t) => {
+    const nowhere = new Fanfold({ address: await unusedAddress(), timeout: 200 });
+    await assert.rejects(nowhere.task("t").add(1), { code: "UNAVAILABLE" });
+
+    const relay = await startRelay(node.address);
+    let losses = 2;
+    relay.onRequest = (connection) => (connection.loseResponse = connection.method === "SubmitJobs" && losses-- > 0);
+    const { ff, ask } = node.client(t, { address: relay.address });
+    const job = await ff.task("t").add(1);
+    assert.deepEqual([job.existing, (await ask("ListJobs")).jobs.map(({ id }) => id)], [false, [job.id]]);
+
+    losses = Infinity;
+    const lossy = node.client(t, { address: relay.address, timeout: "1s" });
+    const error = await lossy.ff.task("t").addBulk([1, 2]).catch((error) => error);
+    assert.equal(error.code, "OUTCOME_UNKNOWN");
+    const stored = await until(async () => (await lossy.ask("ListJobs")).jobs);
+    assert.deepEqual([...error.unknown.values()], stored.map(({ id }) => id).sort());
+  });
+
+  test("sends what was added before it closes, and then ends its waits", async (t) => {
+    const { ff, ask } = node.client(t);
+    const task = ff.task("t");
+    const waiting = assert.rejects((await task.add(0)).result(), { code: "CLOSED" });
+    void task.add(1);
+    await ff.close();
+    assert.equal((await ask("ListJobs")).jobs.length, 2);
+    await waiting;
+    await assert.rejects(task.add(2), { code: "CLOSED" });
+  });
+
+  test("builds chains, joins and maps", async (t) => {
+    const { ff, work } = node.client(t);
+    const square = ff.task("square", { attempts: 1 }, (n) => (n < 0 ? Promise.reject(new Error("negative")) : n * n));
+    const sum = ff.task("sum", (list) => list.reduce((a, b) => a + b, 0));
+    const minus = ff.task("minus", ({ a, b }) => a - b);
+    const flow = ff.workflow("flow", (input) => {
+      const total = sum.step(square.map(input.get("a/b"), { tolerate: 1, maxParallel: 3 }));
+      return { total, rest: minus.step({ a: square.step(square.step(total)), b: 1 }), constant: [null] };
+    });
+    work([square, sum, minus]);
+    const jobs = await flow.addBulk([{ "a/b": [1, -5, 2] }, { "a/b": [] }]);
+    assert.deepEqual(await results(jobs), [{ total: 5, rest: 624, constant: [null] }, { total: 0, rest: -1, constant: [null] }]);
+    await assert.rejects((await flow.add({ "a/b": [-1, -1] })).result(), JobFailed);
+
+    const mistakes = [(x) => sum.step([x]), (x) => sum.step({ a: [x] }), (x) => square.step(`${x}`), async (x) => square.step(x), (x) => x];
+    for (const build of mistakes) assert.throws(() => ff.workflow("bad", build), { code: "INVALID" }, String(build));
+    assert.throws(() => square.step(1), { code: "INVALID" });
+  });
+
+  test("sets and removes schedules", async (t) => {
+    const { ff, work, ask } = node.client(t);
+    const ran = gate();
+    const task = ff.task("t", (input, { headers }) => ran.open([input, headers]));
+    work([task]);
+    await task.schedule("often", "tick", { every: "1s", headers: { a: "b" } });
+    await task.schedule("nightly", 0, { cron: "0 3 * * *", zone: "Asia/Tokyo", overlap: "queue-one" });
+    assert.deepEqual(await ran, ["tick", { a: "b" }]);
+    await ff.removeSchedule("often");
+    await ff.removeSchedule("often");
+    const { schedules } = await ask("ListSchedules");
+    assert.deepEqual(schedules.map((s) => [s.schedule.overlap, new Date(Number(s.nextTickMs)).getUTCHours()]), [["QUEUE_ONE", 18]]);
+    await assert.rejects(task.schedule("bad", 0, { cron: "never" }), { code: "INVALID" });
+  });
+
+  test("limits and pauses", async (t) => {
+    const { ff, work, ask } = node.client(t);
+    let runs = 0;
+    const task = ff.task("t", { queue: "q" }, () => ++runs);
+    const reason = async (job) => (await ask("ExplainTask", { id: job.id })).reasons[0].code;
+    await task.limit({ max: 2, per: "1h" });
+    await ff.queue("q").limit({ concurrency: 1 });
+    await ff.queue("q").pause();
+    await work([task]).ready();
+    const jobs = await task.addBulk(range(3));
+    assert.equal(await reason(jobs[0]), "QUEUE_PAUSED");
+    await ff.queue("q").resume();
+    await results(jobs.slice(0, 2));
+    assert.deepEqual([await reason(jobs[2]), runs], ["LIMIT_FULL", 2]);
+    await task.removeLimits();
+    await jobs[2].result();
+    assert.deepEqual((await ask("ListLimits")).limits.map(({ limit }) => [limit.scope, limit.kind, limit.n]), [["QUEUE", "CONCURRENCY", "1"]]);
+  });
+
+  test("deletes finished jobs by age and by count", async (t) => {
+    const { ff, work, ask } = node.client(t);
+    const [short, counted] = [ff.task("short", () => {}), ff.task("counted", { queue: "q" }, () => {})];
+    await ff.queue("q").retain({ success: { count: 2 } });
+    await short.add(0, { retain: 1 });
+    await counted.addBulk(range(5));
+    work([short, counted]);
+    await until(async () => (await ask("ListJobs")).jobs.map((job) => job.workflow + job.state).join() === "countedSUCCESS,countedSUCCESS");
+  });
+});

@@ -1,0 +1,199 @@
+// The conformance suite covers what all SDKs share. These tests cover the rest.
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { Permanent, RateLimited, RetryAfter, Snooze } from "fanfold";
+import { gate, startNode, startRelay, until, unusedAddress } from "./cluster.mjs";
+
+const node = await startNode();
+const results = (jobs) => Promise.all(jobs.map((job) => job.result()));
+const range = (n) => Array.from({ length: n }, (_, i) => i);
+
+/** Runs a worker in another process, where it may block or crash. */
+function runWorker(namespace, code) {
+  const script = `const ff = new (require("fanfold").Fanfold)(${JSON.stringify({ address: node.address, namespace })}); ${code}`;
+  return promisify(execFile)(process.execPath, ["-e", script]);
+}
+
+describe("a worker", { concurrency: true }, () => {
+  test("runs each job once, and never more handlers than a queue has slots", async (t) => {
+    const { ff, work } = node.client(t);
+    const [running, most, seen] = [{ a: 0, b: 0 }, { a: 0, b: 0 }, []];
+    const task = ff.task("t", async (n, { queue }) => {
+      seen.push(n);
+      most[queue] = Math.max(most[queue], ++running[queue]);
+      await (n < 20 ? until(() => most.a >= 5 && most.b >= 2) : new Promise(setImmediate));
+      running[queue]--;
+      return n;
+    });
+    const jobs = await task.addBulk(range(2500), (n) => ({ queue: n % 2 ? "a" : "b" }));
+    work([task], { concurrency: { a: 5, b: 2 } });
+    assert.deepEqual(await results(jobs), range(2500));
+    assert.deepEqual([most, seen.sort((a, b) => a - b)], [{ a: 5, b: 2 }, range(2500)]);
+  });
+
+  test("gives its prefetched tasks back while a handler blocks the event loop", async (t) => {
+    const { ff, work, ask, namespace } = node.client(t);
+    let runs = 0;
+    const task = ff.task("t", () => void runs++);
+    const blocked = runWorker(namespace, `
+      const { readSync, writeSync } = require("fs");
+      let runs = 0, state = "running";
+      const worker = ff.worker([ff.task("t", () => {
+        runs++;
+        if (state !== "told") return;
+        state = "blocked";
+        writeSync(1, "blocked\\n");
+        readSync(0, Buffer.alloc(1));
+        worker.close().then(() => console.log(runs));
+      })], { concurrency: 2 });
+      process.on("SIGUSR2", () => state === "running" && (state = "told"));`);
+    t.after(() => blocked.child.kill());
+    const jobs = [];
+    let blocks = false;
+    blocked.child.stdout.once("data", () => (blocks = true));
+    await until(async () => {
+      jobs.push(...(await task.addBulk(range(500))));
+      if ((await ask("ListWorkers")).workers?.[0].prefetch?.[0].slots > 0) blocked.child.kill("SIGUSR2");
+      return blocks;
+    });
+    jobs.push(...(await task.addBulk(range(500))));
+    work([task]);
+    await until(async () => {
+      const [queue] = (await ask("ListQueues")).queues;
+      return !queue.pending && queue.started <= 2;
+    });
+    blocked.child.stdin.end("\n");
+    const others = Number((await blocked).stdout.split("\n")[1]);
+    await results(jobs);
+    assert.equal(runs + others, jobs.length);
+  });
+
+  test("emits events once the cluster has recorded an outcome", async (t) => {
+    const { ff, work } = node.client(t);
+    const error = new Error("no");
+    const task = ff.task("t", { attempts: 2, backoff: 1 }, (fails) => (fails ? Promise.reject(error) : "yes"));
+    const events = [];
+    const worker = work([task]).on("failed", ({ attempt }, thrown, dead) => events.push([attempt, thrown === error, dead]));
+    const completed = once(worker, "completed");
+    const job = await task.add(false);
+    const [context, result] = await completed;
+    assert.deepEqual([context.job, result, (await job.status()).state], [job.id, "yes", "SUCCESS"]);
+    await task.add(true);
+    await until(() => events.length === 2);
+    assert.deepEqual(events, [[1, true, false], [2, true, true]]);
+  });
+
+  test("follows the directives that a handler throws", async (t) => {
+    const { ff, work } = node.client(t);
+    const script = [new Snooze(1), new RateLimited(1), new RetryAfter(1, "busy"), new Permanent("enough", { cause: new TypeError("inner") })];
+    const contexts = [];
+    const task = ff.task("t", { backoff: "1h" }, (_, context) => {
+      throw script[contexts.push(context) - 1];
+    });
+    work([task]);
+    await assert.rejects((await task.add()).result(), ({ error }) => error.message === "enough" && error.stack.includes("Caused by: TypeError: inner"));
+    assert.deepEqual(contexts.map(({ attempt }) => attempt), [1, 1, 1, 2]);
+    assert.equal(new Set(contexts.map(({ key }) => key)).size, 1);
+    assert.ok(contexts.every(({ fence }, i) => i === 0 || fence > contexts[i - 1].fence));
+  });
+
+  test("reports the last progress, and keeps the end of a long log", async (t) => {
+    const { ff, work } = node.client(t);
+    const finish = gate();
+    const task = ff.task("t", async (_, { progress, log }) => {
+      for (let i = 1; i <= 5000; i++) progress(i, 5000, "rooms");
+      await finish;
+      for (let i = 1; i <= 5000; i++) log("line %d %s", i, "é".repeat(100));
+    });
+    work([task]);
+    const job = await task.add();
+    await until(async () => (await job.status()).steps[0].progress?.done === 5000);
+    assert.deepEqual((await job.status()).steps[0].progress, { done: 5000, total: 5000, note: "rooms" });
+    finish.open();
+    await job.result();
+    assert.match((await job.logs()).at(-1).text, /^line 5000 é{100}$/);
+  });
+
+  test("records an aborted wait as a timeout", async (t) => {
+    const { ff, work, outcomes } = node.client(t);
+    const task = ff.task("t", { timeout: 50, attempts: 1 }, (_, { signal }) => sleep(60_000, null, { signal }));
+    work([task]);
+    const job = await task.add();
+    await assert.rejects(job.result(), ({ error }) => error.type === "fanfold.Timeout");
+    assert.deepEqual(await outcomes(job), ["TIMEOUT"]);
+  });
+
+  test("fails a handler that ignores its timeout, and keeps its slot until it returns", async (t) => {
+    const { ff, work, ask } = node.client(t);
+    const finish = gate();
+    const task = ff.task("t", { attempts: 1 }, (hangs) => hangs && finish);
+    work([task], { concurrency: 1, prefetch: 0 });
+    const [stuck, next] = await task.addBulk([true, false], (hangs) => (hangs ? { timeout: 10 } : {}));
+    await assert.rejects(stuck.result(), ({ error }) => error.type === "fanfold.Timeout");
+    assert.deepEqual([(await ask("ListWorkers")).workers[0].stuck, (await next.status()).steps[0].state], [1, "PENDING"]);
+    finish.open();
+    assert.equal(await next.result(), false);
+  });
+
+  test("keeps a silent stream open until another is welcomed", async (t) => {
+    const address = await unusedAddress();
+    const relay = await startRelay(address);
+    const { ff, work, outcomes } = (await startNode({ address, advertise: relay.address })).client(t, { address: relay.address });
+    const [started, finish] = [gate(), gate()];
+    const task = ff.task("t", () => (started.open(), finish));
+    work([task], { leaseTtl: "60s" });
+    const job = await task.add();
+    await started;
+
+    const streams = () => relay.connections.filter(({ method }) => method === "Work");
+    const before = streams().length;
+    // The open connections die, and so do pings and the next hello.
+    for (const connection of relay.connections) connection.frozen = true;
+    relay.onRequest = (connection) => (connection.frozen = connection.method !== "ClusterStatus");
+    finish.open("done");
+    await until(() => streams().length > before);
+    const closedAtHello = await new Promise((resolve) => {
+      relay.onRequest = ({ method }) => method === "Work" && resolve(streams().slice(before - 1, -1).map(({ closed }) => closed));
+    });
+    assert.deepEqual(closedAtHello, [false, false]);
+    assert.equal(await job.result(), "done");
+    assert.deepEqual(await outcomes(job), ["SUCCESS"]);
+    await until(() => streams().filter(({ closed }) => !closed).length === 1);
+  });
+
+  test("lets the cluster isolate a task that crashes the process", async (t) => {
+    const { ff, namespace } = node.client(t);
+    const jobs = await ff.task("t").addBulk(["a", "poison", "b"]);
+    const settled = Promise.allSettled(jobs.map((job) => job.result()));
+    let over = false;
+    while (!over) {
+      const run = runWorker(namespace, `ff.worker([ff.task("t", async (input) => {
+        await require("timers/promises").setTimeout(input === "poison" ? 100 : 400);
+        return input === "poison" ? process.exit(3) : input;
+      })]);`);
+      over = await Promise.race([settled, run.catch(() => false)]);
+      run.child.kill();
+    }
+    assert.deepEqual(over.map(({ value, reason }) => value ?? reason.code), ["a", "JOB_FAILED", "b"]);
+  });
+
+  test("closes without a cluster, and lets the process exit", async () => {
+    const address = await unusedAddress();
+    const { stdout } = await runWorker("", `
+      const worker = new ff.constructor({ address: "${address}" }).worker([ff.task("t", () => {})]);
+      worker.ready().catch((error) => console.log(error.code));
+      worker.close();`);
+    assert.equal(stdout, "CLOSED\n");
+  });
+
+  test("rejects a wrong setup at once", (t) => {
+    const { ff } = node.client(t);
+    const task = ff.task("t", () => {});
+    const setups = [[[]], [task], [[ff.task("t")]], [[task, ff.task("t", () => {})]], [[task], { concurrency: 0 }], [[task], { limiter: {} }]];
+    for (const setup of setups) assert.throws(() => ff.worker(...setup), { code: "INVALID" });
+  });
+});
