@@ -22,8 +22,8 @@ func TestMigrate_CodeIsThatOfTheExamples(t *testing.T) {
 			}
 		}
 		blocks := goBlock.FindAllStringSubmatch(read(t, page), -1)
-		if len(blocks) < 3 {
-			t.Errorf("%s shows %d pieces of Go", page, len(blocks))
+		if n := len(blocks) + len(typeScriptBlock.FindAllString(read(t, page), -1)); n < 3 {
+			t.Errorf("%s shows %d pieces of tested code", page, n)
 		}
 		for _, m := range blocks {
 			if !strings.Contains(code.String(), m[1]) {

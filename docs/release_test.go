@@ -14,7 +14,7 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	if os.Getenv("CI") == "" || runtime.GOOS != "linux" {
 		t.Skip("builds the program three times, for Linux: .ci/run does")
 	}
-	for _, tool := range []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3"} {
+	for _, tool := range []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3", "npm"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(err)
 		}
@@ -52,6 +52,11 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	one("fanfold_" + strings.ReplaceAll(number, "-", "~") + "_*.deb")
 	if !strings.Contains(number, "-") { // Python spells a prerelease differently
 		one("fanfold-" + number + "-py3-none-any.whl")
+	}
+
+	run("npm", "install", "--offline", "--no-audit", "--no-fund", "--prefix", ".", one("fanfold-*.tgz"))
+	if got := run("node", "-p", `require("fanfold").newId(); require("fanfold/package.json").version`); got != number+"\n" {
+		t.Errorf("the npm package has the version %q, want %q", got, number)
 	}
 
 	if info := run("dpkg", "--info", one("*.deb")); !strings.Contains(info, "Package: fanfold\n") {

@@ -6,11 +6,12 @@ import (
 	"testing"
 )
 
-func TestVersion_ThePythonSDKAndTheReleaseNotesAgree(t *testing.T) {
+func TestVersion_TheSDKsAndTheReleaseNotesAgree(t *testing.T) {
 	number := strings.TrimPrefix(release, "v")
 	for file, line := range map[string]string{
-		"../../sdk/python/pyproject.toml": `version = "` + number + `"`,
-		"../../docs/release-notes.md":     "## " + number,
+		"../../sdk/python/pyproject.toml":   `version = "` + number + `"`,
+		"../../sdk/typescript/package.json": `  "version": "` + number + `",`,
+		"../../docs/release-notes.md":       "## " + number,
 	} {
 		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), "\n"+line+"\n") {
 			t.Errorf("%s does not have the line %s (%v)", file, line, err)

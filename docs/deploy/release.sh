@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds release archives, Debian packages, the Python wheel and checksums from the current commit.
+# Builds release archives, Debian packages, the Python wheel, the npm package and checksums from the current commit.
 #
 #   docs/deploy/release.sh [DIR]        DIR is the output directory (default: dist)
 #
 # The version is what `fanfold version` prints: the commit's tag, or else the release number and the commit. One commit gives the same bytes every time. PLATFORMS chooses systems.
-# Needs Go, Python 3.10, tar, zip for Windows, and dpkg-deb for the packages.
+# Needs Go, Python 3.10, Node.js 20 with npm, tar, zip for Windows, and dpkg-deb for the packages.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -74,6 +74,7 @@ wheel() { # prints the file's name
 
 made=()
 made[0]="$(wheel)"
+made[1]="$(sdk/typescript/pack "$out" "$version")"
 for platform in $platforms; do
 	system="${platform%/*}" architecture="${platform#*/}"
 	name="fanfold-$version-$system-$architecture"

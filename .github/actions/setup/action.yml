@@ -9,6 +9,9 @@ runs:
         cache-dependency-path: |
           go.sum
           .ci/tools/go.sum
+    - uses: actions/setup-node@v5
+      with:
+        node-version: "20" # the oldest that the TypeScript SDK supports
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
