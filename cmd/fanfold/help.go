@@ -2,9 +2,13 @@ package main
 
 import "github.com/spf13/cobra"
 
-// usageTemplate differs from cobra's in two ways. It wraps flag descriptions, and it does not list
-// the aliases of top-level commands, which are mechanical plurals such as "devs".
-const usageTemplate = `Usage:
+// usageTemplate differs from cobra's in three ways. The root's examples come first, flag
+// descriptions are wrapped, and the aliases of top-level commands are not listed, because they are
+// mechanical plurals such as "devs".
+const usageTemplate = `{{if not .HasParent}}Start here:
+{{.Example}}
+
+{{end}}Usage:
 {{- if .HasAvailableSubCommands}}
   {{.CommandPath}} COMMAND{{end}}
 {{- if or (not .HasAvailableSubCommands) (ne .Use .Name)}}
@@ -22,7 +26,7 @@ Aliases:
 {{if .Groups}}Other{{else}}Commands{{end}}:
 {{- range $commands}}{{if and (not .GroupID) (or .IsAvailableCommand (eq .Name "help"))}}
   {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}{{end}}
-{{- if .HasExample}}
+{{- if and .HasExample .HasParent}}
 
 Examples:
 {{.Example}}{{end}}

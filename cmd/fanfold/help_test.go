@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
 )
 
 // listed returns cmd and the commands below it that --help lists, parents first.
@@ -48,6 +51,9 @@ func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
 			if err == nil {
 				err = found.ValidateArgs(found.Flags().Args())
 			}
+			if names, absent := found.Flags().GetStringSlice("nemesis"); err == nil && absent == nil {
+				_, err = nemesis.Find(names)
+			}
 			switch {
 			case err != nil:
 				t.Errorf("fanfold %s: %v", line[1], err)
@@ -69,6 +75,32 @@ func TestHelp_CommandsAreGrouped(t *testing.T) {
 	}
 	if want := []string{"exit-codes", "version"}; !slices.Equal(ungrouped, want) {
 		t.Errorf("commands in no section of --help: %v, want %v", ungrouped, want)
+	}
+}
+
+// Each command is mistyped by one letter. The expected names are not derived from the list that the
+// suggestions use.
+func TestSuggestions_NeverChangeOrRemoveAnything(t *testing.T) {
+	changes := regexp.MustCompile(`\b(add|backfill|bind|budget|cancel|change|close|delete|discard|drain|finish|hold|init|pause|purge|remove|` +
+		`renew|reopen|replace|replay|restore|resume|retry|revoke|roll|rotate|send|set|skip|start|stop|transfer|trigger|undrain|use)\b`)
+	suggested := 0
+	for _, cmd := range listed(newRoot(nil, nil, nil))[1:] {
+		if parent := cmd.Parent(); parent.Use != parent.Name() || parent.RunE == nil {
+			continue // not a group, so a mistyped word is an argument
+		}
+		var errOut strings.Builder
+		words := strings.Fields(cmd.CommandPath() + "x")[1:]
+		run(t.Context(), words, nil, io.Discard, &errOut)
+		_, suggestion, found := strings.Cut(errOut.String(), "did you mean")
+		if found {
+			suggested++
+		}
+		if changes.MatchString(suggestion) {
+			t.Errorf("%v: did you mean%s", words, suggestion)
+		}
+	}
+	if suggested < 50 {
+		t.Errorf("only %d mistyped commands got a suggestion", suggested)
 	}
 }
 

@@ -72,9 +72,12 @@ func newRoot(in io.Reader, out, errOut io.Writer) *cobra.Command {
 	root := cli.Group("fanfold", "Fanfold is a durable workflow engine and task queue in one binary",
 		versionCmd(a), exitCodesCmd(a))
 	root.Example = cli.Examples(
-		"fanfold dev",
-		`fanfold submit --task email.send -i '{"to":"ann@example.com"}'`,
-		"fanfold job list",
+		"# Start a local cluster, and open its dashboard in your browser.",
+		"fanfold dev --open",
+		"# In a second terminal, run any program as a worker.",
+		"fanfold worker exec --task shout -- tr a-z A-Z",
+		"# In a third, submit a job and wait for its result.",
+		`fanfold submit --task shout -i '"hello"' --wait`,
 	)
 	addSection(root, "Run", runcmd.Commands(a))
 	addSection(root, "Jobs", jobcmd.Commands(a))

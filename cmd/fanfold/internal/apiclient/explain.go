@@ -103,6 +103,9 @@ func Refused(info *apiv1.ErrorInfo) error {
 	case "NOT_FOUND":
 		return exit.With(exit.NotFound, notFoundHint(info.GetMessage()), err)
 	case "INVALID", "TOO_LARGE":
+		if rest, ok := strings.CutPrefix(info.GetMessage(), "page_size is "); ok {
+			err = errors.New("--limit is " + rest) // every list command calls it that
+		}
 		return exit.With(exit.Usage, "", err) // the message says what to fix
 	case "CONFLICT", "EXISTS", "QUEUE_DRAINING", "TYPE_MISMATCH":
 		return exit.With(exit.Conflict, "", err)

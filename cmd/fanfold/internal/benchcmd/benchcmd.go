@@ -20,7 +20,7 @@ func Commands(a *cli.App) []*cobra.Command {
 // chaosCmd embeds the jepsen-lite commands, and passes on their exit codes.
 func chaosCmd() *cobra.Command {
 	cmd := chaos.Command("chaos", "chaos")
-	cmd.Example = cli.Examples("fanfold chaos run --nemesis kill", "fanfold chaos sim --seeds 100")
+	cmd.Example = cli.Examples("fanfold chaos run --nemesis kill-leader", "fanfold chaos sim --seeds 100")
 	addChaosExamples(cmd)
 	for _, sub := range cmd.Commands() {
 		run := sub.RunE
@@ -47,7 +47,7 @@ func addChaosExamples(cmd *cobra.Command) {
 		"digest":  "fanfold chaos digest results",
 		"list":    "fanfold chaos list",
 		"matrix":  "fanfold chaos matrix --tier smoke --dir results",
-		"run":     "fanfold chaos run --workload submit --nemesis kill --time 1m",
+		"run":     "fanfold chaos run --workload submit --nemesis kill-leader,partition-half --time 1m",
 		"sim":     "fanfold chaos sim --seeds 1000",
 	}
 	for _, sub := range cmd.Commands() {

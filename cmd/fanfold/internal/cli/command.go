@@ -132,17 +132,3 @@ func addAliases(cmd *cobra.Command) {
 		addAliases(c)
 	}
 }
-
-// unknownCommand returns the error for a command that does not exist, with suggestions.
-func unknownCommand(parent *cobra.Command, name string) error {
-	parent.SuggestionsMinimumDistance = 2
-	var suggestions []string
-	for _, near := range parent.SuggestionsFor(name) {
-		suggestions = append(suggestions, parent.CommandPath()+" "+near)
-	}
-	err := exit.Usagef("%s has no command %q", parent.CommandPath(), name)
-	if len(suggestions) == 0 {
-		return err
-	}
-	return exit.With(exit.Usage, "did you mean `"+strings.Join(suggestions, "` or `")+"`?", err)
-}

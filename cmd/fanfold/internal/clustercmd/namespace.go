@@ -182,9 +182,9 @@ which clients do automatically. Tasks over --slots wait.`,
 }
 
 func namespaceDeleteCmd(a *cli.App) *cobra.Command {
-	var confirmed bool
+	var confirmed, dryRun bool
 	cmd := &cobra.Command{
-		Use:     "delete NAME [--yes]",
+		Use:     "delete NAME [--yes | --dry-run]",
 		Short:   "Permanently delete a namespace and everything in it",
 		Example: cli.Examples("fanfold namespace delete staging"),
 		Args:    cli.Args(cobra.ExactArgs(1)),
@@ -196,6 +196,11 @@ func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 			n, err := getNamespace(a, cmd, args[0])
 			if err != nil {
 				return err
+			}
+			if dryRun {
+				return a.PrintPreview(cli.Preview{Jobs: n.GetUnfinishedJobs() + n.GetEndedJobs()},
+					"deleting namespace %s would delete %d unfinished and %d finished jobs, %d schedules, %d webhooks and %d batches",
+					args[0], n.GetUnfinishedJobs(), n.GetEndedJobs(), n.GetSchedules(), n.GetWebhooks(), n.GetBatches())
 			}
 			if n.GetDeleting() {
 				return a.Done(nil, "namespace %s is already being deleted: %d jobs deleted, %d remaining", args[0],
@@ -225,5 +230,6 @@ func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&confirmed, "yes", false, "skip the confirmation prompt")
+	cli.DryRunFlag(cmd, &dryRun, "deleted")
 	return cmd
 }

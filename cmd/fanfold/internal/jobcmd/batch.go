@@ -122,14 +122,25 @@ func batchReopenCmd(a *cli.App) *cobra.Command {
 
 func batchCancelCmd(a *cli.App) *cobra.Command {
 	var reason string
+	var dryRun bool
 	cmd := onBatch(a, "cancel ID", "Cancel a batch's unfinished jobs",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			if dryRun {
+				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBatch,
+					&apiv1.GetBatchRequest{Id: id, Namespace: namespace})
+				if err != nil {
+					return err
+				}
+				live := answer.GetBatch().GetLive()
+				return a.PrintPreview(cli.Preview{Jobs: live}, "%d of the %d jobs of batch %s would be canceled", live, answer.GetBatch().GetTotal(), id)
+			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelBatch,
 				&apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
 			return a.Done(err, "batch %s is %s", id, answer.GetState())
 		})
 	cmd.Example = cli.Examples("fanfold batch cancel 01M84AC5AW7AVHF4PS1D9WG8T9 --reason 'wrong input file'")
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the jobs")
+	cli.DryRunFlag(cmd, &dryRun, "canceled")
 	return cmd
 }
 

@@ -29,6 +29,7 @@ func deadCmd(a *cli.App) *cobra.Command {
 type deadFlags struct {
 	namespace, workflow, queue, errorType, fingerprint, since, until string
 	wait                                                             bool // wait for the redrive to finish
+	dryRun                                                           bool // only count the jobs to discard
 }
 
 func (f *deadFlags) add(cmd *cobra.Command) {

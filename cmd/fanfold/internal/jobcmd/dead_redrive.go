@@ -78,12 +78,15 @@ func deadDiscardCmd(a *cli.App) *cobra.Command {
 	var all bool
 	var rate, reason string
 	cmd := &cobra.Command{
-		Use:     "discard [ID] [--all | FILTER] --reason TEXT",
-		Short:   "Permanently delete one dead job, or all that match a filter",
-		Example: cli.Examples("fanfold dead discard --queue mail --until 30d --reason 'too old to send'"),
-		Args:    cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "discard [ID] [--all | FILTER] --reason TEXT",
+		Short: "Permanently delete one dead job, or all that match a filter",
+		Example: cli.Examples(
+			"fanfold dead discard --queue mail --until 30d --dry-run",
+			"fanfold dead discard --queue mail --until 30d --reason 'too old to send'",
+		),
+		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cli.Required(cmd, "reason"); err != nil {
+			if err := cli.Required(cmd, "reason"); err != nil && !f.dryRun {
 				return err
 			}
 			client, err := a.Client()
@@ -97,6 +100,9 @@ func deadDiscardCmd(a *cli.App) *cobra.Command {
 				id, err := resolveJobID(cmd.Context(), client, f.namespace, args[0])
 				if err != nil {
 					return err
+				}
+				if f.dryRun {
+					return previewDiscardOne(cmd.Context(), a, client, f.namespace, id)
 				}
 				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DiscardJob,
 					&apiv1.DiscardJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
@@ -112,7 +118,8 @@ func deadDiscardCmd(a *cli.App) *cobra.Command {
 	cmd.Flags().BoolVar(&all, "all", false, "select all dead jobs in the namespace")
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "with a filter or --all, wait until every matching job has been processed")
 	cmd.Flags().StringVar(&rate, "rate", "1000/s", "maximum rate, in jobs per second, minute or hour: 100/s, 10/m, 5/h")
-	cmd.Flags().StringVar(&reason, "reason", "", "reason for discarding the jobs (required)")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason for discarding the jobs (required, except with --dry-run)")
+	cli.DryRunFlag(cmd, &f.dryRun, "deleted")
 	return cmd
 }
 
@@ -139,6 +146,9 @@ func startRedrive(
 	}
 	if q.Jobs, q.PeriodMs, err = parseRedriveRate(rate); err != nil {
 		return err
+	}
+	if f.dryRun {
+		return previewDiscard(cmd.Context(), a, client, f.namespace, q.Filter)
 	}
 	jobs := uint64(0)
 	if f.wait {

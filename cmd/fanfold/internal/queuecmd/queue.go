@@ -166,9 +166,13 @@ func queueUndrainCmd(a *cli.App) *cobra.Command {
 const purgePollInterval = 50 * time.Millisecond
 
 func queuePurgeCmd(a *cli.App) *cobra.Command {
+	var dryRun bool
 	cmd := onQueue(a, "purge", "Clear a queue: cancel its jobs that have not started",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			ctx := cmd.Context()
+			if dryRun {
+				return previewPurge(ctx, a, client, name)
+			}
 			if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PurgeQueue, &apiv1.PurgeQueueRequest{Name: name}); err != nil {
 				return err
 			}
@@ -186,6 +190,7 @@ func queuePurgeCmd(a *cli.App) *cobra.Command {
 				}
 			}
 		})
-	cmd.Example = cli.Examples("fanfold queue purge mail")
+	cmd.Example = cli.Examples("fanfold queue purge mail --dry-run", "fanfold queue purge mail")
+	cli.DryRunFlag(cmd, &dryRun, "canceled")
 	return cmd
 }

@@ -19,6 +19,7 @@ import (
 func queueSetCmd(a *cli.App) *cobra.Command {
 	var ageing, budget string
 	var weights, keeps []string
+	var dryRun bool
 	cmd := onQueue(a, "set", "Create a queue or change its settings",
 		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 			settings := new(apiv1.QueueSettings)
@@ -36,6 +37,9 @@ func queueSetCmd(a *cli.App) *cobra.Command {
 				if err := set(); err != nil {
 					return err
 				}
+			}
+			if dryRun {
+				return previewRetention(cmd.Context(), a, client, name, settings)
 			}
 			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue,
 				&apiv1.SetQueueRequest{Name: name, Settings: settings})
@@ -59,6 +63,7 @@ jobs=1000000,bytes=10GB; none removes it. Sizes are in bytes, or end in kB, MB, 
 	cmd.Flags().StringArrayVar(&keeps, "keep", nil,
 		"retention for success, failure or canceled jobs, as STATE:[age=D][,count=N][,bytes=SIZE] (repeatable)")
 	cmd.Flags().StringVar(&budget, "budget", "", "quota on unfinished jobs, as [jobs=N][,bytes=SIZE], or none")
+	cli.DryRunFlag(cmd, &dryRun, "deleted by --keep")
 	return cmd
 }
 

@@ -96,6 +96,12 @@ independent programs. Any difference exits with 1.`,
 			if err != nil {
 				return err
 			}
+			restoreStore := func() error { return nil }
+			if f.sample {
+				if restoreStore, err = useTemporaryStore(dir); err != nil {
+					return err
+				}
+			}
 			switch {
 			case f.demo:
 				err = devDemo(cmd.Context(), a, f, dir, args)
@@ -106,7 +112,8 @@ independent programs. Any difference exits with 1.`,
 			default:
 				err = devCluster(cmd.Context(), a, f, dir)
 			}
-			return errors.Join(err, cleanUp(err))
+			// In this order: the user's own workers may hold files in the usual store.
+			return errors.Join(err, restoreStore(), cleanUp(err))
 		},
 	}
 	flags := cmd.Flags()
