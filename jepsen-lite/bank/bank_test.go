@@ -54,7 +54,7 @@ func TestBugs_ATextThatIsNoLongerThereIsNamed(t *testing.T) {
 		return bytes.ReplaceAll(text, []byte("leaseOf(t, id, fence, ref)"), []byte("leased(t, id, fence, ref)")), err
 	}
 	b := Bug{Name: "nofence"}
-	if _, err := b.planted(other); err == nil || !strings.Contains(err.Error(), "nofence: fsm/internal/worker/report.go has its text 0 times") {
+	if _, err := b.planted(other); err == nil || !strings.Contains(err.Error(), "nofence: fsm/internal/worker/report.go contains the text to replace 0 times") {
 		t.Errorf("a changed product: %v", err)
 	}
 }
@@ -127,7 +127,7 @@ func TestRun_ABugIsCaughtByWhatShouldCatchItOnly(t *testing.T) {
 	want := []Row{
 		{Bug: "a", Cell: "submit × kill-leader", Caught: []string{"A2"}, Others: []string{"S1"}, Runs: 4, First: "of A2",
 			Command: "go run -overlay \"$(go run ./jepsen-lite bugbank plant a)\" ./jepsen-lite run --workload submit --nemesis kill-leader --time 15s --settle 30s --seed 10"},
-		{Bug: "b", Cell: "submit × kill-leader", Runs: 4, Why: "none of D1 was broken",
+		{Bug: "b", Cell: "submit × kill-leader", Runs: 4, Why: "none of D1 was violated",
 			Command: "go run -overlay \"$(go run ./jepsen-lite bugbank plant b)\" ./jepsen-lite run --workload submit --nemesis kill-leader --time 15s --settle 30s --seed 10"},
 		{Bug: "b", Cell: "submit × disk-slow", Caught: []string{"S1"}, Runs: 1, First: "of S1",
 			Command: "go run -tags chaos -overlay \"$(go run ./jepsen-lite bugbank plant b)\" ./jepsen-lite run --workload submit --nemesis disk-slow --time 15s --settle 30s --seed 7"},

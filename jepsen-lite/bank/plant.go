@@ -34,7 +34,7 @@ func (b *Bug) planted(read func(name string) ([]byte, error)) (map[string]string
 		name, text := parts[i].Name, strings.TrimSuffix(string(parts[i].Data), "\n")
 		if i+1 == len(parts) || parts[i+1].Name != with {
 			if _, err := read(name); err == nil {
-				return nil, fmt.Errorf("bug %s: %s is to be a new file, and is there", b.Name, name)
+				return nil, fmt.Errorf("bug %s: the new file %s already exists", b.Name, name)
 			}
 			files[name] = text + "\n"
 			continue
@@ -48,7 +48,7 @@ func (b *Bug) planted(read func(name string) ([]byte, error)) (map[string]string
 			files[name] = string(content)
 		}
 		if n := strings.Count(files[name], text); n != 1 {
-			return nil, fmt.Errorf("bug %s: %s has its text %d times, not once:\n%s", b.Name, name, n, text)
+			return nil, fmt.Errorf("bug %s: %s contains the text to replace %d times instead of once:\n%s", b.Name, name, n, text)
 		}
 		files[name] = strings.Replace(files[name], text, strings.TrimSuffix(string(parts[i].Data), "\n"), 1)
 	}

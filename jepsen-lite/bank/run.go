@@ -159,7 +159,7 @@ func (c *Config) once(ctx context.Context, r *Row, binary string, args []string)
 	}
 	r.Seconds += time.Since(began).Seconds()
 	if err != nil {
-		r.Why = "the run could not be judged: " + err.Error()
+		r.Why = "the run could not be checked: " + err.Error()
 		return nil, nil
 	}
 	return s, nil
@@ -187,7 +187,7 @@ func (r *Row) take(s *trial.Summary, wanted []string) {
 	r.Caught = slices.Compact(r.Caught)
 	slices.Sort(r.Others)
 	r.Others = slices.Compact(r.Others)
-	r.Why = "none of " + strings.Join(wanted, ", ") + " was broken"
+	r.Why = "none of " + strings.Join(wanted, ", ") + " was violated"
 }
 
 // control runs a bug's cell with a binary that lacks the bug. An inconclusive run is repeated with
@@ -208,12 +208,12 @@ func (c *Config) control(ctx context.Context, binary string, b Bug) (Row, error)
 		}
 		if s.Violated() {
 			r.take(s, nil)
-			r.Why = "without a bug, " + strings.Join(r.Others, ", ") + " was broken"
+			r.Why = "without a bug, " + strings.Join(r.Others, ", ") + " was violated"
 			return r, nil
 		}
 		r.Why = ""
 		if len(s.Invalid) > 0 {
-			r.Why = "the run proves nothing: " + s.Invalid[0]
+			r.Why = "the run is inconclusive: " + s.Invalid[0]
 			continue
 		}
 		return r, os.RemoveAll(dir)

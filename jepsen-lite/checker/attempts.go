@@ -22,8 +22,8 @@ type taskAttempts struct {
 
 // attempts checks the attempt and crash counts of each task, and that retries respect their delay.
 func attempts(all []event) []evidence.Verdict {
-	charge := evidence.Verdict{ID: "A3", Rule: "attempts and crashes charged are those that were, and never reach the limit and go on"}
-	early := evidence.Verdict{ID: "A8", Rule: "an attempt never begins before the delay after a failure is over"}
+	charge := evidence.Verdict{ID: "A3", Rule: "attempts and crashes are counted correctly, and no task runs beyond their limits"}
+	early := evidence.Verdict{ID: "A8", Rule: "a retry never starts before its backoff has elapsed"}
 	graph := graphs(all)
 	tasks := map[fsm.TaskRef]*taskAttempts{}
 	task := func(ref fsm.TaskRef) *taskAttempts {
@@ -103,18 +103,18 @@ func attempts(all []event) []evidence.Verdict {
 			charge.Count++
 			early.Count++
 			if e.grant.Attempt != k.attempts+1 || e.grant.Crashes != k.crashes {
-				charge.Violate(fmt.Sprintf("index %d: task %s begins attempt %d after %d crashes; %d attempts and %d crashes were charged",
+				charge.Violate(fmt.Sprintf("index %d: task %s starts attempt %d with %d crashes; the log shows %d earlier attempts and %d crashes",
 					e.index, e.ref, e.grant.Attempt, e.grant.Crashes, k.attempts, k.crashes))
 			}
 			if g := graph[e.job]; g != nil {
 				r := g.Step(dag.StepID(e.ref.Step)).Options.Retry.WithDefaults()
 				if k.attempts >= r.MaxAttempts || k.crashes >= r.CrashLimit {
-					charge.Violate(fmt.Sprintf("index %d: task %s is granted after %d attempts and %d crashes; its limits are %d and %d",
+					charge.Violate(fmt.Sprintf("index %d: task %s is dispatched after %d attempts and %d crashes; its limits are %d and %d",
 						e.index, e.ref, k.attempts, k.crashes, r.MaxAttempts, r.CrashLimit))
 				}
 			}
 			if e.nowMS < k.dueMS {
-				early.Violate(fmt.Sprintf("index %d: task %s is granted %d ms before its delay is over", e.index, e.ref, k.dueMS-e.nowMS))
+				early.Violate(fmt.Sprintf("index %d: task %s is dispatched %d ms before its backoff ends", e.index, e.ref, k.dueMS-e.nowMS))
 			}
 		}
 	}

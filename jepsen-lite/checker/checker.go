@@ -12,11 +12,15 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
+// NotChecked separates a verdict's rule from the cases that one run had to skip.
+const NotChecked = "; not checked: "
+
 // Check returns a verdict for each invariant. It also sets e.Submissions.
 func Check(e *evidence.Evidence) []evidence.Verdict {
 	last := lastOf(e)
 	all := reruns(continuations(events(e.Ledger.Entries)), last)
 	told, n := submissions(e.Ops, all)
+	n.Repeated, n.RepeatedTasks = lostLeases(all)
 	e.Submissions = n
 	return slices.Concat(
 		[]evidence.Verdict{sameHashes(e), sameLogs(e), recount(e), neverBack(e), expiries(e.Ledger.Entries), probes(e)},

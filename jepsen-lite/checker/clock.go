@@ -26,7 +26,7 @@ func clocks(e *evidence.Evidence, all []event, last func(fsm.JobID) *fsm.JobView
 // stamps checks that timestamps follow elapsed time, whatever the wall clocks did. A cluster that
 // was bootstrapped with wrong clocks keeps that offset.
 func stamps(e *evidence.Evidence, m marks) evidence.Verdict {
-	v := evidence.Verdict{ID: "T3", Rule: "entries are stamped with the time that has elapsed, by half a second at most, whatever clocks say"}
+	v := evidence.Verdict{ID: "T3", Rule: "log timestamps track elapsed time within 500 ms, even if wall clocks are wrong"}
 	if e.Start.IsZero() {
 		return v // there is no clock to compare with
 	}
@@ -48,10 +48,10 @@ func stamps(e *evidence.Evidence, m marks) evidence.Verdict {
 		v.Count++
 		slack := founded + maxStampErrorMS + until.Milliseconds()/100 // cluster time slews toward the wall clocks
 		if over := entry.NowMS - startMS - until.Milliseconds() - slack; over > 0 {
-			v.Violate(fmt.Sprintf("index %d: stamped %d, %d ms more than have elapsed by %v", entry.Index, entry.NowMS, over+slack, until))
+			v.Violate(fmt.Sprintf("index %d: timestamp %d is %d ms ahead of the time elapsed at %v", entry.Index, entry.NowMS, over+slack, until))
 		}
 		if under := startMS + from.Milliseconds() - slack - entry.NowMS; under > 0 {
-			v.Violate(fmt.Sprintf("index %d: stamped %d, %d ms less than had elapsed by %v", entry.Index, entry.NowMS, under+slack, from))
+			v.Violate(fmt.Sprintf("index %d: timestamp %d is %d ms behind the time elapsed at %v", entry.Index, entry.NowMS, under+slack, from))
 		}
 	}
 	return v
@@ -68,7 +68,7 @@ func allNodesWereDown(faults []evidence.Fault, until time.Duration) bool {
 // recorded checks that each time in the state equals the highest timestamp in the log up to that
 // point, so that time never goes back.
 func recorded(all []event, last func(fsm.JobID) *fsm.JobView) evidence.Verdict {
-	v := evidence.Verdict{ID: "T3", Rule: "the state's time is the latest stamp so far: it never goes back"}
+	v := evidence.Verdict{ID: "T3", Rule: "the state machine's time is the latest log timestamp, and never goes backward"}
 	ends := map[fsm.JobID]event{}
 	for _, e := range all {
 		switch e.kind {
@@ -79,7 +79,7 @@ func recorded(all []event, last func(fsm.JobID) *fsm.JobView) evidence.Verdict {
 			}
 			v.Count++
 			if j.CreatedMS != e.nowMS {
-				v.Violate(fmt.Sprintf("index %d: job %s is made at %d; the latest stamp is %d", e.index, e.job, j.CreatedMS, e.nowMS))
+				v.Violate(fmt.Sprintf("index %d: job %s was created at %d; the latest timestamp is %d", e.index, e.job, j.CreatedMS, e.nowMS))
 			}
 		case retried:
 			delete(ends, e.job)
@@ -91,7 +91,7 @@ func recorded(all []event, last func(fsm.JobID) *fsm.JobView) evidence.Verdict {
 		if j := last(id); j != nil && j.State.Ended() {
 			v.Count++
 			if j.FinishedMS != e.nowMS {
-				v.Violate(fmt.Sprintf("index %d: job %s ends at %d; the latest stamp is %d", e.index, id, j.FinishedMS, e.nowMS))
+				v.Violate(fmt.Sprintf("index %d: job %s finished at %d; the latest timestamp is %d", e.index, id, j.FinishedMS, e.nowMS))
 			}
 		}
 	}

@@ -13,11 +13,11 @@ import (
 
 // leases checks that leases are exclusive, and that only the holder's reports are accepted.
 func leases(all []event) []evidence.Verdict {
-	one := evidence.Verdict{ID: "A1", Rule: "a task is leased to one session at a time, and its fences only grow"}
-	stale := evidence.Verdict{ID: "A2", Rule: "results, failures, checkpoints and hand-backs are accepted only under the lease that the task has"}
-	same := evidence.Verdict{ID: "A9", Rule: "a result that is reported again is acknowledged only under the fence, and with the bytes, of the accepted one"}
+	one := evidence.Verdict{ID: "A1", Rule: "a task has at most one lease at a time, and its fencing tokens increase"}
+	stale := evidence.Verdict{ID: "A2", Rule: "results, failures, checkpoints and releases are accepted only under the current lease"}
+	same := evidence.Verdict{ID: "A9", Rule: "a repeated result is acknowledged only if its fencing token and content match the accepted one"}
 	only := evidence.Verdict{ID: "A10", Rule: "a task has at most one accepted result"}
-	final := evidence.Verdict{ID: "A4", Rule: "a task whose result was accepted is not granted again"}
+	final := evidence.Verdict{ID: "A4", Rule: "a task is not dispatched again after its result was accepted"}
 	graph := graphs(all)
 	held := map[fsm.TaskRef]event{}
 	last := map[fsm.TaskRef]fsm.Fence{}
@@ -25,7 +25,7 @@ func leases(all []event) []evidence.Verdict {
 	under := func(e event, verb string) {
 		stale.Count++
 		if g, ok := held[e.ref]; !ok || g.fence != e.fence || g.session != e.session {
-			stale.Violate(fmt.Sprintf("index %d: %s task %s of session %d under %s was accepted; its lease is %s of session %d",
+			stale.Violate(fmt.Sprintf("index %d: %s task %s from session %d was accepted with fencing token %s; the current lease is %s of session %d",
 				e.index, verb, e.ref, e.session, e.fence, g.fence, g.session))
 		}
 	}
@@ -36,10 +36,10 @@ func leases(all []event) []evidence.Verdict {
 		case renewed:
 			forgetStep(done, e.ref)
 		case completed:
-			under(e, "CompleteTask of")
+			under(e, "CompleteTask for")
 			only.Count++
 			if first, ok := done[e.ref]; ok {
-				only.Violate(fmt.Sprintf("index %d: task %s has a second result; the first is of index %d", e.index, e.ref, first.index))
+				only.Violate(fmt.Sprintf("index %d: task %s has a second result; the first is at index %d", e.index, e.ref, first.index))
 			} else {
 				done[e.ref] = e
 			}
@@ -48,17 +48,17 @@ func leases(all []event) []evidence.Verdict {
 			same.Count++
 			first, ok := done[e.ref]
 			if !ok || first.fence != e.fence || !bytes.Equal(first.result.GetInline(), e.result.GetInline()) {
-				same.Violate(fmt.Sprintf("index %d: task %s under %s was acknowledged as accepted before; what was accepted is of index %d under %s",
+				same.Violate(fmt.Sprintf("index %d: task %s with fencing token %s was acknowledged as a duplicate; the result accepted at index %d has token %s",
 					e.index, e.ref, e.fence, first.index, first.fence))
 			}
 		case failed:
-			under(e, "FailTask of")
+			under(e, "FailTask for")
 			delete(held, e.ref)
 		case released:
-			under(e, "ReleaseTask of")
+			under(e, "ReleaseTask for")
 			delete(held, e.ref)
 		case saved:
-			under(e, "SaveTask of")
+			under(e, "SaveTask for")
 		case revoked:
 			if held[e.ref].fence == e.fence {
 				delete(held, e.ref)
@@ -77,11 +77,11 @@ func leases(all []event) []evidence.Verdict {
 					e.index, e.ref, e.session, first.index))
 			}
 			if was, ok := held[e.ref]; ok {
-				one.Violate(fmt.Sprintf("index %d: task %s was leased to session %d, session %d has it under %s",
+				one.Violate(fmt.Sprintf("index %d: task %s was leased to session %d while session %d holds it with fencing token %s",
 					e.index, e.ref, e.session, was.session, was.fence))
 			}
 			if e.fence.Compare(last[e.ref]) <= 0 {
-				one.Violate(fmt.Sprintf("index %d: task %s has fence %s after %s", e.index, e.ref, e.fence, last[e.ref]))
+				one.Violate(fmt.Sprintf("index %d: task %s got fencing token %s after %s", e.index, e.ref, e.fence, last[e.ref]))
 			}
 			held[e.ref], last[e.ref] = e, e.fence
 		}
@@ -100,7 +100,7 @@ func leases(all []event) []evidence.Verdict {
 func expiries(entries []ledger.Entry) evidence.Verdict {
 	v := evidence.Verdict{
 		ID:   "A5",
-		Rule: "no session is closed as lost before its time to live is over, counting only time under a leader",
+		Rule: "no worker session expires before its lease does; time without a leader does not count",
 	}
 	type session struct {
 		opened time.Time
@@ -159,7 +159,7 @@ func expiries(entries []ledger.Entry) evidence.Verdict {
 				}
 				v.Count++
 				if had := inTerm(s, entry.AppendedAt); s.earlier+had < s.ttl {
-					v.Violate(fmt.Sprintf("index %d: session %d is closed as lost after %v of term %d and %v of earlier ones; its time to live is %v",
+					v.Violate(fmt.Sprintf("index %d: session %d expired after %v in term %d and %v in earlier terms; its lease is %v",
 						entry.Index, k.CloseSession.Session, had.Round(time.Millisecond), term, s.earlier.Round(time.Millisecond), s.ttl))
 				}
 			}

@@ -13,8 +13,8 @@ import (
 
 // limits checks every grant against the concurrency, rate and window limits, in log time.
 func limits(all []event) []evidence.Verdict {
-	slots := evidence.Verdict{ID: "T4", Rule: "no more attempts run at a time than a concurrency limit allows, at any index"}
-	rates := evidence.Verdict{ID: "T4", Rule: "no more attempts begin in any window than a rate or a window limit allows"}
+	slots := evidence.Verdict{ID: "T4", Rule: "running attempts never exceed a concurrency limit"}
+	rates := evidence.Verdict{ID: "T4", Rule: "attempts never start faster than a rate or window limit allows"}
 	b := limitModel{
 		limits: map[limitID]*limitState{}, live: map[fsm.Fence]holder{}, partition: map[fsm.JobID]string{},
 		namespace: map[fsm.JobID]string{}, graph: graphs(all),
@@ -45,13 +45,13 @@ func limits(all []event) []evidence.Verdict {
 				if id.kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
 					slots.Count++
 					if n := b.held(id, h); n > l.n {
-						slots.Violate(fmt.Sprintf("index %d: task %s is granted as number %d under %s", e.index, e.ref, n, id.text(h, l)))
+						slots.Violate(fmt.Sprintf("index %d: task %s is dispatched as concurrent attempt %d under %s", e.index, e.ref, n, id.text(h, l)))
 					}
 					continue
 				}
 				rates.Count++
 				if text := l.take(id, h, e.nowMS); text != "" {
-					rates.Violate(fmt.Sprintf("index %d: task %s is granted %s", e.index, e.ref, text))
+					rates.Violate(fmt.Sprintf("index %d: task %s is dispatched %s", e.index, e.ref, text))
 				}
 			}
 		}
@@ -81,9 +81,9 @@ func (id limitID) covers(h holder) bool {
 }
 
 func (id limitID) text(h holder, l *limitState) string {
-	text := fmt.Sprintf("the limit %s of %d on %s %s", id.kind, l.n, id.scope, id.name)
+	text := fmt.Sprintf("the %s limit of %d on %s %s", id.kind, l.n, id.scope, id.name)
 	if id.per {
-		text += fmt.Sprintf(" in partition %q", h.partition)
+		text += fmt.Sprintf(" for fairness key %q", h.partition)
 	}
 	return text
 }
@@ -182,7 +182,7 @@ func (l *limitState) take(id limitID, h holder, now int64) string {
 		}
 		c.times = append(c.times, now)
 		if uint64(len(c.times)) > l.n {
-			return fmt.Sprintf("as number %d in %d ms under %s", len(c.times), l.period, id.text(h, l))
+			return fmt.Sprintf("as attempt %d within %d ms under %s", len(c.times), l.period, id.text(h, l))
 		}
 		return ""
 	}
@@ -195,7 +195,7 @@ func (l *limitState) take(id limitID, h holder, now int64) string {
 	}
 	c.k++
 	if over := v - c.lowest - int64(l.burst-1)*l.period; over > 0 {
-		return fmt.Sprintf("%.1f ms too early under %s in %d ms with a burst of %d", float64(over)/float64(l.n), id.text(h, l), l.period, l.burst)
+		return fmt.Sprintf("%.1f ms too early under %s per %d ms with a burst of %d", float64(over)/float64(l.n), id.text(h, l), l.period, l.burst)
 	}
 	return ""
 }

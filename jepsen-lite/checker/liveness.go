@@ -16,7 +16,7 @@ const (
 
 // leaks compares each node's resource use after the run with that before the load.
 func leaks(e *evidence.Evidence) evidence.Verdict {
-	v := evidence.Verdict{ID: "L4", Rule: "after the run a node has about as many goroutines, sockets and files as before it", Count: len(e.Vitals)}
+	v := evidence.Verdict{ID: "L4", Rule: "nodes leak no goroutines, sockets or files", Count: len(e.Vitals)}
 	var base evidence.Vitals // maximum over all nodes
 	for _, n := range e.Vitals {
 		base.Goroutines = max(base.Goroutines, n.Before.Goroutines)
@@ -45,9 +45,9 @@ func leaks(e *evidence.Evidence) evidence.Verdict {
 func Starved(e *evidence.Evidence) string {
 	switch {
 	case e.Lag > maxLag:
-		return fmt.Sprintf("the machine kept the runner itself from running for %v", e.Lag)
+		return fmt.Sprintf("the machine is overloaded: the test runner stalled for %v", e.Lag)
 	case e.Slow > maxLag:
-		return fmt.Sprintf("a node took %v to say how it is", e.Slow)
+		return fmt.Sprintf("a node took %v to answer a status request", e.Slow)
 	}
 	return ""
 }
@@ -58,7 +58,7 @@ func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 	if len(e.Faults) > 0 || e.Moves || Starved(e) != "" && !e.Strained || e.Start.IsZero() {
 		return nil
 	}
-	v := evidence.Verdict{ID: "L2", Rule: "without a fault the leader stays"}
+	v := evidence.Verdict{ID: "L2", Rule: "the leader does not change without a fault"}
 	began := e.Start.UnixMilli()
 	var now int64 // log time; Raft's first entry of a term has no timestamp
 	term := uint64(0)
@@ -66,7 +66,7 @@ func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 	for _, entry := range e.Ledger.Entries {
 		now = max(now, entry.NowMS)
 		if term != 0 && entry.Term > term && now >= began {
-			v.Violate(fmt.Sprintf("index %d: term %d begins, and nothing was broken", entry.Index, entry.Term))
+			v.Violate(fmt.Sprintf("index %d: term %d started without a fault", entry.Index, entry.Term))
 		}
 		term = max(term, entry.Term)
 		known[entry.Term] = true
@@ -74,7 +74,7 @@ func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 	}
 	for _, s := range e.Samples { // finds elections that nobody won
 		if s.Term > 0 && !known[s.Term] {
-			v.Violate(fmt.Sprintf("at %v node %s is in term %d, which nobody leads, and nothing was broken", s.At, s.Node, s.Term))
+			v.Violate(fmt.Sprintf("at %v node %s is in term %d, which has no leader, although no fault was injected", s.At, s.Node, s.Term))
 			known[s.Term] = true
 		}
 		v.Count++
@@ -90,7 +90,7 @@ const maxStarvationMS = 20_000
 
 // fair checks that no runnable job starved. It skips jobs with a start time.
 func fair(all []event) evidence.Verdict {
-	v := evidence.Verdict{ID: "L6", Rule: "no job that could run is left waiting, whatever else fails"}
+	v := evidence.Verdict{ID: "L6", Rule: "no runnable job is starved"}
 	waiting := map[string]event{}
 	var end int64
 	paused := false
@@ -110,7 +110,7 @@ func fair(all []event) evidence.Verdict {
 	}
 	for id, e := range waiting {
 		if end-e.nowMS > maxStarvationMS && !paused {
-			v.Violate(fmt.Sprintf("index %d: job %s was never granted a task, %d s before the end", e.index, id, (end-e.nowMS)/1000))
+			v.Violate(fmt.Sprintf("index %d: job %s had no task dispatched, although it was submitted %d s before the end", e.index, id, (end-e.nowMS)/1000))
 		}
 	}
 	return v
@@ -126,7 +126,7 @@ func noAlarms(e *evidence.Evidence) evidence.Verdict {
 }
 
 func exits(e *evidence.Evidence) evidence.Verdict {
-	v := evidence.Verdict{ID: "L5", Rule: "no process ended that nobody had killed", Count: 1}
+	v := evidence.Verdict{ID: "L5", Rule: "no process exits unexpectedly", Count: 1}
 	for _, x := range e.Exits {
 		v.Violate(x)
 	}

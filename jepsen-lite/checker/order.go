@@ -11,12 +11,12 @@ import (
 // order checks that tasks are granted only when their job and dependencies allow it. total returns
 // the number of tasks of a map or fold step in the final state, and false if that is unknown.
 func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evidence.Verdict {
-	parents := evidence.Verdict{ID: "D1", Rule: "no task is granted before what it takes is done"}
-	over := evidence.Verdict{ID: "D5", Rule: "nothing of a job is granted after its end, unless it is retried"}
-	stop := evidence.Verdict{ID: "S7", Rule: "no task is granted after its job was canceled"}
-	due := evidence.Verdict{ID: "T1", Rule: "no task is granted before its job's start time"}
-	items := evidence.Verdict{ID: "D2", Rule: "a map gives out each of its items, in order, without one left out"}
-	once := evidence.Verdict{ID: "S1", Rule: "a job ends once, unless it is retried"}
+	parents := evidence.Verdict{ID: "D1", Rule: "no task is dispatched before its dependencies have finished"}
+	over := evidence.Verdict{ID: "D5", Rule: "no task is dispatched after its job has finished, unless the job is retried"}
+	stop := evidence.Verdict{ID: "S7", Rule: "no task is dispatched after its job was canceled"}
+	due := evidence.Verdict{ID: "T1", Rule: "no task is dispatched before its job's start time"}
+	items := evidence.Verdict{ID: "D2", Rule: "a map dispatches its items in order, and skips none"}
+	once := evidence.Verdict{ID: "S1", Rule: "a job finishes only once, unless it is retried"}
 	p := progress{graph: graphs(all), total: total, done: map[fsm.TaskRef]bool{}, missed: map[fsm.TaskRef]bool{}, sums: map[stepRef]uint64{}}
 	cancels, ends, start := map[fsm.JobID]uint64{}, map[fsm.JobID]event{}, map[fsm.JobID]int64{}
 	reopened := map[fsm.JobID]uint64{}
@@ -48,7 +48,7 @@ func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evi
 		case ended:
 			once.Count++
 			if was, ok := ends[e.job]; ok && !(redrives && was.state != fsm.JobSuccess) {
-				once.Violate(fmt.Sprintf("index %d: job %s ended in %s; at index %d it had ended in %s", e.index, e.job, e.state, was.index, was.state))
+				once.Violate(fmt.Sprintf("index %d: job %s finished as %s; at index %d it had already finished as %s", e.index, e.job, e.state, was.index, was.state))
 			}
 			if reopened[e.job] != e.index { // otherwise the same entry also retried it
 				ends[e.job] = e
@@ -66,25 +66,25 @@ func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evi
 			stop.Count++
 			due.Count++
 			if at, ok := cancels[e.job]; ok {
-				stop.Violate(fmt.Sprintf("index %d: task %s is granted; its job was canceled at index %d", e.index, e.ref, at))
+				stop.Violate(fmt.Sprintf("index %d: task %s is dispatched; its job was canceled at index %d", e.index, e.ref, at))
 			}
 			if was, ok := ends[e.job]; ok && !(redrives && was.state != fsm.JobSuccess) {
-				over.Violate(fmt.Sprintf("index %d: task %s is granted; its job ended at index %d in %s", e.index, e.ref, was.index, was.state))
+				over.Violate(fmt.Sprintf("index %d: task %s is dispatched; its job finished at index %d as %s", e.index, e.ref, was.index, was.state))
 			}
 			if e.wallMS < start[e.job] {
-				due.Violate(fmt.Sprintf("index %d: task %s is granted %d ms before its job's start time", e.index, e.ref, start[e.job]-e.wallMS))
+				due.Violate(fmt.Sprintf("index %d: task %s is dispatched %d ms before its job's start time", e.index, e.ref, start[e.job]-e.wallMS))
 			}
 			if g := p.graph[e.job]; g != nil {
 				if of := (stepRef{e.job, e.ref.Step}); g.Step(dag.StepID(e.ref.Step)).Kind == dag.StepMap && e.ref.Shard >= given[of] {
 					items.Count++
 					if e.ref.Shard > given[of] {
-						items.Violate(fmt.Sprintf("index %d: task %s is granted; %d items of its map were given out before it", e.index, e.ref, given[of]))
+						items.Violate(fmt.Sprintf("index %d: task %s is dispatched out of order, after %d items of its map", e.index, e.ref, given[of]))
 					}
 					given[of] = e.ref.Shard + 1
 				}
 				parents.Count++
 				if what := p.lacks(e.ref); what != "" {
-					parents.Violate(fmt.Sprintf("index %d: task %s is granted before %s", e.index, e.ref, what))
+					parents.Violate(fmt.Sprintf("index %d: task %s is dispatched before %s", e.index, e.ref, what))
 				}
 			}
 		}
@@ -154,7 +154,7 @@ func (p *progress) lacks(ref fsm.TaskRef) string {
 			n = g.Step(d).Options.EnoughOf(n)
 		}
 		if have := p.sums[stepRef{ref.Job, uint32(d)}]; ok && have < n && !(p.closed && tolerant(g.Step(d))) {
-			return fmt.Sprintf("step %s is done: %d of %d tasks are", g.Step(d).Name, have, n)
+			return fmt.Sprintf("step %s is done (%d of %d tasks finished)", g.Step(d).Name, have, n)
 		}
 	}
 	if s.Kind != dag.StepFold {

@@ -20,9 +20,44 @@ type Repeat struct {
 
 // Repeats lists the tasks that were dispatched more than once, by name.
 func Repeats(entries []ledger.Entry) (all []Repeat) {
-	last := map[fsm.TaskRef]eventKind{}
 	byName := map[string]Repeat{}
-	for _, e := range events(entries) {
+	eachRepeat(events(entries), func(e event, before eventKind) {
+		r := byName[e.grant.Kind]
+		if r.LostLease == 0 {
+			r.Task, r.Job = e.grant.Kind, e.job.String()
+		}
+		switch before {
+		case granted:
+			r.LostLease++
+		case failed:
+			r.Failed++
+		default:
+			r.Released++
+		}
+		byName[r.Task] = r
+	})
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, byName[name])
+	}
+	return all
+}
+
+// lostLeases counts the tasks that were dispatched again after a lost lease, and their jobs.
+func lostLeases(all []event) (jobs, tasks int) {
+	ids, refs := map[fsm.JobID]bool{}, map[fsm.TaskRef]bool{}
+	eachRepeat(all, func(e event, before eventKind) {
+		if before == granted {
+			ids[e.job], refs[e.ref] = true, true
+		}
+	})
+	return len(ids), len(refs)
+}
+
+// eachRepeat calls visit for each grant of an unfinished task that was granted before. before is
+// how the previous attempt ended: failed, released, or granted if no report arrived.
+func eachRepeat(all []event, visit func(e event, before eventKind)) {
+	last := map[fsm.TaskRef]eventKind{}
+	for _, e := range all {
 		switch e.kind {
 		case completed:
 			delete(last, e.ref)
@@ -37,28 +72,10 @@ func Repeats(entries []ledger.Entry) (all []Repeat) {
 				delete(last, e.ref)
 			}
 		case granted:
-			before, again := last[e.ref]
+			if before, again := last[e.ref]; again {
+				visit(e, before)
+			}
 			last[e.ref] = granted
-			if !again {
-				continue
-			}
-			r := byName[e.grant.Kind]
-			if r.LostLease == 0 {
-				r.Task, r.Job = e.grant.Kind, e.job.String()
-			}
-			switch before {
-			case granted:
-				r.LostLease++
-			case failed:
-				r.Failed++
-			default:
-				r.Released++
-			}
-			byName[r.Task] = r
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		all = append(all, byName[name])
-	}
-	return all
 }

@@ -18,7 +18,7 @@ import (
 // (scheduled run) from the log's timestamps and job completions. jobs are the scheduled jobs in the
 // final state. Schedules that were deleted, triggered or backfilled are skipped.
 func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
-	v := evidence.Verdict{ID: "T2", Rule: "each tick of a schedule makes exactly the job that its policies say, at its time"}
+	v := evidence.Verdict{ID: "T2", Rule: "each scheduled run creates exactly the job that its policies call for, on time"}
 	ticked := map[fsm.JobID]*fsm.JobView{}
 	byName := map[string][]*fsm.JobView{}
 	for _, j := range jobs {
@@ -33,7 +33,7 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 		}
 		if e.NowMS != 0 {
 			if timed && ahead != e.Ahead() {
-				v.Rule += "; not judged: the wall clock was set meanwhile (fsm.TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs)"
+				v.Rule += NotChecked + "all schedules (the wall clock was changed)"
 				return v
 			}
 			ahead, timed = e.Ahead(), true
@@ -78,7 +78,7 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 		}
 	}
 	if len(left) > 0 {
-		v.Rule += "; not judged: " + strings.Join(left, ", ")
+		v.Rule += NotChecked + strings.Join(left, ", ")
 	}
 	return v
 }
@@ -226,7 +226,7 @@ func (s *schedule) decide(due []int64, index uint64, now int64) {
 		}
 	}
 	if len(due) > 1 && keep > 1 && s.set.Overlap != fsmpb.Overlap_OVERLAP_ALLOW && s.version >= stoppingVersion {
-		s.skipped = "it caught up under an overlap policy" // fsm/internal/queuemodel covers this case
+		s.skipped = "it was catching up under an overlap policy" // fsm/internal/queuemodel covers this case
 		return
 	}
 	for _, at := range due[max(0, len(due)-keep):] {
@@ -262,20 +262,20 @@ func (s *schedule) compare(v *evidence.Verdict, jobs []*fsm.JobView) {
 	there := map[int64]*fsm.JobView{}
 	for _, j := range jobs {
 		if was := there[j.TickMS]; was != nil {
-			v.Violate(fmt.Sprintf("schedule %s: tick %s has made the jobs %s and %s", s.set.Name, clockText(j.TickMS), was.ID, j.ID))
+			v.Violate(fmt.Sprintf("schedule %s: the run at %s created two jobs, %s and %s", s.set.Name, clockText(j.TickMS), was.ID, j.ID))
 		}
 		there[j.TickMS] = j
 		if _, ok := s.made[j.TickMS]; !ok {
-			v.Violate(fmt.Sprintf("schedule %s: tick %s has made job %s; by its policies it makes none", s.set.Name, clockText(j.TickMS), j.ID))
+			v.Violate(fmt.Sprintf("schedule %s: the run at %s created job %s, but its policies require skipping it", s.set.Name, clockText(j.TickMS), j.ID))
 		}
 	}
 	for at, m := range s.made {
 		v.Count++
 		switch j := there[at]; {
 		case j == nil:
-			v.Violate(fmt.Sprintf("index %d: schedule %s: tick %s has no job", m.index, s.set.Name, clockText(at)))
+			v.Violate(fmt.Sprintf("index %d: schedule %s: the run at %s created no job", m.index, s.set.Name, clockText(at)))
 		case j.CreatedMS != m.at:
-			v.Violate(fmt.Sprintf("index %d: schedule %s: tick %s makes its job at %s; it was made at %s",
+			v.Violate(fmt.Sprintf("index %d: schedule %s: the run at %s should create its job at %s, but did so at %s",
 				m.index, s.set.Name, clockText(at), clockText(m.at), clockText(j.CreatedMS)))
 		}
 	}

@@ -19,11 +19,11 @@ type keyOutcomes struct {
 // submissions compares the outcomes that clients saw with the log. It covers only submissions with
 // an idempotency key, because others cannot be matched.
 func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Submissions) {
-	lost := evidence.Verdict{ID: "S1", Rule: "an acknowledged submission is in the log, and its job ends"}
-	one := evidence.Verdict{ID: "S3", Rule: "all clients of a key are told the same job"}
-	phantom := evidence.Verdict{ID: "S4", Rule: "no job exists that nobody submitted"}
-	twice := evidence.Verdict{ID: "S5", Rule: "a submission makes one job or none, whether its outcome is known or not"}
-	untrue := evidence.Verdict{ID: "S6", Rule: "a submission that was refused was not made"}
+	lost := evidence.Verdict{ID: "S1", Rule: "every acknowledged job is in the log, and finishes"}
+	one := evidence.Verdict{ID: "S3", Rule: "all submissions with one idempotency key return the same job"}
+	phantom := evidence.Verdict{ID: "S4", Rule: "no job exists that no client submitted"}
+	twice := evidence.Verdict{ID: "S5", Rule: "a submission creates at most one job, even if its outcome is unknown"}
+	untrue := evidence.Verdict{ID: "S6", Rule: "a rejected submission creates no job"}
 	keys := map[string]*keyOutcomes{}
 	for _, op := range ops {
 		if op.Kind != "submit" || op.Key == "" {
@@ -44,7 +44,7 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 		default:
 			one.Count++
 			if op.Value != k.ok.Value {
-				one.Violate(fmt.Sprintf("key %s was answered with job %s at %v, and with job %s at %v", op.Key, k.ok.Value, k.ok.End, op.Value, op.End))
+				one.Violate(fmt.Sprintf("key %s returned job %s at %v, and job %s at %v", op.Key, k.ok.Value, k.ok.End, op.Value, op.End))
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 			}
 			phantom.Count++
 			if keys[e.submit.Key] == nil {
-				phantom.Violate(fmt.Sprintf("index %d: job %s of key %s: no client has submitted it", e.index, e.job, e.submit.Key))
+				phantom.Violate(fmt.Sprintf("index %d: job %s with key %s was not submitted by any client", e.index, e.job, e.submit.Key))
 			}
 			made[e.submit.Key] = append(made[e.submit.Key], e)
 		case retried:
@@ -74,7 +74,7 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 		twice.Count++
 		if len(jobs) > 1 {
 			n.Duplicated++
-			twice.Violate(fmt.Sprintf("index %d: job %s of key %s is the second; the first is %s of index %d",
+			twice.Violate(fmt.Sprintf("index %d: job %s with key %s duplicates job %s at index %d",
 				jobs[1].index, jobs[1].job, key, jobs[0].job, jobs[0].index))
 		}
 		switch {
@@ -84,13 +84,13 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 			switch {
 			case len(jobs) == 0:
 				n.Lost++
-				lost.Violate(fmt.Sprintf("job %s of key %s, acknowledged at %v, is not in the log", k.ok.Value, key, k.ok.End))
+				lost.Violate(fmt.Sprintf("job %s with key %s, acknowledged at %v, is not in the log", k.ok.Value, key, k.ok.End))
 			case jobs[0].job.String() != k.ok.Value:
 				n.Lost++
-				lost.Violate(fmt.Sprintf("index %d: key %s made job %s; the client was told %s", jobs[0].index, key, jobs[0].job, k.ok.Value))
+				lost.Violate(fmt.Sprintf("index %d: key %s created job %s, but the client received %s", jobs[0].index, key, jobs[0].job, k.ok.Value))
 			case open[jobs[0].job]:
 				n.Lost++
-				lost.Violate(fmt.Sprintf("index %d: job %s of key %s, acknowledged at %v, has not ended", jobs[0].index, jobs[0].job, key, k.ok.End))
+				lost.Violate(fmt.Sprintf("index %d: job %s with key %s, acknowledged at %v, never finished", jobs[0].index, jobs[0].job, key, k.ok.End))
 			}
 		case k.unknown > 0 && len(jobs) > 0:
 			n.Recovered++
@@ -100,7 +100,7 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 			n.Refused++
 			untrue.Count++
 			if len(jobs) > 0 {
-				untrue.Violate(fmt.Sprintf("index %d: job %s of key %s was made; its client was told: %s", jobs[0].index, jobs[0].job, key, k.refused))
+				untrue.Violate(fmt.Sprintf("index %d: job %s with key %s was created, but its client got the error: %s", jobs[0].index, jobs[0].job, key, k.refused))
 			}
 		}
 	}

@@ -25,8 +25,8 @@ const (
 // timeouts checks that timeouts fire neither early nor late. last returns a job's final state.
 // Heartbeat timeouts are not checked, because heartbeats are not in the log.
 func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict {
-	early := evidence.Verdict{ID: "T5", Rule: "no time limit ends anything before its time, by the log's clock"}
-	over := evidence.Verdict{ID: "T5", Rule: "nothing is started, or accepted, after its time limit, by the log's clock"}
+	early := evidence.Verdict{ID: "T5", Rule: "no timeout fires early"}
+	over := evidence.Verdict{ID: "T5", Rule: "no task starts, and no result is accepted, after its timeout"}
 	limited := map[fsm.JobID]*limitedJob{}
 	graph := graphs(all)
 	leases := map[fsm.Fence]int64{} // grant time of each lease
@@ -50,7 +50,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			if j.startBy > 0 && !j.started {
 				over.Count++
 				if e.nowMS >= j.startBy {
-					over.Violate(fmt.Sprintf("index %d: task %s, the first of its job, is granted %d ms after the job had to have started",
+					over.Violate(fmt.Sprintf("index %d: task %s, the first of its job, is dispatched %d ms after the job's start deadline",
 						e.index, e.ref, e.nowMS-j.startBy))
 				}
 			}
@@ -59,7 +59,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			if limit := leaseLimit(graph[e.job], e.ref); limit > 0 {
 				over.Count++
 				if late := e.nowMS - leases[e.fence] - limit; late >= 0 {
-					over.Violate(fmt.Sprintf("index %d: a report of task %s is accepted %d ms after the attempt's limit of %d ms", e.index, e.ref, late, limit))
+					over.Violate(fmt.Sprintf("index %d: a report for task %s is accepted %d ms after the attempt's timeout of %d ms", e.index, e.ref, late, limit))
 				}
 			}
 		case revoked:
@@ -69,7 +69,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			early.Count++
 			limit := leaseLimit(graph[e.job], e.ref)
 			if ran := e.nowMS - leases[e.fence]; graph[e.job] != nil && (limit == 0 || ran < limit) {
-				early.Violate(fmt.Sprintf("index %d: the attempt of task %s is ended after %d ms; its limit is %d ms (0: none)", e.index, e.ref, ran, limit))
+				early.Violate(fmt.Sprintf("index %d: an attempt of task %s timed out after %d ms; its timeout is %d ms (0: none)", e.index, e.ref, ran, limit))
 			}
 		case ended:
 			if j == nil || j.skip {
@@ -79,7 +79,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			if e.state == fsm.JobSuccess && j.timeout > 0 {
 				over.Count++
 				if late := e.nowMS - j.begin - j.timeout; late >= 0 {
-					over.Violate(fmt.Sprintf("index %d: job %s succeeds %d ms after its limit of %d ms", e.index, e.job, late, j.timeout))
+					over.Violate(fmt.Sprintf("index %d: job %s succeeded %d ms after its timeout of %d ms", e.index, e.job, late, j.timeout))
 				}
 			}
 		}
@@ -148,11 +148,11 @@ func (j *limitedJob) early(last *fsm.JobView, g *dag.Graph) (text string, judged
 	switch {
 	case last.State == fsm.JobFailure && last.Error != nil && strings.HasPrefix(last.Error.Err.GetMessage(), ranFor):
 		if j.timeout == 0 || at < j.begin+j.timeout {
-			return fmt.Sprintf("is out of time after %d ms; its limit is %d ms (0: none)", at-j.begin, j.timeout), true
+			return fmt.Sprintf("timed out after %d ms; its timeout is %d ms (0: none)", at-j.begin, j.timeout), true
 		}
 	case last.State == fsm.JobCanceled && strings.HasPrefix(last.CancelReason, notStarted):
 		if j.startBy == 0 || at < j.startBy {
-			return fmt.Sprintf("expires at %d; it had to have started by %d (0: by no time)", at, j.startBy), true
+			return fmt.Sprintf("expired at %d; its start deadline is %d (0: none)", at, j.startBy), true
 		}
 	case last.State == fsm.JobCanceled && strings.HasPrefix(last.CancelReason, waitedFor):
 		least := int64(0)
@@ -162,7 +162,7 @@ func (j *limitedJob) early(last *fsm.JobView, g *dag.Graph) (text string, judged
 			}
 		}
 		if least == 0 || at < j.begin+least {
-			return fmt.Sprintf("expires in its queue after %d ms; its limit is %d ms (0: none)", at-j.begin, least), true
+			return fmt.Sprintf("expired in its queue after %d ms; its timeout is %d ms (0: none)", at-j.begin, least), true
 		}
 	default:
 		return "", false

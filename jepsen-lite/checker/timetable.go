@@ -126,7 +126,7 @@ func (z zones) change(all []*fsmpb.ZoneRules, models map[string]*schedule) {
 		}
 		for _, s := range models {
 			if s.set != nil && s.set.Zone == rules.Name && !bytes.Equal(s.set.ZoneData, z[rules.Name].Data) {
-				skipSchedule(s, "its time zone has other rules since")
+				skipSchedule(s, "the rules of its time zone have changed")
 			}
 		}
 	}

@@ -50,15 +50,15 @@ func unique(all []event) []evidence.Verdict {
 		v: map[fsmpb.Unique_Mode]*evidence.Verdict{
 			fsmpb.Unique_UNIQUE: {
 				ID: "S9",
-				Rule: "a unique key has at most one living holder, who is told of another job is told of the " +
-					"holder, and nobody is refused while there is none",
+				Rule: "a unique key has at most one holder, and submissions are deduplicated or " +
+					"rejected only against that holder",
 			},
-			fsmpb.Unique_THROTTLE: {ID: "S9", Rule: "a throttled key makes one job in its period, of which the others are told"},
+			fsmpb.Unique_THROTTLE: {ID: "S9", Rule: "a throttled key creates one job per period, and other submissions return that job"},
 			fsmpb.Unique_DEBOUNCE: {
 				ID:   "S9",
-				Rule: "a debounced key has one waiting job, of which all are told, and which starts when nothing has come for its time",
+				Rule: "a debounced key has one waiting job, which starts after the quiet period",
 			},
-			fsmpb.Unique_KEEP_LATEST: {ID: "S9", Rule: "of a keep-latest key one job runs at a time, and only the latest waits"},
+			fsmpb.Unique_KEEP_LATEST: {ID: "S9", Rule: "a keep-latest key runs one job at a time, and only the latest submission waits"},
 		},
 		claims: map[uniqueKey]*claim{}, keyOf: map[fsm.JobID]uniqueKey{}, options: map[fsm.JobID]*fsmpb.Unique{}, ends: map[jobEnd]bool{},
 		merged: map[fsm.JobID]fsm.JobID{},
@@ -116,7 +116,7 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 	case e.kind == rejected:
 		v.Count++
 		if !held || u.OnConflict != fsmpb.Unique_REJECT {
-			broken("a submission is refused because it is held, and it is not")
+			broken("a submission is rejected although no job holds the key")
 		}
 	case e.kind == deduplicated:
 		if string(e.submit.Job) == string(e.job[:]) || e.submit.Key != "" {
@@ -125,10 +125,10 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 		v.Count++
 		switch {
 		case k.mode == fsmpb.Unique_KEEP_LATEST, u.OnConflict != fsmpb.Unique_EXISTING:
-			broken("a submission is answered with job %s, and not by its own mode", e.job)
+			broken("a submission returned job %s, which its mode does not allow", e.job)
 		case f.merged[fsm.JobID(e.submit.Job)] == e.job: // a repetition gets its first answer, even after that job has started
 		case e.job != c.holder, !held && !e.more:
-			broken("a submission is answered with job %s, which does not hold it", e.job)
+			broken("a submission returned job %s, which does not hold the key", e.job)
 		case k.mode == fsmpb.Unique_DEBOUNCE:
 			f.merged[fsm.JobID(e.submit.Job)] = e.job
 			c.wait(e.nowMS, u)
@@ -140,14 +140,14 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 		case k.mode == fsmpb.Unique_KEEP_LATEST:
 			for job, grants := range c.living {
 				if grants == 0 && !f.ends[jobEnd{job, e.index}] {
-					broken("job %s is made, and job %s goes on waiting", e.job, job)
+					broken("job %s is created, but job %s is still waiting", e.job, job)
 				}
 			}
 			c.living[e.job] = 0
 			return
 		case !held, ending && k.mode != fsmpb.Unique_THROTTLE:
 		default:
-			broken("job %s is made, and job %s has it", e.job, c.holder)
+			broken("job %s is created while job %s holds the key", e.job, c.holder)
 		}
 		if !held {
 			c.since = e.nowMS
@@ -190,7 +190,7 @@ func (f *uniqueFold) later(e event, k uniqueKey) {
 		switch k.mode {
 		case fsmpb.Unique_UNIQUE:
 			if !c.holder.IsZero() && c.holder != e.job && (c.until == 0 || e.nowMS < c.until) && !f.ends[jobEnd{c.holder, e.index}] {
-				v.Violate(fmt.Sprintf("index %d: job %s runs again with the unique key %q, which job %s holds", e.index, e.job, k.key, c.holder))
+				v.Violate(fmt.Sprintf("index %d: job %s is retried with unique key %q, which job %s holds", e.index, e.job, k.key, c.holder))
 			}
 			c.take(e.job, e.nowMS, u)
 		case fsmpb.Unique_KEEP_LATEST:
@@ -211,13 +211,13 @@ func (c *claim) granted(e event, k uniqueKey, u *fsmpb.Unique, v *evidence.Verdi
 			return
 		}
 		if e.nowMS < c.until {
-			v.Violate(fmt.Sprintf("index %d: job %s of the debounced key %q starts %d ms before its wait is over", e.index, e.job, k.key, c.until-e.nowMS))
+			v.Violate(fmt.Sprintf("index %d: job %s with debounced key %q starts %d ms before its quiet period ends", e.index, e.job, k.key, c.until-e.nowMS))
 		}
 		c.holder = fsm.JobID{}
 	case fsmpb.Unique_KEEP_LATEST:
 		for job, grants := range c.living {
 			if job != e.job && grants > 0 {
-				v.Violate(fmt.Sprintf("index %d: job %s of the unique key %q starts, and job %s has not ended", e.index, e.job, k.key, job))
+				v.Violate(fmt.Sprintf("index %d: job %s with unique key %q starts before job %s has finished", e.index, e.job, k.key, job))
 			}
 		}
 		c.living[e.job]++

@@ -32,14 +32,14 @@ const (
 
 // Workers checks that only the faults of a run cost workers their tasks.
 func Workers(e *evidence.Evidence, starts []Start) []evidence.Verdict {
-	charged := evidence.Verdict{ID: "W1", Rule: "a worker that stays alive and reachable is never declared lost, so its tasks count no crash"}
-	ghosts := evidence.Verdict{ID: "W3", Rule: "a leader grants no task to a worker that had ended before its term"}
-	moved := evidence.Verdict{ID: "W4", Rule: "the session of a dead worker ends within one and a half leases under serving leaders"}
+	charged := evidence.Verdict{ID: "W1", Rule: "a live, reachable worker is never declared lost"}
+	ghosts := evidence.Verdict{ID: "W3", Rule: "a leader dispatches no task to a worker that exited before its term"}
+	moved := evidence.Verdict{ID: "W4", Rule: "a dead worker's session expires within 1.5 leases, not counting time without a leader"}
 	w := readWorkerLog(e)
 	for _, g := range w.grants {
 		ghosts.Count++
 		if life := g.session.life; !life.Ended.IsZero() && life.Ended.Before(g.term.first) {
-			ghosts.Violate(fmt.Sprintf("index %d: task %s is granted to session %d of %s, whose process had ended %v before the term began",
+			ghosts.Violate(fmt.Sprintf("index %d: task %s is dispatched to session %d of %s, whose process had exited %v before the term began",
 				g.index, g.task, g.session.id, life.Worker, g.term.first.Sub(life.Ended).Round(time.Millisecond)))
 		}
 	}
@@ -47,7 +47,7 @@ func Workers(e *evidence.Evidence, starts []Start) []evidence.Verdict {
 		s := w.sessions[id]
 		charged.Count++
 		if s.lost && !s.life.EndedBy(s.closed) && !cutOff(e, s.closed, s.closed, s.ttl) {
-			charged.Violate(fmt.Sprintf("index %d: session %d of %s is closed as lost, and crashes are counted for its %d tasks; process %d was alive",
+			charged.Violate(fmt.Sprintf("index %d: session %d of %s is declared lost, which counts a crash for its %d tasks, but process %d was alive",
 				s.closedIndex, id, s.life.Worker, s.held, s.life.PID))
 		}
 		until := cmp.Or(s.closed, w.end)
@@ -56,7 +56,7 @@ func Workers(e *evidence.Evidence, starts []Start) []evidence.Verdict {
 		}
 		moved.Count++
 		if served := w.served(s.life.Ended, until); served > s.ttl*3/2+expirySlack {
-			moved.Violate(fmt.Sprintf("session %d of %s was still open after leaders had served for %v since its process ended; its lease is %v",
+			moved.Violate(fmt.Sprintf("session %d of %s was still open after %v under a leader since its process exited; its lease is %v",
 				id, s.life.Worker, served.Round(time.Millisecond), s.ttl))
 		}
 	}
@@ -65,7 +65,7 @@ func Workers(e *evidence.Evidence, starts []Start) []evidence.Verdict {
 
 // repeatedStarts checks that every start of a handler but the last was interrupted by a fault.
 func repeatedStarts(e *evidence.Evidence, starts []Start, ttl time.Duration) evidence.Verdict {
-	v := evidence.Verdict{ID: "W2", Rule: "a task starts again only if its worker has ended or was cut off"}
+	v := evidence.Verdict{ID: "W2", Rule: "a task is restarted only if its worker exited or was unreachable"}
 	previous := map[string]Start{}
 	for _, s := range slices.SortedStableFunc(slices.Values(starts), func(x, y Start) int { return x.At.Compare(y.At) }) {
 		v.Count++

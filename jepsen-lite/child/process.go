@@ -43,7 +43,7 @@ type Process struct {
 func Start(name, log string, args ...string) (*Process, error) {
 	executable, err := os.Executable()
 	if err != nil {
-		return nil, fmt.Errorf("find the own executable: %w", err)
+		return nil, fmt.Errorf("find this executable: %w", err)
 	}
 	return StartExecutable(executable, name, log, args...)
 }
@@ -150,14 +150,14 @@ func (p *Process) Crashed() error {
 	if err := p.exitError(); err != nil {
 		return err
 	}
-	return fmt.Errorf("%s ended by itself: see %s", p.Name, p.Log)
+	return fmt.Errorf("%s exited unexpectedly: see %s", p.Name, p.Log)
 }
 
 // exitError describes the exit status of an ended process; nil for success.
 func (p *Process) exitError() error {
 	var exited *exec.ExitError
 	if errors.As(p.err, &exited) {
-		return fmt.Errorf("%s ended with %s: %s\nits log is %s", p.Name, exited.ProcessState, lastLine(p.Log), p.Log)
+		return fmt.Errorf("%s exited with %s: %s\nits log is %s", p.Name, exited.ProcessState, lastLine(p.Log), p.Log)
 	}
 	return p.err
 }

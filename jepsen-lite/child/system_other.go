@@ -12,7 +12,7 @@ func detach(*exec.Cmd) {}
 
 // Freeze returns an error, because this system has no SIGSTOP.
 func (p *Process) Freeze() error {
-	return errors.New("this system cannot stop a process and let it go on")
+	return errors.New("this operating system cannot suspend a process")
 }
 
 // Thaw returns an error, because this system has no SIGCONT.

@@ -91,9 +91,9 @@ func plantCommand() *cobra.Command {
 func bankVerdict(r bank.Row) string {
 	switch {
 	case r.Control && r.OK():
-		return "held"
+		return "passed"
 	case r.Control:
-		return "DID NOT HOLD"
+		return "FAILED"
 	case r.OK():
 		return "caught"
 	}
@@ -103,7 +103,7 @@ func bankVerdict(r bank.Row) string {
 func bankDetail(r bank.Row) string {
 	if !r.OK() {
 		if len(r.Others) > 0 && !r.Control {
-			return r.Why + "; broken were " + strings.Join(r.Others, " ")
+			return r.Why + "; violated instead: " + strings.Join(r.Others, " ")
 		}
 		return r.Why
 	}
@@ -121,7 +121,7 @@ func concludeBank(w io.Writer, rows []bank.Row, format string, err error) error 
 		fmt.Fprintf(w, "%s\n", data)
 	} else {
 		table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(table, "bug\tlaw\tcaught by\tbroken too\truns\tseconds\tcommand")
+		fmt.Fprintln(table, "bug\tguarantee\tcaught by\talso violated\truns\tseconds\tcommand")
 		for _, r := range rows {
 			name, law := r.Bug, fmt.Sprint(r.Law)
 			if r.Control {

@@ -20,8 +20,8 @@ import (
 func addFaultFlags(cmd *cobra.Command) func(context.Context, *cluster.Config, walOpener) error {
 	var address, first string
 	f := cmd.Flags()
-	f.StringVar(&address, inside.ListenFlag, "", "where to take orders for faults; none: no faults")
-	f.StringVar(&first, inside.FirstFlag, "{}", "the order in force from the start")
+	f.StringVar(&address, inside.ListenFlag, "", "address on which to accept fault commands (default: no faults)")
+	f.StringVar(&first, inside.FirstFlag, "{}", "faults that are active at startup")
 	return func(ctx context.Context, c *cluster.Config, own walOpener) error {
 		if address == "" {
 			return nil
@@ -33,7 +33,7 @@ func addFaultFlags(cmd *cobra.Command) func(context.Context, *cluster.Config, wa
 		faults := inject.New(o)
 		go func() {
 			if err := faults.Serve(ctx, address); err != nil {
-				slog.Error("orders for faults cannot be taken", "error", err)
+				slog.Error("cannot accept fault commands", "error", err)
 			}
 		}()
 		return faults.Install(c, own)
@@ -43,7 +43,7 @@ func addFaultFlags(cmd *cobra.Command) func(context.Context, *cluster.Config, wa
 // faultCommands returns the commands that exist only with the chaos build tag.
 func faultCommands(prefix []string) []*cobra.Command {
 	return []*cobra.Command{panicsCommand(prefix), {
-		Use: inside.ProbeCommand, Hidden: true, Args: cobra.NoArgs, Short: "Succeed: the faults are built in",
+		Use: inside.ProbeCommand, Hidden: true, Args: cobra.NoArgs, Short: "Exit with 0, to show that fault injection is built in",
 		Run: func(*cobra.Command, []string) {},
 	}}
 }

@@ -131,7 +131,7 @@ func runDir(dir string) (string, error) {
 		return "", err
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		return "", errors.Join(err, fmt.Errorf("%s is not empty: give the run a directory of its own", dir))
+		return "", errors.Join(err, fmt.Errorf("%s is not empty: choose a new or empty directory", dir))
 	}
 	return filepath.Abs(dir)
 }
@@ -147,51 +147,15 @@ func conclude(w io.Writer, s *trial.Summary, format string) error {
 	if format == "json" {
 		fmt.Fprintf(w, "%s\n", data)
 	} else {
-		printSummary(w, s)
+		s.Print(w)
 	}
 	switch {
 	case s.Violated():
-		return &Error{CodeViolated, fmt.Errorf("an invariant was broken; the evidence is in %s", s.Dir)}
+		return &Error{CodeViolated, fmt.Errorf("an invariant was violated; the evidence is in %s", s.Dir)}
 	case len(s.Invalid) > 0:
 		return &Error{CodeInvalid, fmt.Errorf("the run is inconclusive: %s", strings.Join(s.Invalid, "; "))}
 	}
 	return nil
-}
-
-func printSummary(w io.Writer, s *trial.Summary) {
-	fmt.Fprintf(w, "run:       %s on %d nodes with %s, %d workers, %.0f s, %d entries in the log, seed %d\n",
-		s.Workload, s.Nodes, s.LogStore, s.Workers, s.Seconds, s.Entries, s.Seed)
-	for _, kind := range sortedKeys(s.Operations) {
-		n := s.Operations[kind]
-		fmt.Fprintf(w, "  %-8s %d ok, %d failed, %d unknown\n", kind, n["ok"], n["fail"], n["unknown"])
-	}
-	n := s.Submissions
-	fmt.Fprintf(w, "submitted: %d acknowledged, %d lost, %d duplicated, %d unexpected, %d recovered, %d of unknown outcome never happened\n",
-		n.Acked, n.Lost, n.Duplicated, n.Unexpected, n.Recovered, n.Never)
-	fmt.Fprintf(w, "faults:    %d\n", len(s.Faults))
-	for _, v := range s.Verdicts {
-		mark := "ok      "
-		switch {
-		case v.Idle():
-			mark = "idle    " // the run did not exercise it
-		case !v.Held():
-			mark = "VIOLATED"
-		}
-		fmt.Fprintf(w, "  %-3s %s %7d  %s\n", v.ID, mark, v.Count, v.Rule)
-		for _, line := range v.Violations {
-			fmt.Fprintf(w, "        %s\n", line)
-		}
-	}
-	fmt.Fprintf(w, "gaps:      %d of a second or more without a success, the longest of %v\n", len(s.Gaps), s.LongestGap.Round(time.Millisecond))
-	fmt.Fprintf(w, "leaders:   %d; the runner itself was kept waiting for %v at most\n", len(s.Leaders), s.Lag.Round(time.Millisecond))
-	for _, n := range s.Vitals {
-		fmt.Fprintf(w, "%s:        %d -> %d goroutines, %d -> %d files, %d -> %d sockets, %d KB of log and votes, %d KB of state\n",
-			n.Node, n.Before.Goroutines, n.After.Goroutines, n.Before.Files, n.After.Files, n.Before.Sockets,
-			n.After.Sockets, n.Bytes["raft"]>>10, n.Bytes["state"]>>10)
-	}
-	fmt.Fprintf(w, "evidence:  %s\n", s.Dir)
-	fmt.Fprintf(w, "report:    %s\n", filepath.Join(s.Dir, "report.html"))
-	fmt.Fprintf(w, "again:     %s\n", s.Again)
 }
 
 func listCommand() *cobra.Command {
@@ -199,11 +163,11 @@ func listCommand() *cobra.Command {
 		Use: "list", Short: "List the workloads and faults (nemeses)", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) {
 			w := cmd.OutOrStdout()
-			fmt.Fprintln(w, "workloads:")
+			fmt.Fprintln(w, "Workloads (--workload):")
 			for _, l := range workload.All() {
 				fmt.Fprintf(w, "  %-18s %s\n", l.Name, l.About)
 			}
-			fmt.Fprintln(w, "nemeses:")
+			fmt.Fprintln(w, "\nFaults (--nemesis):")
 			for _, n := range nemesis.All() {
 				fmt.Fprintf(w, "  %-18s %s\n", n.Name, n.About)
 			}

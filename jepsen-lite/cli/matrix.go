@@ -120,13 +120,13 @@ func concludeMatrix(w io.Writer, o *matrix.Outcome, dir, format string, err erro
 	t := o.Totals
 	switch {
 	case t.Violated > 0:
-		return &Error{CodeViolated, fmt.Errorf("an invariant was broken in %d of %d cells", t.Violated, t.Cells)}
+		return &Error{CodeViolated, fmt.Errorf("an invariant was violated in %d of %d cells", t.Violated, t.Cells)}
 	case err != nil && !errors.Is(err, context.Canceled):
 		return &Error{CodeFailed, err}
 	case err != nil:
 		return &Error{CodeFailed, errors.New("interrupted")}
 	case t.Failed > 0:
-		return &Error{CodeFailed, fmt.Errorf("%d of %d cells could not be run or judged", t.Failed, t.Cells)}
+		return &Error{CodeFailed, fmt.Errorf("%d of %d cells could not be run or checked", t.Failed, t.Cells)}
 	case t.Invalid > 0:
 		return &Error{CodeInvalid, fmt.Errorf("%d of %d cells are inconclusive", t.Invalid, t.Cells)}
 	}
@@ -135,7 +135,7 @@ func concludeMatrix(w io.Writer, o *matrix.Outcome, dir, format string, err erro
 
 func printRows(w io.Writer, o *matrix.Outcome, dir string) {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "workload\tnemeses\tlog\tverdict\truns\tok\tunknown\tentries\tfaults\tlongest gap\tseed")
+	fmt.Fprintln(table, "workload\tnemeses\tlog\tverdict\truns\tok\tunknown\tentries\tfaults\tlongest outage\tseed")
 	for _, r := range o.Rows {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%.1fs\t%d\n",
 			r.Workload, strings.Join(r.Nemeses, ","), r.LogStore, r.Verdict, r.Runs, r.Operations, r.Unknown, r.Entries,

@@ -16,7 +16,7 @@ import (
 
 func panicsCommand(prefix []string) *cobra.Command {
 	return &cobra.Command{
-		Use: "panics", Short: "Check that a panic in the state machine costs only its job", Args: cobra.NoArgs,
+		Use: "panics", Short: "Check that a panic in the state machine fails only its own job", Args: cobra.NoArgs,
 		Long: `Runs three nodes under load, and plants a panic in a command, in a timer and in dispatch.
 Checks that only those three jobs fail, that no other job takes 5 s, and that the state hashes
 agree. Then kills all nodes, restarts them and checks again.`,

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,9 +9,11 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/jepsen-lite/report"
 	"github.com/fanfold/fanfold/jepsen-lite/sim"
 )
 
@@ -115,8 +118,24 @@ func concludeSim(w io.Writer, t *sim.Totals, program, format string, err error) 
 }
 
 func printTotals(w io.Writer, t *sim.Totals, program string) {
+	report.PrintInvariants(w, t.Checks)
+	var kinds []string
+	faults := 0
+	for _, kind := range sortedKeys(t.Fired) {
+		if kind == sim.WriteCrashesHit {
+			continue
+		}
+		kinds = append(kinds, fmt.Sprintf("%d %s", t.Fired[kind], kind))
+		faults += t.Fired[kind]
+	}
+	fmt.Fprintf(w, "\nFaults: %s\n", cmp.Or(strings.Join(kinds, ", "), "none"))
+	if t.Twice > 0 {
+		fmt.Fprintf(w, "Determinism: %d of %d plans had the same history when repeated\n", t.Same, t.Twice)
+	}
+	fmt.Fprintf(w, "Simulated: %v of cluster time, %d calls, %d log entries and %d disk writes, in %.0f s (%.0f s of CPU, %.0f seeds per CPU minute)\n",
+		t.Virtual.Round(time.Second), t.Ops, t.Entries, t.Writes, t.Real.Seconds(), t.CPU.Seconds(), t.PerMinute())
 	for _, f := range t.Failures {
-		fmt.Fprintf(w, "seed %d FAILED: %s\n", f.Seed, f.Why)
+		fmt.Fprintf(w, "\nseed %d FAILED: %s\n", f.Seed, f.Why)
 		for _, v := range f.Result.Broken {
 			for _, line := range v.Violations {
 				fmt.Fprintf(w, "  %-3s %s\n", v.ID, line)
@@ -124,18 +143,6 @@ func printTotals(w io.Writer, t *sim.Totals, program string) {
 		}
 		fmt.Fprintf(w, "  again: %s %s   (%d of %d runs failed again)\n", program, f.Again, f.Repeats, f.Tries)
 	}
-	fmt.Fprintf(w, "faults:   ")
-	for _, kind := range sortedKeys(t.Fired) {
-		fmt.Fprintf(w, " %s %d", kind, t.Fired[kind])
-	}
-	fmt.Fprintf(w, "\nchecked:  ")
-	for _, id := range sortedKeys(t.Checked) {
-		fmt.Fprintf(w, " %s %d", id, t.Checked[id])
-	}
-	if t.Twice > 0 {
-		fmt.Fprintf(w, "\ntwice:     %d of %d plans had the same history again", t.Same, t.Twice)
-	}
-	fmt.Fprintf(w, "\n%d seeds of tier %s from %d on: %d failed; %d calls, %d jobs acknowledged, %d log entries, "+
-		"%d disk writes; %.1f cluster-hours simulated in %.0f s of CPU (%.0f s), %.0f seeds a minute of CPU\n",
-		t.Seeds, t.Tier, t.First, t.Failed, t.Ops, t.Acked, t.Entries, t.Writes, t.ClusterHours(), t.CPU.Seconds(), t.Real.Seconds(), t.PerMinute())
+	fmt.Fprintf(w, "\n%d seeds of tier %s, starting at %d: %d failed; %d faults; %d jobs acknowledged, %d lost, %d duplicated, %d repeated\n",
+		t.Seeds, t.Tier, t.First, t.Failed, faults, t.Acked, t.Lost, t.Duplicated, t.Repeated)
 }

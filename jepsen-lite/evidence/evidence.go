@@ -170,4 +170,8 @@ type Submissions struct {
 	Recovered  int `json:"recovered"`  // no client learned the outcome, and the job is in the log
 	Never      int `json:"never"`      // no client learned the outcome, and the job is not in the log
 	Refused    int `json:"refused"`
+	// RepeatedTasks counts the tasks that were dispatched again after a lost lease, and Repeated
+	// their jobs. Unlike the other counts, they include jobs without a key, such as child jobs.
+	Repeated      int `json:"repeated"`
+	RepeatedTasks int `json:"repeated_tasks"`
 }

@@ -16,8 +16,8 @@ import (
 
 // These messages identify injected errors in a node's log.
 const (
-	failedText = "chaos: the disk failed on order"
-	fullText   = "chaos: the disk is full on order"
+	failedText = "chaos: injected disk failure"
+	fullText   = "chaos: injected full disk"
 )
 
 // write is called before each write. It delays, blocks or fails according to the current order.

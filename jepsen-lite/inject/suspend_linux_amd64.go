@@ -87,7 +87,7 @@ func runtimeClock() (*uintptr, error) {
 		}
 	}
 	if len(found) != 1 {
-		return nil, fmt.Errorf("chaos: the runtime's clock is one of %d places", len(found))
+		return nil, fmt.Errorf("chaos: cannot locate the runtime's clock: %d candidates", len(found))
 	}
 	return found[0], nil
 }

@@ -51,7 +51,7 @@ func Build(ctx context.Context, dir string, k Kind) (string, error) {
 		more = []string{"-race"}
 	}
 	if err := BuildWith(ctx, path, buildflags.Tags(k.Faults || Built), more...); err != nil {
-		return "", fmt.Errorf("%w (or build it there, go build -tags chaos -o node ./jepsen-lite, and say --node-binary node)", err)
+		return "", fmt.Errorf("%w (or build it in a checkout with `go build -tags chaos -o node ./jepsen-lite`, and pass --node-binary node)", err)
 	}
 	buildCache.paths[k] = path
 	return path, nil
@@ -62,7 +62,7 @@ func Source(ctx context.Context) (string, error) {
 	out, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}", module).Output()
 	dir := strings.TrimSpace(string(out))
 	if err != nil || dir == "" {
-		return "", fmt.Errorf("it is built from the source of %s, which is not found here: run this in a checkout of it", module)
+		return "", fmt.Errorf("the source of %s was not found: run this command in a checkout of it", module)
 	}
 	return dir, nil
 }
@@ -78,7 +78,7 @@ func BuildWith(ctx context.Context, path, tags string, flags ...string) error {
 	build := exec.CommandContext(ctx, "go", append(args, "./jepsen-lite")...)
 	build.Dir = source
 	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("build it: %w\n%s", err, out)
+		return fmt.Errorf("go build: %w\n%s", err, out)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func Probe(ctx context.Context, binary string) error {
 	var exited *exec.ExitError
 	err := exec.CommandContext(ctx, binary, ProbeCommand).Run()
 	if errors.As(err, &exited) {
-		return fmt.Errorf("%s is built without the faults: build it with go build -tags chaos -o %s ./jepsen-lite", binary, binary)
+		return fmt.Errorf("%s was built without fault injection: build it with go build -tags chaos -o %s ./jepsen-lite", binary, binary)
 	}
 	return err
 }

@@ -35,7 +35,7 @@ func Older(ctx context.Context, commit string) (string, error) {
 	defer os.RemoveAll(dir)
 	index := "GIT_INDEX_FILE=" + filepath.Join(dir, "index") // leave the checkout's index untouched
 	if err := runIn(ctx, source, index, "git", "read-tree", commit); err != nil {
-		return "", fmt.Errorf("commit %s is not in this clone, and `git fetch --unshallow` gets it: %w", commit, err)
+		return "", fmt.Errorf("commit %s is not in this clone; run `git fetch --unshallow`: %w", commit, err)
 	}
 	tree := filepath.Join(dir, "source")
 	if err := runIn(ctx, source, index, "git", "checkout-index", "--all", "--prefix", tree+string(filepath.Separator)); err != nil {

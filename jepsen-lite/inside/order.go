@@ -70,7 +70,7 @@ func (o Order) String() string {
 	var parts []string
 	if o.Disk.Does != Healthy {
 		users := map[[2]bool]string{{true, true}: "log and state", {true, false}: "log", {false, true}: "state"}[[2]bool{o.Disk.Log, o.Disk.State}]
-		parts = append(parts, fmt.Sprintf("disk of the %s: %s", users, o.Disk.Does))
+		parts = append(parts, fmt.Sprintf("%s disk: %s", users, o.Disk.Does))
 		if o.Disk.Does == Slow {
 			parts = append(parts, fmt.Sprintf("by %v", o.Disk.Delay.Round(time.Millisecond)))
 		}
@@ -79,7 +79,7 @@ func (o Order) String() string {
 		parts = append(parts, fmt.Sprintf("clock %+.1f s", o.Clock.Offset.Seconds()))
 	}
 	if o.Clock.Drift != 0 {
-		parts = append(parts, fmt.Sprintf("clock gains %+.1f in 1", o.Clock.Drift))
+		parts = append(parts, fmt.Sprintf("clock drift %+.1f s/s", o.Clock.Drift))
 	}
 	if o.Clock.Frozen {
 		parts = append(parts, "clock frozen")
@@ -88,7 +88,7 @@ func (o Order) String() string {
 		parts = append(parts, "asleep")
 	}
 	if o.DropReplies > 0 {
-		parts = append(parts, fmt.Sprintf("%.0f %% of replies dropped", 100*o.DropReplies))
+		parts = append(parts, fmt.Sprintf("%.0f %% of responses dropped", 100*o.DropReplies))
 	}
 	return strings.Join(parts, " ")
 }
@@ -142,7 +142,7 @@ func call(ctx context.Context, method, address string, body []byte) (e Effects, 
 			return e, nil
 		}
 		if !wait.Sleep(ctx, 20*time.Millisecond) {
-			return e, fmt.Errorf("the node does not take orders at %s: %w", address, err)
+			return e, fmt.Errorf("the node accepts no fault commands at %s: %w", address, err)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func readDamaged(ctx context.Context, dir string, whole map[uint64]cluster.LogRe
 			switch want, ok := whole[e.Index]; {
 			case !ok || want.Term != e.Term:
 			case sumOf(e) != sumOf(want):
-				d.Wrong = append(d.Wrong, fmt.Sprintf("%s: index %d of term %d is not what was committed", d.Name, e.Index, e.Term))
+				d.Wrong = append(d.Wrong, fmt.Sprintf("%s: the entry at index %d, term %d, differs from the committed one", d.Name, e.Index, e.Term))
 			default:
 				d.Read++
 			}
@@ -65,6 +65,6 @@ func readDamaged(ctx context.Context, dir string, whole map[uint64]cluster.LogRe
 	case d := <-done:
 		return d
 	case <-ctx.Done():
-		return Damaged{Name: filepath.Base(dir), Ended: "reading it does not end"}
+		return Damaged{Name: filepath.Base(dir), Ended: "reading it timed out"}
 	}
 }

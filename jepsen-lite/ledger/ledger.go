@@ -94,7 +94,7 @@ func Read(ctx context.Context, nodes []Node, checkInvariants bool) (*Ledger, err
 			}
 			sum := sumOf(e)
 			if was, twice := sums[i][e.Index]; twice && was != sum {
-				l.disagree("index %d: node %s has cut one entry from its log, and has another in it", e.Index, n.ID)
+				l.disagree("index %d: node %s archived one entry, but has a different one in its log", e.Index, n.ID)
 			}
 			sums[i][e.Index] = sum
 			if _, known := whole[e.Index]; !known {
@@ -109,14 +109,14 @@ func Read(ctx context.Context, nodes []Node, checkInvariants bool) (*Ledger, err
 			}
 		}
 		if err := walk(note); err != nil {
-			return nil, fmt.Errorf("the log of node %s: %w", n.ID, err)
+			return nil, fmt.Errorf("read the log of node %s: %w", n.ID, err)
 		}
 	}
 	l.compare(nodes, sums, committed)
 	l.whole = whole
 	for index := uint64(1); index <= committed; index++ {
 		if _, ok := whole[index]; !ok {
-			return l, fmt.Errorf("no node has entry %d of the log, of %d that are committed", index, committed)
+			return l, fmt.Errorf("no node has log entry %d, although %d entries are committed", index, committed)
 		}
 	}
 	return l, l.replay(ctx, whole, committed, checkInvariants)

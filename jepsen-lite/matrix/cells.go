@@ -132,7 +132,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	case "random":
 		cells = randomTier(workloads, nemeses, seed)
 	default:
-		err = fmt.Errorf("there is no tier %q; there are %s", tier, strings.Join(Tiers, ", "))
+		err = fmt.Errorf("unknown tier %q: use one of %s", tier, strings.Join(Tiers, ", "))
 	}
 	r := rand.New(rand.NewPCG(seed, 5<<32))
 	for i := range cells {

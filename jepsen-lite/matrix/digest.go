@@ -43,20 +43,20 @@ func totals(b *strings.Builder, rows []Row, seconds float64) {
 		value any
 	}{
 		{"runs", t.Cells},
-		{"... that held every invariant", t.Held},
-		{"... that broke one", t.Violated},
-		{"... that proved nothing, also when run again", t.Invalid},
-		{"... that could not be run or judged", t.Failed},
+		{"... passed", t.Held},
+		{"... violated an invariant", t.Violated},
+		{"... were inconclusive, also when repeated", t.Invalid},
+		{"... could not be run or checked", t.Failed},
 		{"time", (time.Duration(seconds) * time.Second).String()},
 		{"faults", t.Faults},
 		{"operations that succeeded", t.Operations},
-		{"operations of unknown outcome", t.Unknown},
-		{"entries of the log judged", t.Entries},
-		{"acknowledged submissions that were lost", t.Lost},
-		{"submissions that were made twice", t.Duplicated},
-		{"submissions of unknown outcome that had been made", t.Recovered},
+		{"operations with an unknown outcome", t.Unknown},
+		{"log entries checked", t.Entries},
+		{"acknowledged jobs lost", t.Lost},
+		{"jobs duplicated", t.Duplicated},
+		{"submissions that succeeded without an acknowledgment", t.Recovered},
 		{"violations", t.Violations},
-		{"longest time without a success", gap.Round(10 * time.Millisecond).String()},
+		{"longest outage", gap.Round(10 * time.Millisecond).String()},
 	} {
 		fmt.Fprintf(b, "| %s | %v |\n", line.name, line.value)
 	}
@@ -77,7 +77,7 @@ func grid(b *strings.Builder, rows []Row) {
 		}
 	}
 	columns := slices.Sorted(maps.Keys(workloads))
-	fmt.Fprintf(b, "\n| runs that held | %s |\n|---|%s\n", strings.Join(columns, " | "), strings.Repeat("---:|", len(columns)))
+	fmt.Fprintf(b, "\n| runs that passed | %s |\n|---|%s\n", strings.Join(columns, " | "), strings.Repeat("---:|", len(columns)))
 	for _, n := range slices.Sorted(maps.Keys(nemeses)) {
 		fmt.Fprintf(b, "| %s |", n)
 		for _, w := range columns {

@@ -202,9 +202,9 @@ func TestDigest_CountsRunsAndTellsThoseThatDidNotHold(t *testing.T) {
 	}
 	text := Digest([]*Outcome{read, read})
 	for _, line := range []string{
-		"| runs | 6 |", "| ... that held every invariant | 4 |", "| ... that broke one | 2 |", "| time | 3m20s |", "| violations | 4 |",
-		"| longest time without a success | 1.5s |", "| operations that succeeded | 22 |",
-		"| runs that held | lease | submit |", "| flap | · | 4 |", "| reset | · | 2 |", "- **VIOLATED**, lease × reset: A1.\n  Again: `again 7`",
+		"| runs | 6 |", "| ... passed | 4 |", "| ... violated an invariant | 2 |", "| time | 3m20s |", "| violations | 4 |",
+		"| longest outage | 1.5s |", "| operations that succeeded | 22 |",
+		"| runs that passed | lease | submit |", "| flap | · | 4 |", "| reset | · | 2 |", "- **VIOLATED**, lease × reset: A1.\n  Again: `again 7`",
 	} {
 		if !strings.Contains(text, line+"\n") {
 			t.Errorf("the line %q is missing in\n%s", line, text)

@@ -35,7 +35,7 @@ func (o *Outcome) Save(dir string) error {
 func Load(dir string) (*Outcome, error) {
 	data, err := os.ReadFile(filepath.Join(dir, outcomeFile))
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%s has no %s: it is not the directory of a matrix that ended", dir, outcomeFile)
+		return nil, fmt.Errorf("%s has no %s: it is not the directory of a finished matrix", dir, outcomeFile)
 	}
 	if err != nil {
 		return nil, err

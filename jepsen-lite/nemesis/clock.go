@@ -15,7 +15,7 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "clock-offset", About: "every node's wall clock is wrong by up to a minute, each by another amount",
+		Name: "clock-offset", About: "skew each node's wall clock by a different amount, up to a minute",
 		Least: time.Second, Most: 5 * time.Second, Inside: true,
 		Strike: ordered(func(_ context.Context, s *site.Site, r *rand.Rand) (map[*site.Node]inside.Order, error) {
 			orders := map[*site.Node]inside.Order{}
@@ -23,25 +23,25 @@ func init() {
 				orders[n] = clock(inside.Clock{Offset: time.Duration(r.Int64N(int64(2*time.Minute))) - time.Minute})
 			}
 			return orders, nil
-		}, misread, "readings of wrong clocks"),
+		}, misread, "clock readings were skewed"),
 	})
 	register(Nemesis{
 		Name: "clock-jump",
-		About: "a node's wall clock jumps an hour ahead or back, runs at another rate or stands still, " +
-			"and returns later: the leader's, or that of a node that is made the leader then",
+		About: "make the leader's wall clock jump by an hour, drift or freeze; " +
+			"or do so on a follower, and make it the leader",
 		Least: time.Second, Most: 4 * time.Second, Inside: true,
 		Strike: jumpClock,
 	})
 	register(Nemesis{
-		Name: "clock-freeze", About: "a node's wall clock stands still; mostly the leader's", Least: 2 * time.Second, Most: 6 * time.Second, Inside: true,
+		Name: "clock-freeze", About: "freeze a node's wall clock, usually the leader's", Least: 2 * time.Second, Most: 6 * time.Second, Inside: true,
 		Strike: ordered(func(ctx context.Context, s *site.Site, r *rand.Rand) (map[*site.Node]inside.Order, error) {
 			n, err := leaderOrAny(ctx, s, r)
 			return map[*site.Node]inside.Order{n: clock(inside.Clock{Frozen: true})}, err
-		}, misread, "readings of a clock that stood still"),
+		}, misread, "clock readings were frozen"),
 	})
 	register(Nemesis{
 		Name:  "drop-replies",
-		About: "a third of the replies of every node's API are replaced by a broken connection; the calls were carried out",
+		About: "drop a third of all API responses, after the calls have taken effect",
 		Least: time.Second, Most: 4 * time.Second, Inside: true,
 		Strike: ordered(func(_ context.Context, s *site.Site, _ *rand.Rand) (map[*site.Node]inside.Order, error) {
 			orders := map[*site.Node]inside.Order{}
@@ -49,7 +49,7 @@ func init() {
 				orders[n] = inside.Order{DropReplies: 0.3}
 			}
 			return orders, nil
-		}, func(e inside.Effects) int64 { return e.Dropped }, "replies were dropped"),
+		}, func(e inside.Effects) int64 { return e.Dropped }, "responses were dropped"),
 	})
 }
 
@@ -70,7 +70,7 @@ func jumpClock(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(co
 	}[r.IntN(7)]
 	target, heal, err := ordered(func(context.Context, *site.Site, *rand.Rand) (map[*site.Node]inside.Order, error) {
 		return map[*site.Node]inside.Order{n: clock(wrong)}, nil
-	}, misread, "readings of a wrong clock")(ctx, s, r)
+	}, misread, "clock readings were wrong")(ctx, s, r)
 	if err != nil || !other {
 		return target, heal, err
 	}
@@ -95,11 +95,11 @@ func handOver(ctx context.Context, s *site.Site, to *site.Node) (string, error) 
 	if _, err = api.TransferLeadership(ctx, connect.NewRequest(&apiv1.TransferLeadershipRequest{To: to.ID})); err != nil {
 		var answered *connect.Error
 		if errors.As(err, &answered) {
-			return ", which was not made the leader", nil
+			return ", which did not become the leader", nil
 		}
 		return "", err
 	}
-	return ", which was made the leader", nil
+	return ", which became the leader", nil
 }
 
 func lift(ctx context.Context, n *site.Node) error {

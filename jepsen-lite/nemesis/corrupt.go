@@ -22,13 +22,13 @@ import (
 func init() {
 	register(Nemesis{
 		Name:  "corrupt-file",
-		About: "kill a node, damage a file of its log or state, start it: it has to refuse (75) or be right; then it gets an empty disk",
+		About: "corrupt a node's log or state; it must recover or exit with code 75, and then rejoins with an empty disk",
 		Least: 100 * time.Millisecond, Most: time.Second,
 		Strike: corruptFile, Proves: damaged,
 	})
 	register(Nemesis{
 		Name:  "wipe",
-		About: "kill a node and take its disk away, or its log, votes or state alone: it joins anew, replays its log, or refuses (75)",
+		About: "delete a node's data, or only its log, votes or state; it must recover, rejoin or exit with code 75",
 		Least: 100 * time.Millisecond, Most: 2 * time.Second,
 		Strike: wipe, Proves: damaged,
 	})
@@ -38,7 +38,7 @@ func init() {
 const damageTimeout = 40 * time.Second
 
 // damaged is the invariant that corrupt-file and wipe test.
-var damaged = &Rule{"X5", "a node whose files are damaged or incomplete refuses to serve with code 75, or is right; with an empty disk it joins anew"}
+var damaged = &Rule{"X5", "a node with corrupt or missing files recovers the right state or exits with code 75, and can rejoin with an empty disk"}
 
 // victim kills a node once the cluster can afford to lose its disk: every node has caught up and
 // knows the membership. The other two of three nodes are needed to readmit an empty one
@@ -77,9 +77,9 @@ func awaitMember(ctx context.Context, s *site.Site, n *site.Node) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("node %s is not a member that has caught up: %w", n.ID, ctx.Err())
+			return fmt.Errorf("node %s has not joined and caught up: %w", n.ID, ctx.Err())
 		case <-n.Process.Done():
-			return fmt.Errorf("node %s ended with %d: see %s", n.ID, n.Process.ExitCode(), n.Log)
+			return fmt.Errorf("node %s exited with code %d: see %s", n.ID, n.Process.ExitCode(), n.Log)
 		case <-ticker.C:
 		}
 	}
@@ -113,7 +113,7 @@ func rejoin(ctx context.Context, s *site.Site, n *site.Node) (took time.Duration
 	ctx, cancel := context.WithTimeout(ctx, damageTimeout)
 	defer cancel()
 	if err := awaitMember(ctx, s, n); err != nil {
-		return 0, &Broken{fmt.Sprintf("node %s, with an empty disk, has not joined within %v: %v", n.ID, damageTimeout, err)}
+		return 0, &Broken{fmt.Sprintf("node %s did not rejoin with an empty disk within %v: %v", n.ID, damageTimeout, err)}
 	}
 	return time.Since(began).Round(time.Millisecond), nil
 }
@@ -141,10 +141,10 @@ func corruptFile(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(
 	return fmt.Sprintf("%s %s: %s", n.ID, name, hit.what), func(ctx context.Context) (string, error) {
 		how, err := serveOrRefuse(ctx, s, n)
 		if err == nil && how == servedCorrectly && hit.acknowledged {
-			err = &Broken{fmt.Sprintf("node %s serves, although what it had acknowledged is damaged in %s: %s", n.ID, name, hit.what)}
+			err = &Broken{fmt.Sprintf("node %s is serving, although data that it had acknowledged is corrupt in %s: %s", n.ID, name, hit.what)}
 		}
 		took, joined := rejoin(ctx, s, n)
-		return fmt.Sprintf("%s; with an empty disk it had joined after %v", how, took), cmp.Or(joined, err)
+		return fmt.Sprintf("%s; it rejoined with an empty disk after %v", how, took), cmp.Or(joined, err)
 	}, nil
 }
 
@@ -162,20 +162,20 @@ func serveOrRefuse(ctx context.Context, s *site.Site, n *site.Node) (string, err
 		n.Process.Kill()
 		switch {
 		case err != nil:
-			return "", &Broken{fmt.Sprintf("node %s, damaged, neither refuses nor catches up: %v", n.ID, err)}
+			return "", &Broken{fmt.Sprintf("corrupted node %s neither exits nor catches up: %v", n.ID, err)}
 		case !same:
-			return "", &Broken{fmt.Sprintf("node %s, damaged, serves a state that is not the leader's", n.ID)}
+			return "", &Broken{fmt.Sprintf("corrupted node %s serves a state that differs from the leader's", n.ID)}
 		}
 		return servedCorrectly, nil
 	}
 	if code := n.Process.ExitCode(); code != cluster.ExitCorruption {
-		return "", &Broken{fmt.Sprintf("node %s, damaged, ended with code %d in place of %d: see %s", n.ID, code, cluster.ExitCorruption, n.Log)}
+		return "", &Broken{fmt.Sprintf("corrupted node %s exited with code %d instead of %d: see %s", n.ID, code, cluster.ExitCorruption, n.Log)}
 	}
-	return fmt.Sprintf("it refused with %d", cluster.ExitCorruption), nil
+	return fmt.Sprintf("it exited with code %d", cluster.ExitCorruption), nil
 }
 
 // servedCorrectly is the result of serveOrRefuse for a node that has the leader's state.
-const servedCorrectly = "it was right"
+const servedCorrectly = "it recovered the right state"
 
 // sameState compares the state hashes of n and the leader. Hashing reads the whole state.
 func sameState(ctx context.Context, s *site.Site, n *site.Node) (bool, error) {
@@ -210,7 +210,7 @@ func sameState(ctx context.Context, s *site.Site, n *site.Node) (bool, error) {
 		case len(hashes) == 2:
 			return hashes[0] == hashes[1], nil
 		case ctx.Err() != nil || !n.Process.Running():
-			return false, fmt.Errorf("no hash of node %s", n.ID)
+			return false, fmt.Errorf("node %s reported no state hash", n.ID)
 		}
 	}
 }
@@ -233,7 +233,7 @@ func chooseFile(data string, r *rand.Rand) (string, error) {
 		return err
 	})
 	if err != nil || len(all) == 0 {
-		return "", fmt.Errorf("nothing to damage in %s: %v", data, err)
+		return "", fmt.Errorf("no file to corrupt in %s: %v", data, err)
 	}
 	return all[r.IntN(len(all))], nil
 }
@@ -259,14 +259,14 @@ func damage(path string, r *rand.Rand) (hit, error) {
 	switch r.IntN(4) {
 	case 0:
 		keep := r.IntN(used)
-		content, what = content[:keep], fmt.Sprintf("cut to %d of %d bytes", keep, len(content))
+		content, what = content[:keep], fmt.Sprintf("truncated to %d of %d bytes", keep, len(content))
 	case 1:
 		at := r.IntN(used)
 		size := min(512, len(content)-at)
 		for i := range size {
 			content[at+i] = byte(r.Uint32())
 		}
-		what = fmt.Sprintf("%d bytes of noise at %d", size, at)
+		what = fmt.Sprintf("%d random bytes at offset %d", size, at)
 	default:
 		flips := 1 + r.IntN(8)
 		var at []int
@@ -275,7 +275,7 @@ func damage(path string, r *rand.Rand) (hit, error) {
 			content[i] ^= 1 << r.IntN(8)
 			at = append(at, i)
 		}
-		what = fmt.Sprintf("bits flipped at %v", at)
+		what = fmt.Sprintf("bits flipped at offsets %v", at)
 	}
 	return hit{what: what}, os.WriteFile(path, content, 0o600)
 }
@@ -304,7 +304,7 @@ func wipe(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context
 	if part == "" {
 		return n.ID + " everything", func(ctx context.Context) (string, error) {
 			took, err := rejoin(ctx, s, n)
-			return fmt.Sprintf("with an empty disk it had joined after %v", took), err
+			return fmt.Sprintf("it rejoined with an empty disk after %v", took), err
 		}, nil
 	}
 	if err := os.RemoveAll(filepath.Join(n.Data, part)); err != nil {
@@ -314,9 +314,9 @@ func wipe(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context
 	return n.ID + " " + part, func(ctx context.Context) (string, error) {
 		how, err := serveOrRefuse(ctx, s, n)
 		if err == nil && how == servedCorrectly {
-			return how + ", by its log", s.StartNode(n)
+			return how + " from its log", s.StartNode(n)
 		}
 		took, joined := rejoin(ctx, s, n)
-		return fmt.Sprintf("%s; with an empty disk it had joined after %v", how, took), cmp.Or(joined, err)
+		return fmt.Sprintf("%s; it rejoined with an empty disk after %v", how, took), cmp.Or(joined, err)
 	}, nil
 }

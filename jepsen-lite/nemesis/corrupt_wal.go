@@ -75,25 +75,25 @@ func damageSegment(path string, content []byte, r *rand.Rand) (hit, error) {
 	var what string
 	switch r.IntN(6) {
 	case 0:
-		content, what = content[:at], fmt.Sprintf("cut to %d of %d bytes", at, size)
+		content, what = content[:at], fmt.Sprintf("truncated to %d of %d bytes", at, size)
 	case 1:
 		sector := 512 << (3 * r.IntN(2))
 		at -= at % sector
 		clear(content[at:min(at+sector, size)])
-		what = fmt.Sprintf("%d zeros at %d", sector, at)
+		what = fmt.Sprintf("%d bytes zeroed at offset %d", sector, at)
 	case 2:
 		clear(content[at:])
-		what = fmt.Sprintf("zeros from %d on", at)
+		what = fmt.Sprintf("zeroed from offset %d", at)
 	case 3:
 		for i := at; i < min(at+512, size); i++ {
 			content[i] = byte(r.Uint32())
 		}
-		what = fmt.Sprintf("512 bytes of noise at %d", at)
+		what = fmt.Sprintf("512 random bytes at offset %d", at)
 	default:
 		content[at] ^= 1 << r.IntN(8)
-		what = fmt.Sprintf("a bit flipped at %d", at)
+		what = fmt.Sprintf("a bit flipped at offset %d", at)
 	}
-	h := hit{what: fmt.Sprintf("%s; the last record is at %d to %d", what, last, end)}
+	h := hit{what: fmt.Sprintf("%s; the last record spans offsets %d to %d", what, last, end)}
 	h.acknowledged = marked && !bytes.Equal(before[:end], content[:min(end, len(content))])
 	return h, os.WriteFile(path, content, 0o600)
 }

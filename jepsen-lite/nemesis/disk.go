@@ -15,25 +15,25 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "disk-slow", About: "every write of a node's disk takes 20 to 200 ms longer; mostly the leader's",
+		Name: "disk-slow", About: "add 20 to 200 ms to every disk write of a node, usually the leader",
 		Least: time.Second, Most: 5 * time.Second, Inside: true,
 		Strike: slowDisk,
 	})
 	register(Nemesis{
 		Name:  "disk-hang",
-		About: "a node's disk stops to answer writes: it has to give itself up, and is started again; mostly the leader",
+		About: "hang a node's disk writes, usually the leader's; the node must exit, and is restarted",
 		Least: time.Second, Most: 3 * time.Second, Inside: true,
 		Strike: breakDisk(inside.Hang),
 	})
 	register(Nemesis{
 		Name:  "disk-error",
-		About: "a node's disk fails with EIO: it has to give itself up, and is started again; mostly the leader",
+		About: "fail a node's disk with EIO, usually the leader's; the node must exit, and is restarted",
 		Least: 500 * time.Millisecond, Most: 2 * time.Second, Inside: true,
 		Strike: breakDisk(inside.Error),
 	})
 	register(Nemesis{
 		Name:  "disk-full",
-		About: "the disks of some nodes, or of all, are full: they give up, are started on the full disk, and again when there is room",
+		About: "fill the disks of some or all nodes; they exit, and are restarted before and after space is freed",
 		Least: time.Second, Most: 3 * time.Second, Inside: true,
 		Strike: fillDisks,
 	})
@@ -60,7 +60,7 @@ func slowDisk(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 			if err == nil {
 				n.Process.Expect(false)
 				if slowed := after.Minus(before).Slowed; slowed > 0 {
-					return fmt.Sprintf("%d writes were slow", slowed), nil
+					return fmt.Sprintf("%d writes were delayed", slowed), nil
 				}
 				return "", nil
 			}
@@ -72,9 +72,9 @@ func slowDisk(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 			}
 		}
 		if code != cluster.ExitLogStore && code != cluster.ExitStateStore {
-			return "", fmt.Errorf("node %s ended with %d of a slow disk: see %s", n.ID, code, n.Log)
+			return "", fmt.Errorf("node %s exited with code %d because of a slow disk: see %s", n.ID, code, n.Log)
 		}
-		return fmt.Sprintf("%s took it for a disk that hangs, and stopped with %d", n.ID, code), s.StartNode(n)
+		return fmt.Sprintf("%s treated its disk as hung, and exited with code %d", n.ID, code), s.StartNode(n)
 	}, nil
 }
 
@@ -136,7 +136,7 @@ func fillDisks(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(co
 		case -1: // it had nothing to write and is still running
 			return healSurvivor(ctx, n)
 		case 0:
-			return fmt.Errorf("node %s, started on a full disk, ended as if all were well: see %s", n.ID, n.Log)
+			return fmt.Errorf("node %s was started on a full disk, and exited without an error: see %s", n.ID, n.Log)
 		}
 		return s.StartNode(n)
 	}), nil

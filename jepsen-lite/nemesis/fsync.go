@@ -17,11 +17,11 @@ import (
 func init() {
 	register(Nemesis{
 		Name: "fsync-fails",
-		About: "a sync of a node's log fails, and its system takes what was not written for written; the node ends, " +
-			"is started again, and loses its power then; mostly the leader",
+		About: "fail an fsync of a node's log and drop the dirty pages, usually on the leader; " +
+			"the node exits, is restarted, and then loses power",
 		Least: 500 * time.Millisecond, Most: 2 * time.Second, Inside: true,
 		Strike: failSync,
-		Proves: &Rule{"X7", "what a node finds in its log after a failed sync, and tells others that it has, outlives a failure of the power"},
+		Proves: &Rule{"X7", "log entries that a node acknowledges after a failed fsync survive a power failure"},
 	})
 }
 
@@ -45,7 +45,7 @@ func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 		case code < 0: // nothing was written
 			return "", healSurvivor(ctx, n)
 		case code != cluster.ExitLogStore:
-			return "", fmt.Errorf("node %s ended with %d of a sync that had failed, and should with %d: see %s", n.ID, code, cluster.ExitLogStore, n.Log)
+			return "", fmt.Errorf("node %s exited with code %d after a failed fsync, instead of %d: see %s", n.ID, code, cluster.ExitLogStore, n.Log)
 		}
 		again, err := json.Marshal(o)
 		if err != nil {
@@ -70,13 +70,13 @@ func failSync(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(con
 			return "", err
 		}
 		if n.Process.ExitCode() == cluster.ExitCorruption {
-			err := &Broken{fmt.Sprintf("node %s lacks %d pages of its log that it had read after a failed sync, and refuses to start: see %s",
+			err := &Broken{fmt.Sprintf("node %s lost %d log pages that it had read after a failed fsync, and does not start: see %s",
 				n.ID, lost, n.Log)}
 			_, lost := rejoin(ctx, s, n) // the next strike may hit another node
 			return "", errors.Join(err, lost)
 		}
 		n.Process.Expect(false)
-		return fmt.Sprintf("%s stopped with %d, was started again, and its power failed: of what it had read %d pages were not on the disk",
+		return fmt.Sprintf("%s exited with code %d, was restarted, and lost power; %d pages that it had read were not on disk",
 			n.ID, cluster.ExitLogStore, lost), nil
 	}, nil
 }

@@ -17,33 +17,33 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "rolling-restart", About: "stop one node after the other as an upgrade does, and start it again",
+		Name: "rolling-restart", About: "restart the nodes gracefully, one at a time",
 		Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
 		Strike: rollingRestart, Reachable: true,
 	})
 	register(Nemesis{
-		Name: "new-ca", About: "change the CA and all certificates, in three steps, while everything runs",
+		Name: "new-ca", About: "rotate the CA and all certificates in three steps, under load",
 		Least: 10 * time.Millisecond, Most: 100 * time.Millisecond, Secure: true,
 		Strike: func(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
-			return "all processes", func(context.Context) (string, error) { return "the old CA is trusted no more", nil }, s.ChangeCA(ctx)
+			return "all processes", func(context.Context) (string, error) { return "the old CA is no longer trusted", nil }, s.ChangeCA(ctx)
 		},
 	})
 	register(Nemesis{
-		Name: "replace", About: "stop a node, and start one with an empty disk in its place, which joins",
+		Name: "replace", About: "replace a node with one that has an empty disk",
 		Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
 		Strike: replace, Proves: damaged,
 	})
 	register(Nemesis{
-		Name: "transfer", About: "hand leadership over to another node", Least: 10 * time.Millisecond, Most: 500 * time.Millisecond,
+		Name: "transfer", About: "transfer leadership to another node", Least: 10 * time.Millisecond, Most: 500 * time.Millisecond,
 		Strike: transfer, Reachable: true,
 	})
 	register(Nemesis{
-		Name: "restart-worker", About: "stop a random worker as a deploy does: it hands back what it holds", Least: 100 * time.Millisecond, Most: time.Second,
+		Name: "restart-worker", About: "restart a random worker gracefully, as in a deploy; it releases its tasks", Least: 100 * time.Millisecond, Most: time.Second,
 		Reachable: true,
 		Strike: func(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			w := s.Workers[r.IntN(len(s.Workers))]
 			err := stop(ctx, w.Process)
-			return w.ID, func(context.Context) (string, error) { return "it stopped by itself", s.StartWorker(w) }, err
+			return w.ID, func(context.Context) (string, error) { return "it shut down gracefully", s.StartWorker(w) }, err
 		},
 	})
 }
@@ -90,7 +90,7 @@ func replace(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(cont
 	}
 	return n.ID, func(ctx context.Context) (string, error) {
 		took, err := rejoin(ctx, s, n)
-		return fmt.Sprintf("with an empty disk it had joined after %v", took), err
+		return fmt.Sprintf("it rejoined with an empty disk after %v", took), err
 	}, nil
 }
 

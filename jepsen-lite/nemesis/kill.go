@@ -11,7 +11,7 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "kill-leader", About: "SIGKILL the leader, start it again later", Least: 300 * time.Millisecond, Most: 3 * time.Second,
+		Name: "kill-leader", About: "kill the leader (SIGKILL), and restart it later", Least: 300 * time.Millisecond, Most: 3 * time.Second,
 		Reachable: true,
 		Strike: func(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
 			n, err := s.AwaitLeader(ctx)
@@ -22,19 +22,19 @@ func init() {
 		},
 	})
 	register(Nemesis{
-		Name: "kill-one", About: "SIGKILL a random node, start it again later", Least: 300 * time.Millisecond, Most: 3 * time.Second,
+		Name: "kill-one", About: "kill a random node, and restart it later", Least: 300 * time.Millisecond, Most: 3 * time.Second,
 		Reachable: true,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			return killNode(s, s.Nodes[r.IntN(len(s.Nodes))])
 		},
 	})
 	register(Nemesis{
-		Name: "kill-all", About: "SIGKILL every node at once, start all again later", Least: 200 * time.Millisecond, Most: time.Second,
+		Name: "kill-all", About: "kill all nodes at once, and restart them later", Least: 200 * time.Millisecond, Most: time.Second,
 		Reachable: true,
 		Strike:    killAll,
 	})
 	register(Nemesis{
-		Name: "kill-worker", About: "SIGKILL a random worker, start it again later", Least: 300 * time.Millisecond, Most: 3 * time.Second,
+		Name: "kill-worker", About: "kill a random worker, and restart it later", Least: 300 * time.Millisecond, Most: 3 * time.Second,
 		Reachable: true,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			w := s.Workers[r.IntN(len(s.Workers))]

@@ -74,7 +74,7 @@ func Find(names []string) ([]Nemesis, error) {
 			for _, n := range All() {
 				known = append(known, n.Name)
 			}
-			return nil, fmt.Errorf("there is no nemesis %q; there are %s", name, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown nemesis %q: use one of %s", name, strings.Join(known, ", "))
 		}
 		found = append(found, all[i])
 	}

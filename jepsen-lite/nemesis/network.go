@@ -14,13 +14,13 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "partition-one", About: "cut a random node off from everybody, clients and workers too", Least: time.Second, Most: 4 * time.Second,
+		Name: "partition-one", About: "isolate a random node from all nodes, clients and workers", Least: time.Second, Most: 4 * time.Second,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			return cut(s, []string{s.Nodes[r.IntN(len(s.Nodes))].ID}, s.Hosts(), both)
 		},
 	})
 	register(Nemesis{
-		Name: "partition-leader", About: "cut the leader off from the other nodes; clients and workers still reach it",
+		Name: "partition-leader", About: "isolate the leader from the other nodes; clients and workers still reach it",
 		Least: time.Second, Most: 4 * time.Second,
 		Strike: func(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
 			n, err := s.AwaitLeader(ctx)
@@ -32,7 +32,7 @@ func init() {
 	})
 	register(Nemesis{
 		Name:  "partition-half",
-		About: "cut the nodes into a minority and a majority at random; the rest of the world reaches both",
+		About: "partition the nodes into a random minority and majority; clients and workers reach both",
 		Least: time.Second, Most: 4 * time.Second,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			ids := nodeIDs(s)
@@ -41,13 +41,13 @@ func init() {
 		},
 	})
 	register(Nemesis{
-		Name: "one-way-in", About: "a random node sends to the other nodes and hears nothing of them", Least: time.Second, Most: 4 * time.Second,
+		Name: "one-way-in", About: "block traffic from the other nodes to a random node", Least: time.Second, Most: 4 * time.Second,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			return cut(s, []string{s.Nodes[r.IntN(len(s.Nodes))].ID}, nodeIDs(s), in)
 		},
 	})
 	register(Nemesis{
-		Name: "one-way-out", About: "a random node hears the other nodes, which hear nothing of it", Least: time.Second, Most: 4 * time.Second,
+		Name: "one-way-out", About: "block traffic from a random node to the other nodes", Least: time.Second, Most: 4 * time.Second,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			return cut(s, []string{s.Nodes[r.IntN(len(s.Nodes))].ID}, nodeIDs(s), out)
 		},
@@ -97,29 +97,29 @@ func held(s *site.Site, all links) (n int64) {
 
 func init() {
 	register(Nemesis{
-		Name: "bridge", About: "cut the nodes in two halves that only one node in the middle can reach", Least: time.Second, Most: 4 * time.Second,
+		Name: "bridge", About: "partition the nodes into two halves, with one node that reaches both", Least: time.Second, Most: 4 * time.Second,
 		Strike: bridge,
 	})
 	register(Nemesis{
 		Name:  "ring",
-		About: "every node reaches only its neighbours in a ring, so that majorities overlap (5 nodes or more; with 3 it is one cut link)",
+		About: "connect each node only to its neighbors in a ring, so that majorities overlap; with 3 nodes, block one link",
 		Least: time.Second, Most: 4 * time.Second,
 		Strike: ring,
 	})
 	register(Nemesis{
-		Name: "flap", About: "cut a random node off and heal it again, five times a second", Least: 2 * time.Second, Most: 4 * time.Second,
+		Name: "flap", About: "disconnect and reconnect a random node five times a second", Least: 2 * time.Second, Most: 4 * time.Second,
 		Strike: flap,
 	})
 	register(Nemesis{
-		Name: "slow-net", About: "delay everything between nodes by 75 ms, give or take 50", Least: 2 * time.Second, Most: 5 * time.Second,
+		Name: "slow-net", About: "add 25 to 125 ms of latency between nodes", Least: 2 * time.Second, Most: 5 * time.Second,
 		Strike: shaped(netem.Fault{Delay: 25 * time.Millisecond, Jitter: 100 * time.Millisecond}),
 	})
 	register(Nemesis{
-		Name: "throttle", About: "32 KB a second between nodes", Least: 2 * time.Second, Most: 5 * time.Second,
+		Name: "throttle", About: "limit the bandwidth between nodes to 32 KB/s", Least: 2 * time.Second, Most: 5 * time.Second,
 		Strike: shaped(netem.Fault{BytesPerSecond: 32 << 10}),
 	})
 	register(Nemesis{
-		Name: "reset", About: "break every connection of a random node with a reset", Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
+		Name: "reset", About: "reset all TCP connections of a random node", Least: 10 * time.Millisecond, Most: 100 * time.Millisecond,
 		Strike: reset,
 	})
 }
@@ -143,9 +143,9 @@ func (all links) strike(s *site.Site, target string, f netem.Fault) (string, fun
 		all.set(s, netem.Fault{})
 		switch h := held(s, all) - before; {
 		case h > 0:
-			return fmt.Sprintf("%d bytes were held back", h), nil
+			return fmt.Sprintf("%d bytes were blocked or delayed", h), nil
 		case f.BytesPerSecond > 0 && forwarded(s, all) > moved:
-			return fmt.Sprintf("%d bytes went through at %d a second and link", forwarded(s, all)-moved, f.BytesPerSecond), nil
+			return fmt.Sprintf("%d bytes were throttled to %d B/s per link", forwarded(s, all)-moved, f.BytesPerSecond), nil
 		}
 		return "", nil
 	}, nil
@@ -234,7 +234,7 @@ func flap(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context
 		n := <-done
 		cuts.set(s, netem.Fault{})
 		if h := held(s, cuts) - before; h > 0 {
-			return fmt.Sprintf("%d changes, %d bytes were held back", n, h), nil
+			return fmt.Sprintf("%d link changes, %d bytes were blocked", n, h), nil
 		}
 		return "", nil
 	}, nil
@@ -250,7 +250,7 @@ func reset(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.
 	}
 	return id, func(context.Context) (string, error) {
 		if n > 0 {
-			return fmt.Sprintf("%d streams were reset", n), nil
+			return fmt.Sprintf("%d connections were reset", n), nil
 		}
 		return "", nil
 	}, nil

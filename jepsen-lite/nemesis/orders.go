@@ -107,9 +107,9 @@ func healFatal(s *site.Site, orders map[*site.Node]inside.Order, again func(cont
 			code := awaitExit(deadline, n)
 			switch {
 			case code == cluster.ExitLogStore && o.Disk.Log, code == cluster.ExitStateStore && o.Disk.State:
-				seen = append(seen, fmt.Sprintf("%s stopped with %d", n.ID, code))
+				seen = append(seen, fmt.Sprintf("%s exited with code %d", n.ID, code))
 			case code >= 0:
-				return "", fmt.Errorf("node %s ended with %d of a disk that should have made it end with %d or %d: see %s",
+				return "", fmt.Errorf("node %s exited with code %d after a disk fault, instead of %d or %d: see %s",
 					n.ID, code, cluster.ExitLogStore, cluster.ExitStateStore, n.Log)
 			default: // nothing was written
 				if err := healSurvivor(ctx, n); err != nil {

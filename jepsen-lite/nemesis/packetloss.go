@@ -20,7 +20,7 @@ const NamespaceVariable = "FANFOLD_CHAOS_NETNS"
 func init() {
 	register(Nemesis{
 		Name:  "netns-loss",
-		About: "2 to 15 % of all packets are lost, in a network namespace of the run's own (root, on Linux, with ip and tc)",
+		About: "drop 2 to 15% of all packets, in a private network namespace (needs Linux, root, ip and tc)",
 		Least: 2 * time.Second, Most: 6 * time.Second, Namespace: true,
 		Strike: losePackets,
 	})
@@ -30,7 +30,7 @@ func init() {
 // virtual machine kernels lack the netem queueing discipline.
 func losePackets(ctx context.Context, _ *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 	if os.Getenv(NamespaceVariable) == "" {
-		return "", nil, errors.New("the run has no network namespace of its own: it would lose packets of the whole machine")
+		return "", nil, errors.New("the run is not in a private network namespace, so packet loss would affect the whole machine")
 	}
 	percent := 2 + r.IntN(14)
 	before, err := retransmitted()
@@ -51,7 +51,7 @@ func losePackets(ctx context.Context, _ *site.Site, r *rand.Rand) (string, func(
 		if err != nil || after == before {
 			return "", err
 		}
-		return fmt.Sprintf("%d segments were sent again", after-before), nil
+		return fmt.Sprintf("%d TCP segments were retransmitted", after-before), nil
 	}, nil
 }
 
@@ -90,5 +90,5 @@ func retransmitted() (uint64, error) {
 			}
 		}
 	}
-	return 0, errors.New("/proc/net/snmp does not count what TCP sends again")
+	return 0, errors.New("/proc/net/snmp has no count of TCP retransmissions")
 }

@@ -18,7 +18,7 @@ import (
 
 func init() {
 	register(Nemesis{
-		Name: "pause-leader", About: "SIGSTOP the leader beyond the election timeout, then SIGCONT", Least: time.Second, Most: 6 * time.Second,
+		Name: "pause-leader", About: "freeze the leader (SIGSTOP) for longer than the election timeout", Least: time.Second, Most: 6 * time.Second,
 		Strike: func(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(context.Context) (string, error), error) {
 			n, err := s.AwaitLeader(ctx)
 			if err != nil {
@@ -28,14 +28,14 @@ func init() {
 		},
 	})
 	register(Nemesis{
-		Name: "pause-one", About: "SIGSTOP a random node beyond the election timeout, then SIGCONT", Least: time.Second, Most: 6 * time.Second,
+		Name: "pause-one", About: "freeze a random node for longer than the election timeout", Least: time.Second, Most: 6 * time.Second,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			n := s.Nodes[r.IntN(len(s.Nodes))]
 			return pause(n.ID, n.Process)
 		},
 	})
 	register(Nemesis{
-		Name: "pause-worker", About: "SIGSTOP a random worker beyond its lease, then SIGCONT", Least: 2 * time.Second, Most: 6 * time.Second,
+		Name: "pause-worker", About: "freeze a random worker for longer than its lease", Least: 2 * time.Second, Most: 6 * time.Second,
 		Strike: func(_ context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			w := s.Workers[r.IntN(len(s.Workers))]
 			return pause(w.ID, w.Process)
@@ -49,15 +49,15 @@ func pause(id string, p *child.Process) (string, func(context.Context) (string, 
 		return "", nil, err
 	}
 	return id, func(context.Context) (string, error) {
-		return fmt.Sprintf("process %d stood still for %v", p.PID(), time.Since(began).Round(time.Millisecond)), p.Thaw()
+		return fmt.Sprintf("process %d was frozen for %v", p.PID(), time.Since(began).Round(time.Millisecond)), p.Thaw()
 	}, nil
 }
 
 func init() {
 	register(Nemesis{
 		Name: "suspend-leader",
-		About: "the leader's machine sleeps: the process stands still and so does its monotonic clock; " +
-			"what the others had sent it arrives when it wakes",
+		About: "suspend the leader's machine: its process and its monotonic clock stop, " +
+			"and delayed messages arrive when it resumes",
 		Least: 2 * time.Second, Most: 6 * time.Second, Inside: true,
 		Strike: suspend,
 	})
@@ -123,7 +123,7 @@ func suspend(ctx context.Context, s *site.Site, _ *rand.Rand) (string, func(cont
 		time.Sleep(resendDelay)
 		hold(netem.Fault{}, next)
 		time.Sleep(resendDelay)
-		return fmt.Sprintf("the machine of process %d slept for %v", n.Process.PID(), time.Since(began).Round(time.Millisecond)), nil
+		return fmt.Sprintf("process %d and its clock were suspended for %v", n.Process.PID(), time.Since(began).Round(time.Millisecond)), nil
 	}, nil
 }
 

@@ -21,9 +21,9 @@ func init() {
 	for _, commit := range older {
 		register(Nemesis{
 			Name: "upgrade-" + commit,
-			About: "the nodes begin with the program of commit " + commit + ", are given this one in turn, " +
-				"one goes back for a while, and the upgrade is finished",
-			From: commit, Proves: &Rule{"U1", "a cluster of an older program is upgraded node by node, and one can go back until the upgrade is finished"},
+			About: "do a rolling upgrade from commit " + commit + " to this binary, " +
+				"roll one node back temporarily, and finish the upgrade",
+			From: commit, Proves: &Rule{"U1", "a rolling upgrade succeeds, and a node can roll back until the upgrade is finished"},
 			Strike: upgrade,
 		})
 	}
@@ -91,7 +91,7 @@ func finishUpgrade(ctx context.Context, s *site.Site) (string, error) {
 	}
 	answer, err := api.FinishUpgrade(ctx, connect.NewRequest(&apiv1.FinishUpgradeRequest{}))
 	if refused := new(connect.Error); errors.As(err, &refused) {
-		return "", &Broken{"the upgrade cannot be finished: " + refused.Message()}
+		return "", &Broken{"cannot finish the upgrade: " + refused.Message()}
 	}
 	if err != nil {
 		return "", err

@@ -19,23 +19,23 @@ import (
 func init() {
 	for _, n := range []Nemesis{
 		{
-			Name: "starve-worker", About: "leave a worker one CPU, for which hundreds of goroutines compete",
+			Name: "starve-worker", About: "starve a worker of CPU: one core and hundreds of busy goroutines",
 			Least: 30 * time.Second, Most: 35 * time.Second, Strike: starveWorker,
 		},
 		{
-			Name: "long-outage", About: "SIGKILL every node, and start them again after more than a lease",
+			Name: "long-outage", About: "kill all nodes, and restart them after more than one lease",
 			Least: 7 * time.Second, Most: 12 * time.Second, Strike: killAll,
 		},
 		{
-			Name: "power-cut", About: "SIGKILL every node and every worker at once, start all again later",
+			Name: "power-cut", About: "kill all nodes and workers at once, and restart them later",
 			Least: 500 * time.Millisecond, Most: 3 * time.Second, Strike: powerCut,
 		},
 		{
-			Name: "evictions", About: "SIGKILL all workers and start them again, three to five times in a row",
+			Name: "evictions", About: "kill and restart all workers, three to five times in a row",
 			Least: 10 * time.Millisecond, Most: 100 * time.Millisecond, Strike: evictions,
 		},
 		{
-			Name: "leader-churn", About: "a worker's machine vanishes, and the leader changes several times in each lease",
+			Name: "leader-churn", About: "freeze a worker permanently, and change the leader several times per lease",
 			Least: 16 * time.Second, Most: 20 * time.Second, Strike: leaderChurn,
 		},
 	} {

@@ -44,7 +44,7 @@ func (n *Network) Door(from, to, target string) (string, error) {
 	}
 	p, err := newProxy(target, n.direction(route{from, to}), n.direction(route{to, from}))
 	if err != nil {
-		return "", fmt.Errorf("netem: a door from %s to %s: %w", from, to, err)
+		return "", fmt.Errorf("netem: open a proxy from %s to %s: %w", from, to, err)
 	}
 	n.doors[d] = p
 	return p.address.String(), nil
@@ -147,7 +147,7 @@ func ParseDoors(text string) (Doors, error) {
 		}
 		address, door, ok := strings.Cut(pair, "=")
 		if !ok {
-			return nil, fmt.Errorf("netem: door %q is not of the form address=door", pair)
+			return nil, fmt.Errorf("netem: invalid proxy %q: expected address=proxy", pair)
 		}
 		d[address] = door
 	}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"html/template"
 	"math"
@@ -14,7 +15,7 @@ import (
 
 // These are the dimensions of every chart, in view box units.
 const (
-	left    = 90.0 // labels are to the left of this
+	left    = 110.0 // labels are to the left of this
 	right   = 1090.0
 	gutter  = 18.0 // space below the plot for the time axis
 	columns = int(right - left)
@@ -37,20 +38,19 @@ func (c *canvas) scale() plot.Scale {
 func (c *canvas) x(at time.Duration) float64 { return c.scale().At(float64(at)) }
 
 // frame wraps a plot in an SVG element with the fault bands, the term changes and the time axis.
-func (c *canvas) frame(height float64, drawn string) template.HTML {
+func (c *canvas) frame(title string, height float64, drawn string) template.HTML {
 	var b strings.Builder
-	fmt.Fprintf(&b, `<svg viewBox="0 0 1100 %.0f" role="img">`, height+gutter)
+	fmt.Fprintf(&b, `<svg viewBox="0 0 1100 %.0f" role="img" aria-label="%s">`, height+gutter, plot.Text(title))
 	for _, f := range c.faults {
-		fmt.Fprintf(&b, `<rect class="band" x="%.1f" y="0" width="%.1f" height="%.1f"><title>%s: %s, %s to %s; %s</title></rect>`,
-			c.x(f.Begin), max(1, c.x(f.End)-c.x(f.Begin)), height, plot.Text(f.Nemesis), plot.Text(f.Target),
-			seconds(f.Begin), seconds(f.End), plot.Text(f.Effect))
+		fmt.Fprintf(&b, `<rect class="band" x="%.1f" y="0" width="%.1f" height="%.1f"><title>%s</title></rect>`,
+			c.x(f.Begin), max(1, c.x(f.End)-c.x(f.Begin)), height, plot.Text(faultTitle(f)))
 	}
 	b.WriteString(drawn)
 	for i, l := range c.leaders {
-		if i == 0 {
-			continue // the first leader is no change
+		if i == 0 || l.At <= 0 || l.At > c.until {
+			continue // not a change of leader during the load
 		}
-		fmt.Fprintf(&b, `<line class="term" x1="%.1f" x2="%.1f" y1="0" y2="%.1f"><title>term %d begins at %s, index %d</title></line>`,
+		fmt.Fprintf(&b, `<line class="term" x1="%.1f" x2="%.1f" y1="0" y2="%.1f"><title>term %d starts at %s, index %d</title></line>`,
 			c.x(l.At), c.x(l.At), height, l.Term, seconds(l.At), l.Index)
 	}
 	fmt.Fprintf(&b, `<line class="axis" x1="%.0f" x2="%.0f" y1="%.1f" y2="%.1f"/>`, left, right, height, height)
@@ -60,6 +60,10 @@ func (c *canvas) frame(height float64, drawn string) template.HTML {
 	}
 	b.WriteString(`</svg>`)
 	return template.HTML(b.String())
+}
+
+func faultTitle(f evidence.Fault) string {
+	return fmt.Sprintf("%s: %s, %s to %s; %s", f.Nemesis, f.Target, seconds(f.Begin), seconds(f.End), cmp.Or(f.Effect, "no effect observed"))
 }
 
 // tick returns a round interval that gives about ten ticks on the time axis.

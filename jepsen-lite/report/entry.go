@@ -16,7 +16,7 @@ import (
 func describe(e *ledger.Entry, job fsm.JobID) (lines []string) {
 	if e.Result == nil {
 		if job.IsZero() {
-			return []string{"an entry of Raft's own"}
+			return []string{"internal Raft entry"}
 		}
 		return nil
 	}
@@ -29,21 +29,22 @@ func describe(e *ledger.Entry, job fsm.JobID) (lines []string) {
 	}
 	for _, r := range e.Result.Revokes {
 		if all || r.Task.Job == job {
-			lines = append(lines, fmt.Sprintf("→ revoked: task %s of session %d under %s, %s %s", r.Task, r.Session, r.Fence, r.Cause, r.Reason))
+			lines = append(lines, fmt.Sprintf("→ revoked: task %s of session %d with fencing token %s, %s %s", r.Task, r.Session, r.Fence, r.Cause, r.Reason))
 		}
 	}
 	for _, g := range e.Result.Grants {
 		if all || g.Task.Job == job {
-			lines = append(lines, fmt.Sprintf("→ granted: task %s (%s) to session %d under %s, attempt %d", g.Task, g.Step, g.Session, g.Fence, g.Attempt))
+			lines = append(lines, fmt.Sprintf("→ dispatched: task %s (%s) to session %d with fencing token %s, attempt %d",
+				g.Task, g.Step, g.Session, g.Fence, g.Attempt))
 		}
 	}
 	for _, f := range e.Result.Finished {
 		if all || f.Job == job {
-			lines = append(lines, fmt.Sprintf("→ ended: job %s in %s", f.Job, f.State))
+			lines = append(lines, fmt.Sprintf("→ finished: job %s as %s", f.Job, f.State))
 		}
 	}
 	if len(lines) == 0 && all {
-		return []string{"a tick"}
+		return []string{"clock tick"}
 	}
 	return lines
 }
@@ -51,11 +52,11 @@ func describe(e *ledger.Entry, job fsm.JobID) (lines []string) {
 func answer(a fsm.Answer) string {
 	switch {
 	case a.Refusal != nil:
-		return ": refused, " + string(a.Refusal.Code)
+		return ": rejected, " + string(a.Refusal.Code)
 	case a.Duplicate:
-		return ": accepted before"
+		return ": duplicate"
 	case a.Existing:
-		return ": it is job " + a.Job.String() + " already"
+		return ": returned the existing job " + a.Job.String()
 	}
 	return ": accepted"
 }
@@ -64,7 +65,7 @@ func answer(a fsm.Answer) string {
 func command(c *fsmpb.Command) (string, fsm.JobID) {
 	task := func(verb string, session uint64, f *fsmpb.Fence, t *fsmpb.TaskRef) (string, fsm.JobID) {
 		job := jobOf(t.GetJob())
-		return fmt.Sprintf("%s task %s/%d/%d of session %d under %d.%d", verb, job, t.GetStep(), t.GetShard(), session, f.GetIndex(), f.GetPos()), job
+		return fmt.Sprintf("%s task %s/%d/%d of session %d with token %d.%d", verb, job, t.GetStep(), t.GetShard(), session, f.GetIndex(), f.GetPos()), job
 	}
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_SubmitJob:

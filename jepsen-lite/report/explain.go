@@ -92,7 +92,7 @@ func (x *explanation) log(e *evidence.Evidence, index uint64, job fsm.JobID) {
 		about = append(about, "the entries around index "+strconv.FormatUint(index, 10))
 	}
 	if !job.IsZero() {
-		about = append(about, "the first entries that concern job "+job.String())
+		about = append(about, "the first entries about job "+job.String())
 	}
 	x.About = "From the committed log: " + strings.Join(about, ", and ") + "."
 }

@@ -18,22 +18,11 @@ const rowHeight = 14.0
 // rank orders outcomes by severity. A pixel column shows its most severe outcome.
 var rank = map[history.Outcome]int{history.OK: 1, history.Fail: 2, history.Unknown: 3}
 
-// operations draws a row for each nemesis and each client. It merges adjacent operations with the
-// same outcome into one rectangle, so that the chart's size does not depend on their number.
+// operations draws a row for each client. It merges adjacent operations with the same outcome into
+// one rectangle, so that the chart's size does not depend on their number.
 func (c *canvas) operations(ops []history.Op) template.HTML {
 	var b strings.Builder
 	y := 4.0
-	rows := map[string]float64{}
-	for _, f := range c.faults {
-		if _, ok := rows[f.Nemesis]; !ok {
-			rows[f.Nemesis] = y
-			name(&b, f.Nemesis, y)
-			y += rowHeight
-		}
-		fmt.Fprintf(&b, `<rect class="fault" x="%.1f" y="%.1f" width="%.1f" height="%.0f"><title>%s: %s, %s to %s; %s</title></rect>`,
-			c.x(f.Begin), rows[f.Nemesis]+2, max(2, c.x(f.End)-c.x(f.Begin)), rowHeight-4, plot.Text(f.Nemesis),
-			plot.Text(f.Target), seconds(f.Begin), seconds(f.End), plot.Text(f.Effect))
-	}
 	clients := map[string][]history.Op{}
 	for _, op := range ops {
 		clients[op.Client] = append(clients[op.Client], op)
@@ -43,7 +32,7 @@ func (c *canvas) operations(ops []history.Op) template.HTML {
 		c.row(&b, clients[client], y)
 		y += rowHeight
 	}
-	return c.frame(y, b.String())
+	return c.frame("Operations by client", y, b.String())
 }
 
 func name(b *strings.Builder, s string, y float64) {
@@ -83,37 +72,8 @@ func (c *canvas) row(b *strings.Builder, ops []history.Op, y float64) {
 // maxTooltips limits the tooltips in one client's row.
 const maxTooltips = 100
 
-func (c *canvas) throughput(ops []history.Op, width time.Duration) template.HTML {
-	const height = 160
-	y := plot.Scale{Begin: height, End: headroom}
-	kinds := timeline.Kinds(ops)
-	rates := map[string][]timeline.Rate{}
-	for _, kind := range kinds {
-		rates[kind] = timeline.Rates(ops, kind, width, c.until)
-		for _, r := range rates[kind] {
-			y.To = max(y.To, float64(r.OK)/width.Seconds())
-		}
-	}
-	if y.To == 0 {
-		y.To = 1
-	}
-	b := marks(y, map[float64]string{0: "0", y.To / 2: fmt.Sprintf("%.0f/s", y.To/2), y.To: fmt.Sprintf("%.0f/s", y.To)})
-	for i, kind := range kinds {
-		var values []float64
-		for _, r := range rates[kind] {
-			values = append(values, float64(r.OK)/width.Seconds())
-		}
-		class := fmt.Sprintf("line k%d", i%lineColors)
-		b += c.line(class, kind, values, width, y) + legend(class, kind, i)
-	}
-	return c.frame(height, b)
-}
-
-// lineColors is the number of line colors in the page's style sheet.
-const lineColors = 6
-
 func legend(class, label string, i int) string {
-	return plot.Legend(class, label, left+12+float64(i)*110, 10)
+	return plot.Legend(class, label, left+12+float64(i)*130, 10)
 }
 
 func (c *canvas) latency(ops []history.Op, kind string, width time.Duration) template.HTML {
@@ -149,7 +109,7 @@ func (c *canvas) latency(ops []history.Op, kind string, width time.Duration) tem
 		class := fmt.Sprintf("line k%d", i)
 		b += c.line(class, l.label, values, width, y) + legend(class, l.label, i)
 	}
-	return c.frame(height, b)
+	return c.frame("Latency of "+kind, height, b)
 }
 
 func short(s string) string {

@@ -30,7 +30,9 @@ type Run struct {
 	// Invalid lists the reasons why the run is inconclusive.
 	Invalid     []string
 	Submissions evidence.Submissions
+	Faults      []evidence.Fault
 	Gaps        []timeline.Gap
+	Outage      timeline.Gap
 	Leaders     []timeline.Leader
 }
 
@@ -39,6 +41,7 @@ var pageText string
 
 var page = template.Must(template.New("page").Funcs(template.FuncMap{
 	"seconds": seconds,
+	"plural":  plural,
 	"join":    func(list []string) string { return strings.Join(list, ", ") },
 	"dash": func(s string) string {
 		if s == "" {
@@ -69,13 +72,15 @@ type picture struct {
 
 type pageView struct {
 	Run
-	Evidence *evidence.Evidence
-	// Mood is held, violated or invalid.
-	Mood, Title, Sentence string
-	Counts                []counts
-	Pictures              []picture
-	First                 *explanation
-	Entries               int
+	Conclusion
+	Title    string
+	Entries  int
+	Overview *picture
+	First    *explanation
+	Groups   []group
+	Idle     []evidence.Verdict
+	Counts   []counts
+	Pictures []picture
 }
 
 // counts are the outcomes of one kind of operation.
@@ -104,66 +109,44 @@ func count(ops []history.Op) (all []counts) {
 }
 
 func view(r Run, e *evidence.Evidence) *pageView {
-	v := &pageView{Run: r, Evidence: e, Counts: count(e.Ops), Entries: len(e.Ledger.Entries), First: explain(r.Verdicts, e)}
-	broken, idle := 0, 0
-	for i := range r.Verdicts {
-		switch {
-		case !r.Verdicts[i].Held():
-			broken++
-		case r.Verdicts[i].Idle():
-			idle++
-		}
-	}
-	against := "nothing going wrong"
+	v := &pageView{Run: r, Conclusion: Conclude(r), Counts: count(e.Ops), Entries: len(e.Ledger.Entries), First: explain(r.Verdicts, e)}
+	v.Title = "Workload " + r.Workload + " without faults"
 	if len(r.Nemeses) > 0 {
-		against = strings.Join(r.Nemeses, ", ")
+		v.Title = "Workload " + r.Workload + " under " + strings.Join(r.Nemeses, ", ")
 	}
-	v.Title = r.Workload + " against " + against
-	switch {
-	case broken > 0:
-		v.Mood, v.Sentence = "violated", strconv.Itoa(broken)+" of "+strconv.Itoa(len(r.Verdicts))+" invariants were broken"
-	case len(r.Invalid) > 0:
-		v.Mood, v.Sentence = "invalid", "the run proves nothing: "+strings.Join(r.Invalid, "; ")
-	default:
-		v.Mood, v.Sentence = "held", "all "+strconv.Itoa(len(r.Verdicts)-idle)+" invariants that the run put to the test held"
+	v.Groups, v.Idle = byTopic(r.Verdicts)
+	if e.Load > 0 {
+		v.Overview, v.Pictures = draw(r, e)
 	}
-	v.Pictures = draw(r, e)
 	return v
 }
 
-// draw returns all charts, on a common time scale.
-func draw(r Run, e *evidence.Evidence) []picture {
-	until := e.Load
-	for _, op := range e.Ops {
-		until = max(until, op.End)
-	}
-	for _, f := range e.Faults {
-		until = max(until, f.End)
-	}
-	if until <= 0 {
-		return nil
-	}
-	c := canvas{until: until, faults: e.Faults, leaders: r.Leaders}
-	width := bucketWidth(until)
-	// Omit operations from the settling phase, whose latencies would dwarf the others.
+// draw returns all charts. They cover only the load: afterwards the throughput would look like an
+// outage, and the latencies would dwarf the others.
+func draw(r Run, e *evidence.Evidence) (overview *picture, others []picture) {
+	c := canvas{until: e.Load, faults: r.Faults, leaders: r.Leaders}
+	width := bucketWidth(e.Load)
 	loaded := slices.DeleteFunc(slices.Clone(e.Ops), func(op history.Op) bool { return op.Begin >= e.Load })
-	pictures := []picture{
-		{
-			"Operations and faults",
-			"A row for each client: green an operation that succeeds, yellow one that was refused, " +
-				"red one whose outcome stayed unknown. Bands are faults, dashed lines begin a term.",
-			c.operations(e.Ops),
-		},
-		{"Throughput", "Operations of the load that succeeded, per second, in slices of " + seconds(width) + ".", c.throughput(loaded, width)},
+	overview = &picture{
+		About: "Successful client operations (solid) and completed tasks (pale, stacked) per second, in intervals of " + seconds(width) +
+			". Red bands are faults. " +
+			"A leader's bar spans the entries that were committed in its term.",
+		SVG: c.overview(loaded, timeline.Completions(e.Ledger.Entries, e.Start), r.Outage, width),
 	}
-	for _, kind := range timeline.Kinds(e.Ops) {
-		pictures = append(pictures, picture{
-			"Latency: " + kind,
-			"Median, 99th percentile and slowest of those that succeeded, by the time of their end; the scale is logarithmic.",
-			c.latency(loaded, kind, width),
+	others = []picture{{
+		"Operations by client",
+		"Green operations succeeded, yellow ones were rejected, and red ones have an unknown outcome. Dashed lines mark a new leader.",
+		c.operations(loaded),
+	}}
+	succeeded := slices.DeleteFunc(loaded, func(op history.Op) bool { return op.Outcome != history.OK })
+	for _, kind := range timeline.Kinds(succeeded) {
+		others = append(others, picture{
+			"Latency of " + kind,
+			"Successful operations, by the time at which they finished, on a logarithmic scale.",
+			c.latency(succeeded, kind, width),
 		})
 	}
-	return pictures
+	return overview, others
 }
 
 // bucketWidth returns a width of at least 100 ms that divides a run into at most 120 time buckets.
@@ -179,10 +162,12 @@ func bucketWidth(until time.Duration) time.Duration {
 // seconds formats a duration for display.
 func seconds(d time.Duration) string {
 	switch {
+	case d < 0: // the first leader is elected before the run starts
+		return "-" + seconds(-d)
 	case d < time.Millisecond:
 		return d.Round(time.Microsecond).String()
 	case d < time.Second:
-		return d.Round(time.Millisecond / 10).String()
+		return d.Round(time.Millisecond).String()
 	}
 	return strconv.FormatFloat(d.Seconds(), 'f', 2, 64) + "s"
 }

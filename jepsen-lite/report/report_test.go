@@ -52,7 +52,8 @@ func broken() (Run, *evidence.Evidence) {
 	}
 	r := Run{Workload: "submit", Nemeses: []string{"kill-leader"}, Seed: 42, Again: "go run ./jepsen-lite run --seed 42", Verdicts: []evidence.Verdict{v}}
 	r.Gaps = timeline.Gaps(e.Ops, e.Faults, e.Load)
-	r.Leaders = timeline.Leaders(entries, start)
+	r.Faults, r.Outage = e.Faults, timeline.Outage(e.Ops, nil, e.Faults, e.Load)
+	r.Leaders = timeline.Leaders(entries, []evidence.Sample{{Node: "<n2>", Leader: "<n2>", Term: 3}}, start)
 	return r, e
 }
 
@@ -72,21 +73,43 @@ func write(t *testing.T, r Run, e *evidence.Evidence) string {
 func TestWrite_SaysWhatWasBrokenAndShowsTheLogAroundIt(t *testing.T) {
 	page := writeBroken(t)
 	for _, want := range []string{
-		"1 of 1 invariants were broken", "seed 42", "go run ./jepsen-lite run --seed 42",
+		"1 of 1 checked invariants did not hold (A1)", "seed 42", "go run ./jepsen-lite run --seed 42",
 		`<tr class="here"><td class="n">32</td>`, // the entry itself
 		`<td class="n">26</td>`,                  // one before it
 		"SubmitJob", "key &#34;&lt;key&gt;&#34;", // the job's submission, far from the violation
-		"granted: task", "kill-leader", "process 1 was killed", // the fault
+		"dispatched: task", "kill-leader", "process 1 was killed", // the fault
 		"<td class=\"n\">500ms</td><td class=\"n\">4.00s</td>", // the gap
 	} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page does not have %q", want)
 		}
 	}
-	for _, no := range []string{"<key>", "<timeout>", "<script", "http://", "https://", "ZgotmplZ"} {
+	for _, no := range []string{"<key>", "<n2>", "<timeout>", "<script", "http://", "https://", "ZgotmplZ"} {
 		if strings.Contains(page, no) {
 			t.Errorf("the page has %q", no)
 		}
+	}
+}
+
+func TestWrite_OpensWithTheChartAndExpandsOnlyViolations(t *testing.T) {
+	r, e := broken()
+	r.Verdicts = append(r.Verdicts,
+		evidence.Verdict{ID: "S10", Rule: "tenth", Count: 1}, evidence.Verdict{ID: "S2", Rule: "second", Count: 1},
+		evidence.Verdict{ID: "T2", Rule: "no schedules"}, evidence.Verdict{ID: "Q1", Rule: "unknown letter", Count: 1})
+	page := write(t, r, e)
+	rest := page
+	for _, want := range []string{
+		"<body>", "1 of 4 checked", `aria-label="Throughput`, `class="fault"`, "&lt;n2&gt;, term 3", `class="rate"`, "longest outage: 3.50s", "jobs lost",
+		"<table", "<details>\n<summary>Jobs and submissions", "second", "tenth", "<details open>\n<summary>Leases and attempts",
+		"<details>\n<summary>Other", "unknown letter", "<details>\n<summary>Not exercised", "no schedules",
+	} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing, or out of order", want)
+		}
+	}
+	if strings.Count(page, "<details open>") != 1 || strings.Index(page, "<table") < strings.Index(page, "<svg") {
+		t.Error("a table precedes the chart, or a group without violations is expanded")
 	}
 }
 
@@ -116,7 +139,7 @@ func TestWrite_PicturesAreWellFormed(t *testing.T) {
 func TestWrite_AnInvalidRunHasNotHeld(t *testing.T) {
 	r, e := broken()
 	r.Verdicts, r.Invalid = []evidence.Verdict{{ID: "S1"}}, []string{"too little load"}
-	if page := write(t, r, e); !strings.Contains(page, `class="mood invalid"`) || strings.Contains(page, "The first violation") {
+	if page := write(t, r, e); !strings.Contains(page, `class="result inconclusive"`) || strings.Contains(page, "First violation") {
 		t.Error("the page of an invalid run without a violation is wrong")
 	}
 }

@@ -37,7 +37,7 @@ func (r *Report) Err() error {
 	if len(r.Lost) == 0 && len(r.Divergences) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the cluster broke a guarantee: %d jobs lost, %d differences between nodes", len(r.Lost), len(r.Divergences))
+	return fmt.Errorf("a guarantee was violated: %d jobs lost, %d differences between nodes", len(r.Lost), len(r.Divergences))
 }
 
 // Print writes the report as text.

@@ -2,7 +2,12 @@ package sim
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/checker"
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
 // Campaign runs the simulations for a range of seeds.
@@ -37,12 +42,22 @@ type Totals struct {
 	Checked map[string]int `json:"checked"`
 	Acked   int            `json:"acked"`
 	Writes  int            `json:"writes"`
+	// Lost, Duplicated and Repeated are the sums of the plans' evidence.Submissions.
+	Lost       int `json:"lost"`
+	Duplicated int `json:"duplicated"`
+	Repeated   int `json:"repeated"`
+	// Checks has the cases and violations of each invariant, summed over all plans.
+	Checks []evidence.Verdict `json:"checks"`
 	// Twice counts the plans that ran twice, and Same those whose two histories were identical.
 	Same  int `json:"same,omitempty"`
 	Twice int `json:"twice,omitempty"`
 
 	Failures []Failure `json:"failures,omitempty"`
 }
+
+// WriteCrashesHit is the key in Fired that counts how many of the write-crash faults met a write.
+// It is not a fault of its own.
+const WriteCrashesHit = "write-crash: fell"
 
 // Failure describes a plan that failed.
 type Failure struct {
@@ -109,7 +124,7 @@ func (c *Campaign) Run(ctx context.Context) (*Totals, error) {
 		}
 		if time.Since(said) > 10*time.Second {
 			said = time.Now()
-			c.note("%d of %d seeds, %d failed, %.1f cluster-hours, %.0f seeds a minute of CPU", t.Seeds, c.Seeds, t.Failed, t.ClusterHours(), t.PerMinute())
+			c.note("%d of %d seeds, %d failed, %.1f cluster-hours, %.0f seeds per CPU minute", t.Seeds, c.Seeds, t.Failed, t.ClusterHours(), t.PerMinute())
 		}
 	}
 	return t, nil
@@ -132,6 +147,12 @@ func (t *Totals) add(r *Result) {
 	t.Entries += r.Entries
 	t.Ops += r.Ops
 	t.Acked += r.Submissions.Acked
+	t.Lost += r.Submissions.Lost
+	t.Duplicated += r.Submissions.Duplicated
+	t.Repeated += r.Submissions.Repeated
+	for _, v := range r.Checks {
+		t.addCheck(v)
+	}
 	for _, n := range r.Writes {
 		t.Writes += n
 	}
@@ -144,6 +165,16 @@ func (t *Totals) add(r *Result) {
 	if r.Failed() {
 		t.Failed++
 	}
+}
+
+func (t *Totals) addCheck(v evidence.Verdict) {
+	rule, _, _ := strings.Cut(v.Rule, checker.NotChecked) // the exceptions differ from plan to plan
+	i := slices.IndexFunc(t.Checks, func(c evidence.Verdict) bool { return c.ID == v.ID && c.Rule == rule })
+	if i < 0 {
+		i, t.Checks = len(t.Checks), append(t.Checks, evidence.Verdict{ID: v.ID, Rule: rule})
+	}
+	t.Checks[i].Count += v.Count
+	t.Checks[i].Total += v.Total
 }
 
 // reruns is how often a failing plan is rerun to measure how reproducible it is.

@@ -47,7 +47,7 @@ func wrongClocks(p Plan, took time.Duration) (all []evidence.Fault) {
 		if off != 0 {
 			all = append(all, evidence.Fault{
 				Nemesis: "clock", Target: fmt.Sprintf("clock %+.1f s", off.Seconds()), Begin: from,
-				End: took + time.Hour, Effect: "by the plan",
+				End: took + time.Hour, Effect: "planned fault",
 			})
 		}
 	}
@@ -58,7 +58,7 @@ func wrongClocks(p Plan, took time.Duration) (all []evidence.Fault) {
 	for _, f := range p.Faults { // in the order of their times
 		down += downs[f.Kind]
 		if down >= p.voters() {
-			all = append(all, evidence.Fault{Nemesis: "blackout", Target: "all nodes", Begin: f.At, End: f.At + f.For, Effect: "by the plan"})
+			all = append(all, evidence.Fault{Nemesis: "blackout", Target: "all nodes", Begin: f.At, End: f.At + f.For, Effect: "planned fault"})
 			break
 		}
 	}
@@ -90,7 +90,7 @@ func broken(all []evidence.Verdict) (out []evidence.Verdict) {
 
 // ticks checks that every scheduled run created one job, and that the schedule's counters agree.
 func ticks(replay *ledger.Ledger) evidence.Verdict {
-	one := evidence.Verdict{ID: "T2", Rule: "a schedule makes exactly one job for each tick"}
+	one := evidence.Verdict{ID: "T2", Rule: "each scheduled run creates exactly one job"}
 	v := replay.Machine.View()
 	defer v.Close()
 	type tick struct {
@@ -113,7 +113,7 @@ func ticks(replay *ledger.Ledger) evidence.Verdict {
 			one.Count++
 			at := tick{j.Schedule, j.TickMS}
 			if was, ok := jobs[at]; ok {
-				one.Violate(fmt.Sprintf("schedule %s has jobs %s and %s for the tick at %d", j.Schedule, was, j.ID, j.TickMS))
+				one.Violate(fmt.Sprintf("schedule %s has jobs %s and %s for the run at %d", j.Schedule, was, j.ID, j.TickMS))
 			}
 			jobs[at] = j.ID
 			count[j.Schedule]++
@@ -129,7 +129,7 @@ func ticks(replay *ledger.Ledger) evidence.Verdict {
 	}
 	for _, s := range all {
 		if s.Fired != count[s.Set.Name] || s.Missed+s.Skipped+s.Refused > 0 {
-			one.Violate(fmt.Sprintf("schedule %s has fired %d ticks, and missed %d, skipped %d, refused %d; there are %d jobs",
+			one.Violate(fmt.Sprintf("schedule %s counts %d fired, %d missed, %d skipped and %d rejected runs, but has %d jobs",
 				s.Set.Name, s.Fired, s.Missed, s.Skipped, s.Refused, count[s.Set.Name]))
 		}
 	}
@@ -138,7 +138,7 @@ func ticks(replay *ledger.Ledger) evidence.Verdict {
 
 // checkConcurrency checks the concurrency limit of limitedTask at every log entry.
 func checkConcurrency(replay *ledger.Ledger) evidence.Verdict {
-	limit := evidence.Verdict{ID: "T4", Rule: "no more tasks run at a time than their limit says"}
+	limit := evidence.Verdict{ID: "T4", Rule: "the workload's limited task never exceeds its concurrency limit"}
 	runs := map[fsm.Fence]uint64{} // sessions by lease
 	for _, entry := range replay.Entries {
 		if entry.Result == nil {
@@ -160,7 +160,7 @@ func checkConcurrency(replay *ledger.Ledger) evidence.Verdict {
 			limit.Count++
 			runs[g.Fence] = g.Session
 			if len(runs) > limitedN {
-				limit.Violate(fmt.Sprintf("index %d: %d tasks run with the lease of %s; the limit is %d", entry.Index, len(runs), g.Task, limitedN))
+				limit.Violate(fmt.Sprintf("index %d: %d tasks are running once %s is dispatched; the limit is %d", entry.Index, len(runs), g.Task, limitedN))
 			}
 		}
 	}
@@ -170,7 +170,7 @@ func checkConcurrency(replay *ledger.Ledger) evidence.Verdict {
 // uniques checks that acknowledged jobs with a unique key exist. They have no idempotency key, so
 // the general checkers do not cover them.
 func uniques(e *evidence.Evidence) evidence.Verdict {
-	there := evidence.Verdict{ID: "S1", Rule: "an acknowledged submission with a unique key leads to a job that is there"}
+	there := evidence.Verdict{ID: "S1", Rule: "an acknowledged submission with a unique key returns a job that exists"}
 	v := e.Ledger.Machine.View()
 	defer v.Close()
 	for _, op := range e.Ops {
@@ -200,5 +200,5 @@ func runningJob(m *fsm.Machine) string {
 	case len(jobs) == 0:
 		return ""
 	}
-	return fmt.Sprintf("job %s of key %q runs: %+v", jobs[0].ID, jobs[0].Key, jobs[0].Steps)
+	return fmt.Sprintf("job %s with key %q is still running: %+v", jobs[0].ID, jobs[0].Key, jobs[0].Steps)
 }

@@ -128,11 +128,11 @@ func (w *coreWorld) revive(n *coreNode) {
 		return
 	}
 	if n.applied() < n.flushed {
-		w.violate("X3", "what was flushed is there after a crash", fmt.Sprintf("n%d opens at index %d; %d was flushed", n.index+1, n.applied(), n.flushed))
+		w.violate("X3", "flushed state survives a crash", fmt.Sprintf("n%d restarted at index %d; %d was flushed", n.index+1, n.applied(), n.flushed))
 	}
 	if n.applied() > w.commit || n.applied() > uint64(len(n.log)) {
-		w.violate("X3", "a state has nothing that was not committed",
-			fmt.Sprintf("n%d opens at index %d; its log ends at %d, and %d are committed", n.index+1, n.applied(), len(n.log), w.commit))
+		w.violate("X3", "the state contains only committed entries",
+			fmt.Sprintf("n%d restarted at index %d; its log ends at %d, and %d entries are committed", n.index+1, n.applied(), len(n.log), w.commit))
 	}
 }
 

@@ -60,7 +60,7 @@ func (n *coreNode) open() error {
 		OnIncident: func(i fsm.Incident) { panic(i.String() + "\n" + i.Stack) },
 	})
 	if err != nil {
-		return fmt.Errorf("n%d does not open its state: %w", n.index+1, err)
+		return fmt.Errorf("n%d cannot open its state: %w", n.index+1, err)
 	}
 	n.machine = m
 	n.lives++
@@ -92,7 +92,7 @@ func (n *coreNode) adopt(leader []coreEntry) error {
 		}
 	}
 	if uint64(same) < n.applied() {
-		return fmt.Errorf("n%d has applied up to %d, and the leader has another entry at %d", n.index+1, n.applied(), same+1)
+		return fmt.Errorf("n%d has applied up to %d, but the leader has a different entry at %d", n.index+1, n.applied(), same+1)
 	}
 	if same < len(n.log) && same < len(leader) {
 		n.log = n.log[:same]

@@ -224,7 +224,7 @@ func (w *coreWorld) replicate() {
 			continue
 		}
 		if err := n.adopt(l.log[:last]); err != nil {
-			w.violate("X2", "what was applied is never taken back", err.Error())
+			w.violate("X2", "an applied entry is never rolled back", err.Error())
 		}
 		to = append(to, sent{n, n.lives})
 	}

@@ -98,7 +98,7 @@ func (w *coreWorld) settle(ended chan struct{}) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	text := "a call of a client has not succeeded"
+	text := "a client call never succeeded"
 	for _, n := range w.nodes {
 		if n.up() {
 			if job := runningJob(n.machine); job != "" {
@@ -106,7 +106,7 @@ func (w *coreWorld) settle(ended chan struct{}) {
 			}
 		}
 	}
-	w.violate("L1", "everything ends after healing", text)
+	w.violate("L1", "all calls and jobs finish after the faults are healed", text)
 }
 
 // last collects the final state hash of every node at one index.

@@ -46,7 +46,7 @@ func (c *Campaign) Writes(ctx context.Context, step int) (*Totals, error) {
 	if whole.Failed() {
 		return t, fmt.Errorf("the scenario fails without a crash: %s", whole.Why())
 	}
-	c.note("the scenario writes %v times", whole.Writes)
+	c.note("disk writes in the scenario, by node: %v", whole.Writes)
 	for node, writes := range whole.Writes {
 		for write := 1; write <= writes; write += step {
 			for _, after := range []bool{false, true} {

@@ -252,7 +252,7 @@ func (w *world) trips(n *node, after bool) bool {
 		}
 		if t.left <= 0 && t.after == after {
 			w.traps = append(w.traps[:i:i], w.traps[i+1:]...)
-			w.fired["write-crash: fell"]++
+			w.fired[WriteCrashesHit]++
 			return true
 		}
 	}
@@ -263,5 +263,5 @@ func (w *world) trips(n *node, after bool) bool {
 func (w *world) kept() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return []int{0, 0, 30, 70}[w.fired["write-crash: fell"]%4]
+	return []int{0, 0, 30, 70}[w.fired[WriteCrashesHit]%4]
 }

@@ -115,13 +115,13 @@ func (w *world) retryCall(ctx context.Context, client int, kind, key string, cal
 			return true
 		case errors.Is(err, sdk.ErrConflict), errors.Is(err, sdk.ErrInvalid), errors.Is(err, sdk.ErrNotFound), errors.Is(err, sdk.ErrExists):
 			if kind == "submit" || kind == "unique" {
-				w.violate("S5", "a submission can be repeated", fmt.Sprintf("key %s: %v", key, err))
+				w.violate("S5", "a submission can be retried safely", fmt.Sprintf("key %s: %v", key, err))
 			}
 			return false
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	w.violate("L1", "every call succeeds after healing", fmt.Sprintf("%s of %s", kind, key))
+	w.violate("L1", "every call succeeds after the faults are healed", fmt.Sprintf("%s of %s", kind, key))
 	return false
 }
 
@@ -146,11 +146,11 @@ func await[Out comparable](ctx context.Context, w *world, key string, job *sdk.J
 	got, err := job.Await(ctx)
 	switch {
 	case ctx.Err() != nil:
-		w.violate("L1", "every job ends after healing", fmt.Sprintf("job %s of %s: %v", job.ID(), key, err))
+		w.violate("L1", "every job finishes after the faults are healed", fmt.Sprintf("job %s of %s: %v", job.ID(), key, err))
 	case err != nil:
-		w.violate("S2", "a job ends as its tasks do", fmt.Sprintf("job %s of %s: %v", job.ID(), key, err))
+		w.violate("S2", "a job's final state follows from its tasks", fmt.Sprintf("job %s of %s: %v", job.ID(), key, err))
 	case got != want:
-		w.violate("D4", "a job's result is what its tasks make of its input", fmt.Sprintf("job %s of %s has %v, want %v", job.ID(), key, got, want))
+		w.violate("D4", "a job's result is what its tasks compute from its input", fmt.Sprintf("job %s of %s has %v, want %v", job.ID(), key, got, want))
 	}
 }
 
@@ -164,10 +164,10 @@ func (w *world) cancelOp(ctx context.Context, client int, key string, o Op) {
 	got, err := job.Await(ctx)
 	switch {
 	case ctx.Err() != nil:
-		w.violate("L1", "every job ends after healing", fmt.Sprintf("job %s of %s: %v", job.ID(), key, err))
+		w.violate("L1", "every job finishes after the faults are healed", fmt.Sprintf("job %s of %s: %v", job.ID(), key, err))
 	case errors.Is(err, sdk.ErrJobCanceled):
 	case err != nil || got != key:
-		w.violate("S7", "a job that was canceled is canceled, or has its result", fmt.Sprintf("job %s of %s: %v, %v", job.ID(), key, got, err))
+		w.violate("S7", "a job that a client canceled is CANCELED, or has its correct result", fmt.Sprintf("job %s of %s: %v, %v", job.ID(), key, got, err))
 	case acked && err == nil:
 		// The job finished before the cancellation took effect.
 	}
@@ -180,7 +180,7 @@ func (w *world) retryOp(ctx context.Context, client int, key string) {
 	}
 	if _, err := job.Await(ctx); !errors.Is(err, sdk.ErrJobFailed) {
 		if err != nil && ctx.Err() == nil {
-			w.violate("S2", "a job ends as its tasks do", fmt.Sprintf("job %s of %s, which fails: %v", job.ID(), key, err))
+			w.violate("S2", "a job's final state follows from its tasks", fmt.Sprintf("job %s of %s, which fails: %v", job.ID(), key, err))
 		}
 		return // the failing attempt was lost, and a later one succeeded
 	}

@@ -130,13 +130,13 @@ func (n *node) open(p *process) (*cluster.Node, error) {
 		Exit: func(code int) {
 			if !p.life.dead() {
 				p.exited.Store(true) // Run will say why
-				n.world.exit(fmt.Sprintf("%s ended with code %d", n.peer.ID, code))
+				n.world.exit(fmt.Sprintf("%s exited with code %d", n.peer.ID, code))
 			}
 		},
 	})
 	if err != nil {
 		listener.Close()
-		return nil, fmt.Errorf("%s does not start: %w", n.peer.ID, err)
+		return nil, fmt.Errorf("%s failed to start: %w", n.peer.ID, err)
 	}
 	return live, nil
 }

@@ -87,7 +87,7 @@ func Generate(tier string, seed uint64) (Plan, error) {
 		ops, faults = coreOps, coreFaults
 		p.Load = 5 * time.Second
 	default:
-		return p, fmt.Errorf("there is no tier %q; there are %v", tier, Tiers)
+		return p, fmt.Errorf("unknown tier %q: use one of %v", tier, Tiers)
 	}
 	p.Slots = 1 + r.IntN(4)
 	p.LeaseTTL = []time.Duration{time.Second, 2 * time.Second, 5 * time.Second}[r.IntN(3)]

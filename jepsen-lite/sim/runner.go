@@ -64,13 +64,13 @@ func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 		if a.err == nil {
 			return a.result, nil
 		}
-		return &Result{Plan: p, Error: "the process ended: " + r.end()}, nil
+		return &Result{Plan: p, Error: "the simulator process exited: " + r.end()}, nil
 	case <-limit.C:
 		_ = r.process.Process.Signal(os.Interrupt)
 		_ = r.process.Process.Kill()
 		<-answers
 		r.end()
-		return &Result{Plan: p, Error: fmt.Sprintf("the plan has not ended in %v", timeout)}, nil
+		return &Result{Plan: p, Error: fmt.Sprintf("the plan did not finish within %v", timeout)}, nil
 	case <-ctx.Done():
 		_ = r.process.Process.Kill()
 		<-answers

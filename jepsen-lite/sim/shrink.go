@@ -154,7 +154,7 @@ func keep[T any](all []T, list string, id func(T) int) ([]T, error) {
 		n, err := strconv.Atoi(text)
 		i := slices.IndexFunc(all, func(one T) bool { return id(one) == n })
 		if err != nil || i < 0 {
-			return nil, fmt.Errorf("the plan has nothing with the number %q", text)
+			return nil, fmt.Errorf("the plan has no item with the number %q", text)
 		}
 		kept = append(kept, all[i])
 	}
@@ -173,7 +173,7 @@ func parseCrash(text string) (*CrashAt, error) {
 	var c CrashAt
 	var when string
 	if _, err := fmt.Sscanf(strings.ReplaceAll(text, "/", " "), "%d %d %s", &c.Node, &c.Write, &when); err != nil || when != "before" && when != "after" {
-		return nil, fmt.Errorf("a crash is node/write/before or node/write/after, not %q", text)
+		return nil, fmt.Errorf("invalid crash point %q: expected node/write/before or node/write/after", text)
 	}
 	c.After = when == "after"
 	return &c, nil

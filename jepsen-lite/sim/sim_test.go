@@ -4,8 +4,13 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"reflect"
+	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/checker"
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 )
 
 func TestCluster_SeedsHold(t *testing.T) { hold(t, TierCluster, 4) }
@@ -34,7 +39,25 @@ func hold(t *testing.T, tier string, otherwise int) {
 			if r.Failed() {
 				t.Error(r.Why(), r.Broken)
 			}
+			for id := range r.Checked {
+				if !slices.ContainsFunc(r.Checks, func(v evidence.Verdict) bool { return v.ID == id && v.Rule != "" }) {
+					t.Errorf("check %s has no name", id)
+				}
+			}
 		})
+	}
+}
+
+func TestTotals_SumEachCheckOverThePlans(t *testing.T) {
+	totals := new(Campaign).totals()
+	totals.add(&Result{Checks: []evidence.Verdict{{ID: "T2", Rule: "one", Count: 2}, {ID: "T2", Rule: "two", Count: 1}}})
+	totals.add(&Result{
+		Checks:      []evidence.Verdict{{ID: "T2", Rule: "one" + checker.NotChecked + "nightly", Count: 3, Total: 1}},
+		Submissions: evidence.Submissions{Acked: 9, Lost: 1, Duplicated: 2, Repeated: 3},
+	})
+	want := []evidence.Verdict{{ID: "T2", Rule: "one", Count: 5, Total: 1}, {ID: "T2", Rule: "two", Count: 1}}
+	if !reflect.DeepEqual(totals.Checks, want) || totals.Acked != 9 || totals.Lost != 1 || totals.Duplicated != 2 || totals.Repeated != 3 {
+		t.Errorf("totals: %+v", totals)
 	}
 }
 

@@ -32,7 +32,7 @@ func simulate(t *testing.T, p Plan, logger *slog.Logger) *Result {
 		case TierCore:
 			err = simulateCore(p, r)
 		default:
-			err = fmt.Errorf("there is no tier %q", p.Tier)
+			err = fmt.Errorf("unknown tier %q", p.Tier)
 		}
 		if err != nil {
 			r.Error = err.Error()
@@ -61,7 +61,7 @@ func simulateCluster(p Plan, logger *slog.Logger, r *Result) error {
 	f := observations{plan: p, start: w.start}
 	if err == nil && len(w.broken) == 0 {
 		if f.index, f.final, err = w.hashes(); err != nil {
-			w.violate("X1", "all nodes say the hash of their states", err.Error())
+			w.violate("X1", "every node reports its state hash", err.Error())
 			err = nil
 		}
 	}
@@ -77,9 +77,9 @@ func simulateCluster(p Plan, logger *slog.Logger, r *Result) error {
 	}
 	w.ghosts.Wait()
 	f.took = time.Since(w.start)
-	f.logs = append(f.logs, ledger.Node{ID: "the first that applied it", Walk: w.archive.records, Applied: f.index})
+	f.logs = append(f.logs, ledger.Node{ID: "the first node that applied it", Walk: w.archive.records, Applied: f.index})
 	for _, c := range w.archive.conflicts {
-		w.violate("X2", "an index is applied with the same entry on all nodes", c)
+		w.violate("X2", "all nodes apply the same entry at each index", c)
 	}
 	f.ops = w.ops
 	f.exits = w.exits
@@ -103,7 +103,7 @@ func (w *world) restartAndHash(f *observations) (err error) {
 		return err
 	}
 	if !w.await(healTime, func() bool { return w.leader() != nil }) {
-		w.violate("L1", "a healthy cluster makes progress", "no leader after all nodes were stopped and started")
+		w.violate("L1", "a healthy cluster makes progress", "no leader after all nodes were restarted")
 		return nil
 	}
 	f.index, f.final, err = w.hashes()
@@ -116,7 +116,7 @@ func (r *Result) judge(f observations) error {
 	if replay != nil {
 		defer replay.Close()
 	}
-	r.Broken, r.Submissions = broken(verdicts), n
+	r.Checks, r.Broken, r.Submissions = verdicts, broken(verdicts), n
 	if err != nil {
 		return err
 	}
@@ -175,6 +175,8 @@ type Result struct {
 	Digest string `json:"digest"`
 	// Checked counts the cases checked, by invariant.
 	Checked map[string]int `json:"checked,omitempty"`
+	// Checks has the verdict on every invariant, including those in Broken.
+	Checks []evidence.Verdict `json:"checks,omitempty"`
 }
 
 // Failed reports whether the plan violated an invariant or ended in an error.

@@ -36,7 +36,7 @@ func newTasks(seed uint64) *tasks {
 	t.limited = sdk.NewTask(limitedTask, echo, retryForever)
 	t.stubborn = sdk.NewTask("sim.stubborn", func(ctx context.Context, in string) (string, error) {
 		if t.count("stubborn "+in) == 0 {
-			return "", sdk.Permanent(errors.New("not the first time"))
+			return "", sdk.Permanent(errors.New("injected permanent failure"))
 		}
 		return in, t.attempt(ctx)
 	}, retryForever)
@@ -103,9 +103,9 @@ func (t *tasks) attempt(ctx context.Context) error {
 	}
 	switch d.IntN(30) {
 	case 0:
-		return errors.New("bad luck")
+		return errors.New("injected failure")
 	case 1:
-		panic("worse luck")
+		panic("injected panic")
 	case 2:
 		return sdk.Snooze(200 * time.Millisecond)
 	case 3:

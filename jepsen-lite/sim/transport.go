@@ -110,7 +110,7 @@ func (w *raftNetwork) join(host int, addr raft.ServerAddress, ghost *atomic.Bool
 const callTimeout = 250 * time.Millisecond
 
 var (
-	errLost   = errors.New("sim: no answer came")
+	errLost   = errors.New("sim: no response")
 	errClosed = errors.New("sim: the transport is closed")
 )
 

@@ -174,12 +174,12 @@ func (w *world) restartLater(n *node, after time.Duration) {
 // otherwise.
 func (w *world) settle() error {
 	if !w.await(healTime, func() bool { return w.leader() != nil }) {
-		w.violate("L1", "a healthy cluster makes progress", "no leader after healing")
+		w.violate("L1", "a healthy cluster makes progress", "no leader after the faults were healed")
 		return nil
 	}
 	running := ""
 	if !w.await(healTime, func() bool { running = w.running(); return running == "" }) {
-		w.violate("L1", "every job ends after healing", running)
+		w.violate("L1", "every job finishes after the faults are healed", running)
 	}
 	return nil
 }
@@ -223,7 +223,7 @@ func (w *world) hashesOnce(ctx context.Context) (uint64, map[string]string, erro
 	for _, n := range w.nodes {
 		p := n.current()
 		if p == nil {
-			return 0, nil, fmt.Errorf("%s does not run", n.peer.ID)
+			return 0, nil, fmt.Errorf("%s is not running", n.peer.ID)
 		}
 		one, cancel := context.WithTimeout(ctx, 10*time.Second)
 		hash, known := p.live.NodeHash(one, index)

@@ -48,7 +48,7 @@ func (s *Site) Backup(ctx context.Context, n *Node, path string) error {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("node %s gives no backup: %s", n.ID, answer.Status)
+		return fmt.Errorf("the backup of node %s failed: %s", n.ID, answer.Status)
 	}
 	f, err := os.Create(path)
 	if err != nil {

@@ -99,7 +99,7 @@ func (x *secrets) requireTokens(ctx context.Context, by *sdk.Client) error {
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("make the token of the role %s: %w", t.role, err)
+			return fmt.Errorf("create a token with role %s: %w", t.role, err)
 		}
 	}
 	return nil
@@ -117,7 +117,7 @@ func (s *Site) ChangeCA(ctx context.Context) error {
 			return err
 		}
 		if done, err := ca.Rotate(certificateValidity); err != nil || done != step {
-			return fmt.Errorf("step %d of a new CA ended as %d: %w", step, done, err)
+			return fmt.Errorf("step %d of the CA rotation returned step %d: %w", step, done, err)
 		}
 		x.ca = ca
 		if !wait.Sleep(ctx, certificateReload) {

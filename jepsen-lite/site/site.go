@@ -341,7 +341,7 @@ func (s *Site) AwaitLeader(ctx context.Context) (*Node, error) {
 		return leader != nil
 	})
 	if !found {
-		return nil, fmt.Errorf("none of the cluster's first nodes leads: see the logs in %s", s.cfg.Dir)
+		return nil, fmt.Errorf("none of the initial nodes is the leader: see the logs in %s", s.cfg.Dir)
 	}
 	return leader, nil
 }

@@ -3,6 +3,7 @@
 package timeline
 
 import (
+	"iter"
 	"slices"
 	"time"
 
@@ -29,22 +30,33 @@ func (g Gap) Length() time.Duration { return g.End - g.Begin }
 
 // Gaps returns the gaps of at least GapLeast between the start of the run and the given time.
 func Gaps(ops []history.Op, faults []evidence.Fault, until time.Duration) (gaps []Gap) {
-	var ends []time.Duration
-	for _, op := range ops {
-		if op.Outcome == history.OK && op.End < until {
-			ends = append(ends, op.End)
-		}
-	}
-	slices.Sort(ends)
-	last := time.Duration(0)
-	for _, end := range append(ends, until) {
-		if g := (Gap{Begin: last, End: end}); g.Length() >= GapLeast {
+	for g := range betweenSuccesses(ops, nil, until) {
+		if g.Length() >= GapLeast {
 			g.Faults = within(faults, g)
 			gaps = append(gaps, g)
 		}
-		last = end
 	}
 	return gaps
+}
+
+// betweenSuccesses splits the time before until at the end of each successful operation, and at
+// each of the other given times.
+func betweenSuccesses(ops []history.Op, others []time.Duration, until time.Duration) iter.Seq[Gap] {
+	ends := slices.Clone(others)
+	for _, op := range ops {
+		if op.Outcome == history.OK {
+			ends = append(ends, op.End)
+		}
+	}
+	ends = append(slices.DeleteFunc(ends, func(at time.Duration) bool { return at < 0 || at >= until }), 0, until)
+	slices.Sort(ends)
+	return func(yield func(Gap) bool) {
+		for i := range len(ends) - 1 {
+			if !yield(Gap{Begin: ends[i], End: ends[i+1]}) {
+				return
+			}
+		}
+	}
 }
 
 func within(faults []evidence.Fault, g Gap) (names []string) {
@@ -101,24 +113,39 @@ func Recoveries(ops []history.Op, faults []evidence.Fault, until time.Duration) 
 	return all
 }
 
-// Leader is the start of a term in the log. Terms without a committed entry do not appear.
+// Leader is a term in the log. Terms without a committed entry do not appear.
 type Leader struct {
 	Term  uint64        `json:"term"`
-	Index uint64        `json:"index"` // the term's first entry
-	At    time.Duration `json:"at"`    // time of its first command, by the leader's clock
+	Index uint64        `json:"index"`          // the term's first entry
+	At    time.Duration `json:"at"`             // when its first entry was appended
+	Until time.Duration `json:"until"`          // when its last entry was appended
+	Node  string        `json:"node,omitempty"` // empty if no node reported the term's leader
 }
 
 // Leaders returns the terms in the log. start is time zero of the run.
-func Leaders(entries []ledger.Entry, start time.Time) (leaders []Leader) {
+func Leaders(entries []ledger.Entry, samples []evidence.Sample, start time.Time) (leaders []Leader) {
+	nodes := map[uint64]string{}
+	for _, s := range samples {
+		if s.Leader == s.Node { // a follower may not know the leader of its term yet
+			nodes[s.Term] = s.Leader
+		}
+	}
 	timed := true
 	for _, e := range entries {
 		if n := len(leaders); n == 0 || e.Term != leaders[n-1].Term {
-			leaders = append(leaders, Leader{Term: e.Term, Index: e.Index})
+			leaders = append(leaders, Leader{Term: e.Term, Index: e.Index, Node: nodes[e.Term]})
 			timed = false
 		}
-		if !timed && e.NowMS > 0 {
-			leaders[len(leaders)-1].At = time.UnixMilli(e.NowMS).Sub(start)
-			timed = true
+		// A term's first timestamp repeats the last one before it, which would hide the election.
+		at := e.AppendedAt
+		if at.IsZero() && e.NowMS > 0 {
+			at = time.UnixMilli(e.NowMS)
+		}
+		if l := &leaders[len(leaders)-1]; !at.IsZero() {
+			l.Until = at.Sub(start)
+			if !timed {
+				l.At, timed = l.Until, true
+			}
 		}
 	}
 	return leaders

@@ -19,7 +19,7 @@ func (t *trial) chooseNodes(ctx context.Context) error {
 		t.Note("building nodes with %+v", kind)
 		var err error
 		if binary, err = inside.Build(ctx, cmp.Or(t.BuildDir, t.Dir), kind); err != nil {
-			return fmt.Errorf("the nodes need a binary of their own: %w", err)
+			return fmt.Errorf("cannot build the node binary: %w", err)
 		}
 	}
 	if binary == "" {
@@ -30,7 +30,7 @@ func (t *trial) chooseNodes(ctx context.Context) error {
 		return nil
 	}
 	if err := inside.Probe(ctx, binary); err != nil {
-		return fmt.Errorf("faults inside the nodes cannot happen: %w", err)
+		return fmt.Errorf("cannot inject faults inside the nodes: %w", err)
 	}
 	return nil
 }
@@ -57,20 +57,20 @@ func (t *trial) chooseOlder(ctx context.Context) error {
 	case len(from) == 0:
 		return nil
 	case len(from) > 1:
-		return errors.New("a cluster begins with one older program: name one upgrade")
+		return errors.New("a run can start from only one older release: choose one upgrade nemesis")
 	case t.NonVoter:
-		return fmt.Errorf("the nodes of commit %s promote every node: leave out --non-voter", from[0])
+		return fmt.Errorf("commit %s does not support non-voters: omit --non-voter", from[0])
 	case t.Secure:
-		return fmt.Errorf("the nodes of commit %s know no certificates: leave out what needs them", from[0])
+		return fmt.Errorf("commit %s does not support TLS: omit --secure and the nemeses that need it", from[0])
 	case t.breakable:
-		return fmt.Errorf("the nodes of commit %s take no orders for faults inside them: leave these out", from[0])
+		return fmt.Errorf("commit %s does not support faults inside a node: omit those nemeses", from[0])
 	case t.work.Recent:
-		return fmt.Errorf("the nodes of commit %s lack what the workload %s needs: take another", from[0], t.work.Name)
+		return fmt.Errorf("commit %s lacks features that workload %s needs: choose another workload", from[0], t.work.Name)
 	}
-	t.Note("building the program of commit %s", from[0])
+	t.Note("building the binary of commit %s", from[0])
 	binary, err := inside.Older(ctx, from[0])
 	if err != nil {
-		return fmt.Errorf("the nodes need an older program: %w", err)
+		return fmt.Errorf("cannot build the older release: %w", err)
 	}
 	t.older = []string{binary}
 	return nil

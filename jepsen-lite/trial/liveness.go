@@ -58,15 +58,15 @@ func (t *trial) chooseMode() error {
 		return nil
 	case Quiet, Strained:
 		if len(t.nemeses) > 0 || t.work.Moves {
-			return fmt.Errorf("the mode %s takes no nemesis, and no workload that moves the leader", t.Mode)
+			return fmt.Errorf("mode %s allows no nemesis, and no workload that transfers leadership", t.Mode)
 		}
 		return nil
 	case Liveness:
 	default:
-		return fmt.Errorf("there is no mode %q; there are %s, %s, %s and %s", t.Mode, Safety, Liveness, Quiet, Strained)
+		return fmt.Errorf("unknown mode %q: use %s, %s, %s or %s", t.Mode, Safety, Liveness, Quiet, Strained)
 	}
 	if len(t.nemeses) != 1 || !slices.Contains(lasting, t.nemeses[0].Name) {
-		return fmt.Errorf("the mode %s takes one nemesis that leaves a majority: one of %v", Liveness, lasting)
+		return fmt.Errorf("mode %s needs exactly one nemesis that leaves a majority connected: one of %v", Liveness, lasting)
 	}
 	t.Time = max(t.Time, warmUp+t.bound()+steadyFor)
 	return nil
@@ -94,14 +94,14 @@ func (t *trial) strikeUntilEnd(working, ctx context.Context) error {
 		return fmt.Errorf("nemesis %s: %w", nem.Name, err)
 	}
 	begin := t.history.Now()
-	t.Note("%6.1fs  %s, for good: %s", begin.Seconds(), nem.Name, target)
+	t.Note("%6.1fs  %s, until the load ends: %s", begin.Seconds(), nem.Name, target)
 	<-working.Done()
 	loaded := t.history.Now()
 	effect, err := heal(ctx)
 	if err := t.prove(nem, err); err != nil {
 		return fmt.Errorf("nemesis %s: heal: %w", nem.Name, err)
 	}
-	t.Note("%6.1fs  healed: %s", t.history.Now().Seconds(), cmp.Or(effect, "it had NO effect"))
+	t.Note("%6.1fs  healed: %s", t.history.Now().Seconds(), cmp.Or(effect, "no effect observed"))
 	t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{Nemesis: nem.Name, Target: target, Begin: begin, End: t.history.Now(), Effect: effect})
 	t.evidence.Settled = append(t.evidence.Settled, progress(t.history.Ops(), begin, loaded, t.bound())...)
 	return nil
@@ -111,11 +111,11 @@ func (t *trial) strikeUntilEnd(working, ctx context.Context) error {
 func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verdict {
 	soon := evidence.Verdict{
 		ID: "L1",
-		Rule: fmt.Sprintf("a minority is lost for good: an operation begun after it succeeds within %v (%d x (3 elections of %v + 2 s))",
+		Rule: fmt.Sprintf("with a minority permanently down, a new operation succeeds within %v (%d x (3 elections of %v + 2 s))",
 			bound, loadFactor, election),
 		Count: 1,
 	}
-	steady := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("and from then on some operation succeeds in any %v, for %v", steadyGap, steadyFor)}
+	steady := evidence.Verdict{ID: "L1", Rule: fmt.Sprintf("after that, an operation succeeds at least every %v, for %v", steadyGap, steadyFor)}
 	first := end
 	for _, op := range ops {
 		if op.Outcome == history.OK && op.Begin >= begin {
@@ -123,10 +123,10 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 		}
 	}
 	if took := first - begin; took > bound || first == end {
-		soon.Violate(fmt.Sprintf("after the fault at %v nothing succeeded for %v", begin.Round(time.Millisecond), took.Round(time.Millisecond)))
+		soon.Violate(fmt.Sprintf("after the fault at %v, no operation succeeded for %v", begin.Round(time.Millisecond), took.Round(time.Millisecond)))
 		return []evidence.Verdict{soon}
 	}
-	soon.Rule += fmt.Sprintf(": it took %v", (first - begin).Round(time.Millisecond))
+	soon.Rule += fmt.Sprintf("; it took %v", (first - begin).Round(time.Millisecond))
 	var after []history.Op
 	for _, op := range ops {
 		if op.Outcome == history.OK && op.End >= first {
@@ -137,11 +137,11 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 	}
 	for _, g := range timeline.Gaps(after, nil, end-first) {
 		if g.Length() > steadyGap {
-			steady.Violate(fmt.Sprintf("nothing succeeded from %v to %v", (g.Begin + first).Round(time.Millisecond), (g.End + first).Round(time.Millisecond)))
+			steady.Violate(fmt.Sprintf("no operation succeeded from %v to %v", (g.Begin + first).Round(time.Millisecond), (g.End + first).Round(time.Millisecond)))
 		}
 	}
 	if end-first < steadyFor {
-		steady.Violate(fmt.Sprintf("only %v were left to look at", (end - first).Round(time.Millisecond)))
+		steady.Violate(fmt.Sprintf("only %v of the run remained to observe progress", (end - first).Round(time.Millisecond)))
 	}
 	return []evidence.Verdict{soon, steady}
 }
@@ -150,7 +150,7 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 func recovered(all []timeline.Recovery) evidence.Verdict {
 	v := evidence.Verdict{
 		ID: "L1",
-		Rule: fmt.Sprintf("after each healing an operation succeeds within %v (%d x (3 elections of %v + 2 s))",
+		Rule: fmt.Sprintf("after each fault is healed, an operation succeeds within %v (%d x (3 elections of %v + 2 s))",
 			progressWithin, loadFactor, election),
 	}
 	var longest time.Duration
@@ -161,12 +161,12 @@ func recovered(all []timeline.Recovery) evidence.Verdict {
 		v.Count++
 		longest = max(longest, r.Took)
 		if r.Took > progressWithin {
-			v.Violate(fmt.Sprintf("%s at %v: nothing succeeded for %v after it was healed",
+			v.Violate(fmt.Sprintf("%s, healed at %v: no operation succeeded for another %v",
 				r.Nemesis, r.Healed.Round(time.Millisecond), r.Took.Round(time.Millisecond)))
 		}
 	}
 	if v.Count > 0 {
-		v.Rule += fmt.Sprintf(": the longest took %v", longest.Round(time.Millisecond))
+		v.Rule += fmt.Sprintf("; the slowest took %v", longest.Round(time.Millisecond))
 	}
 	return v
 }
@@ -183,9 +183,9 @@ func (t *trial) strain(working, ctx context.Context) error {
 	<-working.Done()
 	slowed, err := t.orderAll(ctx, inside.Order{})
 	if err == nil && slowed == 0 {
-		err = errors.New("no sync was slow: give the run more --time")
+		err = errors.New("no fsync was delayed: increase --time")
 	}
-	t.Note("%6.1fs  %d syncs took %v longer", t.history.Now().Seconds(), slowed, strainedSync)
+	t.Note("%6.1fs  %d fsyncs were delayed by %v", t.history.Now().Seconds(), slowed, strainedSync)
 	return err
 }
 
@@ -195,7 +195,7 @@ func (t *trial) orderAll(ctx context.Context, o inside.Order) (slowed int64, err
 	for _, n := range t.site.Nodes {
 		effects, err := inside.Give(ctx, n.Faults, o)
 		if err != nil {
-			return slowed, fmt.Errorf("the disk of node %s: %w", n.ID, err)
+			return slowed, fmt.Errorf("inject a disk fault on node %s: %w", n.ID, err)
 		}
 		slowed += int64(effects.Slowed)
 	}
@@ -211,10 +211,10 @@ func (t *trial) steady(gaps []timeline.Gap) []evidence.Verdict {
 	if at < 0 {
 		return nil
 	}
-	v := evidence.Verdict{ID: "U2", Rule: fmt.Sprintf("while a cluster is upgraded, some operation succeeds in any %v", upgradeGap), Count: 1}
+	v := evidence.Verdict{ID: "U2", Rule: fmt.Sprintf("during a rolling upgrade, an operation succeeds at least every %v", upgradeGap), Count: 1}
 	for _, g := range gaps {
 		if slices.Equal(g.Faults, []string{t.nemeses[at].Name}) && g.Length() > upgradeGap+t.evidence.Lag {
-			v.Violate(fmt.Sprintf("nothing succeeded from %v to %v", g.Begin.Round(time.Millisecond), g.End.Round(time.Millisecond)))
+			v.Violate(fmt.Sprintf("no operation succeeded from %v to %v", g.Begin.Round(time.Millisecond), g.End.Round(time.Millisecond)))
 		}
 	}
 	return []evidence.Verdict{v}

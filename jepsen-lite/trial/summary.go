@@ -71,6 +71,8 @@ type Summary struct {
 	Gaps       []timeline.Gap    `json:"gaps,omitempty"`
 	LongestGap time.Duration     `json:"longest_gap"`
 	Leaders    []timeline.Leader `json:"leaders"`
+	// Outage is the longest time without progress, as timeline.Outage defines it.
+	Outage timeline.Gap `json:"outage"`
 	// Recoveries holds the time from each healing to the next successful operation.
 	Recoveries []timeline.Recovery   `json:"recoveries,omitempty"`
 	Vitals     []evidence.NodeVitals `json:"vitals"`
@@ -89,6 +91,14 @@ func (s *Summary) Violated() bool {
 		}
 	}
 	return false
+}
+
+// Report returns the summary as the input of a report.
+func (s *Summary) Report() report.Run {
+	return report.Run{
+		Workload: s.Workload, Nemeses: s.Nemeses, Nodes: s.Nodes, Workers: s.Workers, LogStore: s.LogStore, Seed: s.Seed, Seconds: s.Seconds, Again: s.Again,
+		Verdicts: s.Verdicts, Invalid: s.Invalid, Submissions: s.Submissions, Faults: s.Faults, Gaps: s.Gaps, Outage: s.Outage, Leaders: s.Leaders,
+	}
 }
 
 // Save writes the summary to summary.json in the run's directory.
@@ -143,9 +153,15 @@ func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error)
 	if t.evidence.Vitals, err = t.readVitals(); err != nil {
 		return nil, err
 	}
+	s := t.summarize(took)
+	return s, report.Write(filepath.Join(t.Dir, "report.html"), s.Report(), &t.evidence)
+}
+
+// summarize runs the checkers on the evidence.
+func (t *trial) summarize(took time.Duration) *Summary {
 	s := &Summary{
 		Workload: t.Workload, Nemeses: t.Nemeses, Nodes: t.Nodes, Workers: t.Workers, LogStore: t.LogStore, Seed: t.Seed, Seconds: took.Seconds(),
-		Operations: count(t.evidence.Ops), Entries: len(replay.Entries), Faults: t.evidence.Faults, Dir: t.Dir,
+		Operations: count(t.evidence.Ops), Entries: len(t.evidence.Ledger.Entries), Faults: t.evidence.Faults, Dir: t.Dir,
 		Again: t.again(),
 	}
 	s.Recoveries = timeline.Recoveries(t.evidence.Ops, t.evidence.Faults, t.evidence.Load)
@@ -161,11 +177,9 @@ func (t *trial) judge(ctx context.Context, took time.Duration) (*Summary, error)
 	s.Submissions = t.evidence.Submissions
 	s.Invalid = t.validity()
 	s.LongestGap = timeline.Longest(s.Gaps)
-	s.Leaders = timeline.Leaders(replay.Entries, t.evidence.Start)
-	return s, report.Write(filepath.Join(t.Dir, "report.html"), report.Run{
-		Workload: s.Workload, Nemeses: s.Nemeses, Nodes: s.Nodes, Workers: s.Workers, LogStore: s.LogStore, Seed: s.Seed, Seconds: s.Seconds, Again: s.Again,
-		Verdicts: s.Verdicts, Invalid: s.Invalid, Submissions: s.Submissions, Gaps: s.Gaps, Leaders: s.Leaders,
-	}, &t.evidence)
+	s.Outage = timeline.Outage(t.evidence.Ops, timeline.Completions(t.evidence.Ledger.Entries, t.evidence.Start), t.evidence.Faults, t.evidence.Load)
+	s.Leaders = timeline.Leaders(t.evidence.Ledger.Entries, t.evidence.Samples, t.evidence.Start)
+	return s
 }
 
 // validity returns the reasons why the run is inconclusive, if any.
@@ -177,10 +191,10 @@ func (t *trial) validity() (why []string) {
 		}
 	}
 	if ok < minOps {
-		why = append(why, "only "+strconv.Itoa(ok)+" operations succeeded: too little load to prove anything")
+		why = append(why, "only "+strconv.Itoa(ok)+" operations succeeded, which is too little load for a verdict")
 	}
 	if starved := checker.Starved(&t.evidence); t.Mode == Quiet && starved != "" {
-		why = append(why, "whether the leader stays cannot be judged: "+starved)
+		why = append(why, "cannot check that the leader is stable: "+starved)
 	}
 	if t.work.Weak != nil {
 		why = append(why, t.work.Weak(&t.evidence)...)
@@ -191,7 +205,7 @@ func (t *trial) validity() (why []string) {
 	}
 	for _, n := range t.nemeses {
 		if !struck[n.Name] {
-			why = append(why, "the nemesis "+n.Name+" had no effect that was observed: give the run more --time")
+			why = append(why, "nemesis "+n.Name+" had no observable effect: increase --time")
 		}
 	}
 	return why

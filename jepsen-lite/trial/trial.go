@@ -114,7 +114,7 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 		return nil, err
 	}
 	if t.Rate < 1 || t.Rate > maxRate {
-		return nil, fmt.Errorf("--rate %d: from 1 to %d tasks can come every second", t.Rate, maxRate)
+		return nil, fmt.Errorf("invalid --rate %d: use 1 to %d tasks per second", t.Rate, maxRate)
 	}
 	if t.work, err = workload.Find(t.Workload); err != nil {
 		return nil, err
@@ -194,10 +194,10 @@ func (t *trial) load(ctx context.Context) (err error) {
 	if err := t.revive(); err != nil {
 		return err
 	}
-	t.Note("settling: every acknowledged operation has to be there")
+	t.Note("load stopped; waiting for all acknowledged jobs to finish")
 	settling, cancel := context.WithTimeout(ctx, t.Settle)
 	defer cancel()
-	settled := evidence.Verdict{ID: "L1", Rule: "after healing, every job ends and every kind of operation succeeds", Count: 1}
+	settled := evidence.Verdict{ID: "L1", Rule: "after the faults are healed, every job finishes and every kind of operation succeeds", Count: 1}
 	if err := t.work.Settle(settling, load); err != nil {
 		settled.Violate(err.Error())
 	}
@@ -244,7 +244,7 @@ func (t *trial) strike(working, ctx context.Context) error {
 			return fmt.Errorf("nemesis %s: heal: %w", nem.Name, err)
 		}
 		end := t.history.Now()
-		t.Note("%6.1fs  healed: %s", end.Seconds(), cmp.Or(effect, "it had NO effect"))
+		t.Note("%6.1fs  healed: %s", end.Seconds(), cmp.Or(effect, "no effect observed"))
 		t.evidence.Faults = append(t.evidence.Faults, evidence.Fault{
 			Nemesis: nem.Name, Target: target, Begin: begin, End: end, Effect: effect, Reachable: nem.Reachable,
 		})
@@ -266,7 +266,7 @@ func (t *trial) prove(nem nemesis.Nemesis, err error) error {
 	t.evidence.Settled[i].Count++
 	var broken *nemesis.Broken
 	if errors.As(err, &broken) {
-		t.Note("BROKEN: %v", err)
+		t.Note("VIOLATED: %v", err)
 		t.evidence.Settled[i].Violate(broken.What)
 		return nil
 	}
@@ -350,7 +350,7 @@ func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 		return err
 	})
 	if err != nil {
-		return false, fmt.Errorf("ask for the state's hash: %w", err)
+		return false, fmt.Errorf("hash the state: %w", err)
 	}
 	all = true
 	t.evidence.Final, t.evidence.FinalIndex = map[string]string{}, index
@@ -364,7 +364,7 @@ func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 			continue
 		}
 		if err != nil {
-			return false, fmt.Errorf("the hash of node %s: %w", n.ID, err)
+			return false, fmt.Errorf("get the state hash of node %s: %w", n.ID, err)
 		}
 		t.evidence.Final[n.ID] = hash
 		all = all && hash != ""

@@ -26,8 +26,8 @@ import (
 func init() {
 	register(Workload{
 		Name: "dag",
-		About: "every job another random graph, of all verbs of the SDK, whose tasks fail, " +
-			"panic and die as an oracle knows; some jobs are canceled, some that failed are run again",
+		About: "random workflow graphs whose tasks fail and panic, checked against an oracle; " +
+			"some jobs are canceled or retried",
 		Units:  dagUnits,
 		Run:    runDAG,
 		Settle: settleDAG,
@@ -132,10 +132,10 @@ type graphJob struct {
 
 // checkDAG compares each job's outcome with the oracle's.
 func checkDAG(e *evidence.Evidence) []evidence.Verdict {
-	equal := evidence.Verdict{ID: "D4", Rule: "what a graph comes to is what an oracle computes from its input"}
-	policy := evidence.Verdict{ID: "D5", Rule: "a graph fails exactly when a step of it dies, and by that step; items that may die do not end it"}
-	stopped := evidence.Verdict{ID: "S7", Rule: "a job is CANCELED only when a client canceled it"}
-	tries := evidence.Verdict{ID: "A3", Rule: "a task that fails n times and then succeeds is charged with n failures"}
+	equal := evidence.Verdict{ID: "D4", Rule: "a workflow's result matches what an oracle computes from its input"}
+	policy := evidence.Verdict{ID: "D5", Rule: "a workflow fails exactly when a step fails permanently; tolerated items do not fail it"}
+	stopped := evidence.Verdict{ID: "S7", Rule: "a job is CANCELED only if a client canceled it"}
+	tries := evidence.Verdict{ID: "A3", Rule: "a task that fails n times and then succeeds has n failed attempts"}
 	jobs := graphJobs(e)
 	for _, op := range e.Ops {
 		j := jobs[op.Key]
@@ -143,25 +143,25 @@ func checkDAG(e *evidence.Evidence) []evidence.Verdict {
 			continue
 		}
 		state, step, _ := strings.Cut(op.Value, " ")
-		where := fmt.Sprintf("job %s of key %s came to %s at %v", op.Key, j.key, op.Value, op.End)
+		where := fmt.Sprintf("job %s with key %s finished as %s at %v", op.Key, j.key, op.Value, op.End)
 		switch state {
 		case string(sdk.Canceled):
 			stopped.Count++
 			if !j.canceled {
-				stopped.Violate(where + ", and nobody canceled it")
+				stopped.Violate(where + ", but no client canceled it")
 			}
 		case string(sdk.Failure):
 			policy.Count++
 			if !slices.Contains(j.want.killers, step) {
-				policy.Violate(fmt.Sprintf("%s; the steps that die are %v", where, j.want.killers))
+				policy.Violate(fmt.Sprintf("%s; the steps that fail permanently are %v", where, j.want.killers))
 			}
 		default:
 			equal.Count++
 			policy.Count++
 			if len(j.want.killers) > 0 {
-				policy.Violate(fmt.Sprintf("%s; it should have failed by one of %v", where, j.want.killers))
+				policy.Violate(fmt.Sprintf("%s; it should have failed in one of the steps %v", where, j.want.killers))
 			} else if op.Value != strconv.FormatUint(j.want.value, 10) {
-				equal.Violate(fmt.Sprintf("%s; the oracle says %d", where, j.want.value))
+				equal.Violate(fmt.Sprintf("%s; the oracle expects %d", where, j.want.value))
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func checkDAG(e *evidence.Evidence) []evidence.Verdict {
 			tries.Count++
 			step := j.names[ref.Step]
 			if want, said := j.want.failures[step][ref.Shard]; said && n != want {
-				tries.Violate(fmt.Sprintf("job %s: task %s of step %s failed %d times; the oracle says %d", id, ref, step, n, want))
+				tries.Violate(fmt.Sprintf("job %s: task %s of step %s failed %d times; the oracle expects %d", id, ref, step, n, want))
 			}
 		}
 		for step, shards := range j.want.failures {
@@ -181,7 +181,7 @@ func checkDAG(e *evidence.Evidence) []evidence.Verdict {
 				ref := fsm.TaskRef{Step: uint32(slices.Index(j.names, step)), Shard: shard}
 				ref.Job, _ = fsm.ParseJobID(id)
 				if n := j.failed[ref]; want > 0 && n == 0 {
-					tries.Violate(fmt.Sprintf("job %s: item %d of step %s never failed; the oracle says %d times", id, shard, step, want))
+					tries.Violate(fmt.Sprintf("job %s: item %d of step %s never failed; the oracle expects %d failures", id, shard, step, want))
 				}
 			}
 		}

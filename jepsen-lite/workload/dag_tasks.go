@@ -162,7 +162,7 @@ func (f failurePlan) enact(attempt int) error {
 	if !f.dies && attempt > f.fails {
 		return nil
 	}
-	err := fmt.Errorf("attempt %d: a failure on purpose", attempt)
+	err := fmt.Errorf("attempt %d: injected failure", attempt)
 	switch {
 	case f.panics:
 		panic(err)

@@ -44,7 +44,7 @@ func fileKey(token string) string {
 func init() {
 	register(Workload{
 		Name:   "files",
-		About:  "map-reduces over data, whose files between map and reduce are cut short, flipped and deleted: each token has to come back once",
+		About:  "map-reduce jobs whose intermediate files are truncated, corrupted and deleted; every token must be counted once",
 		Units:  func(dir string) []sdk.Registrable { return []sdk.Registrable{filesIn(dir)} },
 		Run:    runFiles,
 		Settle: settleFiles,
@@ -171,7 +171,7 @@ func harmFile(path string, r *rand.Rand) error {
 func weakFiles(e *evidence.Evidence) (why []string) {
 	harms, ok := fileHarms.LoadAndDelete(e.Dir)
 	if !ok || harms.(*atomic.Int64).Load() < 10 {
-		why = append(why, "fewer than 10 files were damaged")
+		why = append(why, "fewer than 10 files were corrupted")
 	}
 	ended := map[string]bool{}
 	for _, op := range e.Ops {
@@ -180,7 +180,7 @@ func weakFiles(e *evidence.Evidence) (why []string) {
 		}
 	}
 	if len(ended) < 10 {
-		why = append(why, "fewer than 10 jobs ended")
+		why = append(why, "fewer than 10 jobs finished")
 	}
 	return why
 }

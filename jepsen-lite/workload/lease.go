@@ -44,7 +44,7 @@ var stallTask = sdk.NewTask("chaos.stall", func(ctx context.Context, in stall) (
 	fence := sdk.Fence(ctx)
 	accepted, err := writeSink(context.WithoutCancel(ctx), in.Sink, sinkWrite{in.Key, fence})
 	if err == nil && !accepted {
-		err = errors.New("the sink has seen a higher fence: this attempt is over")
+		err = errors.New("the store has seen a higher fencing token: this attempt is stale")
 	}
 	return fence, err
 }, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1000, First: 20 * time.Millisecond, Cap: 200 * time.Millisecond, CrashLimit: 1000}))
@@ -55,7 +55,7 @@ var leaseSinks sync.Map
 func init() {
 	register(Workload{
 		Name:   "lease",
-		About:  "tasks that stall around their lease of one second, some deaf to cancellation, each writing to a store that checks fences",
+		About:  "tasks that outlast their 1 s lease, may ignore cancellation, and write to a store that checks fencing tokens",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{stallTask} },
 		Worker: func(c *sdk.WorkerConfig) { c.LeaseTTL = leaseTTL },
 		Run:    runLease,
@@ -96,10 +96,10 @@ func settleLease(ctx context.Context, l *Load) error {
 
 // checkLease compares the sink's fencing tokens with those of the accepted results.
 func checkLease(e *evidence.Evidence) []evidence.Verdict {
-	last := evidence.Verdict{ID: "A7", Rule: "a store that checks fences has last been written under the fence of the accepted result"}
+	last := evidence.Verdict{ID: "A7", Rule: "the last write to a fenced store comes from the attempt whose result was accepted"}
 	loaded, ok := leaseSinks.LoadAndDelete(e.Dir)
 	if !ok {
-		last.Violate("the sink is missing: the run did not begin")
+		last.Violate("the fenced store is missing: the workload did not start")
 		return []evidence.Verdict{last}
 	}
 	regs := loaded.(*sink).close()
@@ -123,7 +123,7 @@ func checkLease(e *evidence.Evidence) []evidence.Verdict {
 			last.Count++
 			f := k.CompleteTask.GetFence()
 			if fence := f.GetIndex()<<20 | uint64(f.GetPos()); fence != r.fence {
-				last.Violate(fmt.Sprintf("index %d: key %s has the result of fence %d; the store was last written under %d", entry.Index, key, fence, r.fence))
+				last.Violate(fmt.Sprintf("index %d: key %s has the result of fencing token %d; the store's last write has token %d", entry.Index, key, fence, r.fence))
 			}
 		}
 	}

@@ -36,7 +36,7 @@ var (
 			return nil, context.Cause(ctx)
 		}
 		if rand.IntN(20) == 0 {
-			return nil, fmt.Errorf("token %s: a failure on purpose", token)
+			return nil, fmt.Errorf("token %s: injected failure", token)
 		}
 		return []string{token}, nil
 	}, tokenPolicy)
@@ -53,7 +53,7 @@ var (
 func init() {
 	register(Workload{
 		Name:   "map-reduce",
-		About:  "jobs of 20 to 200 mappers, a twentieth of whose attempts fail, and a tree of reducers that has to see each token once",
+		About:  "jobs with 20 to 200 mappers and a tree of reducers; 5% of attempts fail, and every token must be counted once",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{planTokens, mapToken, reduceTokens} },
 		Run:    runMapReduce,
 		Settle: settleMapReduce,
@@ -97,7 +97,7 @@ func settleMapReduce(ctx context.Context, l *Load) error {
 
 // checkMapReduce compares every result with the tokens of its job.
 func checkMapReduce(e *evidence.Evidence) []evidence.Verdict {
-	exact := evidence.Verdict{ID: "D3", Rule: "a reduce sees exactly one accepted result of every mapper, once"}
+	exact := evidence.Verdict{ID: "D3", Rule: "a reduce receives exactly one result from each mapper"}
 	keys := map[string]string{}
 	for _, op := range e.Ops {
 		if op.Kind == "submit" && op.Outcome == history.OK {
@@ -117,11 +117,11 @@ func checkMapReduce(e *evidence.Evidence) []evidence.Verdict {
 		}
 		for i := range in.N {
 			if token := in.Job + "/" + strconv.Itoa(i); times[token] != 1 {
-				exact.Violate(fmt.Sprintf("job %s: token %s was seen %d times", op.Key, token, times[token]))
+				exact.Violate(fmt.Sprintf("job %s: token %s was counted %d times", op.Key, token, times[token]))
 			}
 		}
 		if len(got) != in.N {
-			exact.Violate(fmt.Sprintf("job %s: %d tokens were reduced, of %d", op.Key, len(got), in.N))
+			exact.Violate(fmt.Sprintf("job %s: %d tokens were reduced, expected %d", op.Key, len(got), in.N))
 		}
 	}
 	return []evidence.Verdict{exact}

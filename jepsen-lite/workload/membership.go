@@ -26,7 +26,7 @@ import (
 func init() {
 	register(Workload{
 		Name:   "membership",
-		About:  "nodes join, are promoted, leave, and are replaced by others under new names, while clients submit jobs",
+		About:  "nodes join, are promoted, leave and are replaced while clients submit jobs",
 		Moves:  true,
 		Spares: 2,
 		Units:  submitUnits, // for runSubmit
@@ -169,7 +169,7 @@ func settleMembership(ctx context.Context, l *Load) error {
 			return err
 		}
 		if p.Process != nil {
-			return fmt.Errorf("node %s cannot be removed after healing", p.ID)
+			return fmt.Errorf("cannot remove node %s after the faults were healed", p.ID)
 		}
 	}
 	return settleSubmit(ctx, l)
@@ -181,9 +181,9 @@ func checkMembership(e *evidence.Evidence) []evidence.Verdict {
 
 // changes checks the configuration changes in the log.
 func changes(e *evidence.Evidence) []evidence.Verdict {
-	overlap := evidence.Verdict{ID: "X6", Rule: "one change of members touches one voter, so that the majorities before and after it overlap"}
-	inside := evidence.Verdict{ID: "X6", Rule: "who leads a term is a voter of the configuration in which it begins: who was removed commits nothing"}
-	told := evidence.Verdict{ID: "X6", Rule: "a node whose removal was acknowledged is no member afterwards"}
+	overlap := evidence.Verdict{ID: "X6", Rule: "a membership change adds or removes at most one voter, so that majorities overlap"}
+	inside := evidence.Verdict{ID: "X6", Rule: "the leader of a term is a voter when the term starts; a removed node commits nothing"}
+	told := evidence.Verdict{ID: "X6", Rule: "a node is no longer a member once its removal is acknowledged"}
 	voters := []string(nil)                                 // voters in the latest configuration
 	began, seen := map[uint64][]string{}, map[uint64]bool{} // voters at the start of each term
 	for _, entry := range e.Ledger.Entries {
@@ -195,7 +195,7 @@ func changes(e *evidence.Evidence) []evidence.Verdict {
 		}
 		overlap.Count++
 		if changed := difference(voters, entry.Voters); voters != nil && len(changed) > 1 {
-			overlap.Violate(fmt.Sprintf("index %d: the voters go from %v to %v", entry.Index, voters, entry.Voters))
+			overlap.Violate(fmt.Sprintf("index %d: the voters change from %v to %v", entry.Index, voters, entry.Voters))
 		}
 		voters = entry.Voters
 	}
@@ -203,7 +203,7 @@ func changes(e *evidence.Evidence) []evidence.Verdict {
 		if v := began[s.Term]; s.Leader != "" && v != nil {
 			inside.Count++
 			if !slices.Contains(v, s.Leader) {
-				inside.Violate(fmt.Sprintf("at %v node %s takes %s for the leader of term %d, which began with the voters %v",
+				inside.Violate(fmt.Sprintf("at %v node %s reports %s as the leader of term %d, which started with voters %v",
 					s.At, s.Node, s.Leader, s.Term, v))
 			}
 		}
@@ -212,7 +212,7 @@ func changes(e *evidence.Evidence) []evidence.Verdict {
 		if op.Kind == "leave" && op.Outcome == history.OK {
 			told.Count++
 			if slices.Contains(voters, op.Key) {
-				told.Violate(fmt.Sprintf("node %s, removed at %v, is among the last voters %v", op.Key, op.End, voters))
+				told.Violate(fmt.Sprintf("node %s, removed at %v, is among the final voters %v", op.Key, op.End, voters))
 			}
 		}
 	}

@@ -103,60 +103,60 @@ func twist(words ...string) string {
 func longer(text string, n int) string { return strings.Repeat("x", n-len(text)) + text }
 
 var mistakes = []mistake{
-	badGraph("no graph", ``),
-	badGraph("a graph that is no JSON", `{"v":1,"name":"%s",`),
-	badGraph("a graph of another version", strings.Replace(oneStep, `"v":1`, `"v":2`, 1)),
+	badGraph("an empty graph", ``),
+	badGraph("a graph that is not JSON", `{"v":1,"name":"%s",`),
+	badGraph("a graph with an unknown version", strings.Replace(oneStep, `"v":1`, `"v":2`, 1)),
 	badGraph("a graph with an unknown field", strings.Replace(oneStep, `"v":1`, `"v":1,"%s":1`, 1)),
-	badGraph("a graph with a repeated field", strings.Replace(oneStep, `"v":1`, `"v":1,"name":"other"`, 1)),
+	badGraph("a graph with a duplicate field", strings.Replace(oneStep, `"v":1`, `"v":1,"name":"other"`, 1)),
 	badGraph("a graph without steps", `{"v":1,"name":"%s","steps":[],"output":{"op":"input"}}`),
 	badGraph("a cyclic graph", twist("INPUT", `{"op":"step","step":"b"}`)),
-	badGraph("a step that waits for itself", twist("OPTIONS", `,"after":["b"]`)),
-	badGraph("a step that waits for none there is", twist("OPTIONS", `,"after":["%s"]`)),
-	badGraph("two steps of one name", strings.Replace(twist(), `"name":"b"`, `"name":"a"`, 1)),
-	badGraph("a task whose name is none", twist("TASK", "%s with spaces")),
-	badGraph("a queue whose name is none", twist("OPTIONS", `,"options":{"queue":"%s with spaces"}`)),
-	badGraph("options that are out of bounds", twist("OPTIONS", `,"options":{"queue":"%s","priority":11}`)),
+	badGraph("a step that depends on itself", twist("OPTIONS", `,"after":["b"]`)),
+	badGraph("a step that depends on an unknown step", twist("OPTIONS", `,"after":["%s"]`)),
+	badGraph("two steps with the same name", strings.Replace(twist(), `"name":"b"`, `"name":"a"`, 1)),
+	badGraph("an invalid task name", twist("TASK", "%s with spaces")),
+	badGraph("an invalid queue name", twist("OPTIONS", `,"options":{"queue":"%s with spaces"}`)),
+	badGraph("step options out of range", twist("OPTIONS", `,"options":{"queue":"%s","priority":11}`)),
 	badJob("a graph that is too large", "TOO_LARGE", func(j *apiv1.Job, m mark) {
 		j.Graph = []byte(strings.ReplaceAll(twist("INPUT", `{"op":"const","value":"`+longer("", 1<<20)+`"}`), "%s", m.text()))
 	}),
-	badJob("an input that is no JSON", "INVALID", func(j *apiv1.Job, m mark) { j.Input.Inline = []byte(`{"` + m.text()) }),
+	badJob("an input that is not JSON", "INVALID", func(j *apiv1.Job, m mark) { j.Input.Inline = []byte(`{"` + m.text()) }),
 	badJob("an input that is too large", "TOO_LARGE", func(j *apiv1.Job, m mark) { j.Input.Inline = []byte(`"` + longer(m.text(), 256<<10) + `"`) }),
-	badJob("an input given twice", "INVALID", func(j *apiv1.Job, m mark) { j.Input.Blob = lostBlob(m) }),
+	badJob("an input that is both inline and a blob", "INVALID", func(j *apiv1.Job, m mark) { j.Input.Blob = lostBlob(m) }),
 	badJob("an input that was never uploaded", "NOT_FOUND", func(j *apiv1.Job, m mark) { j.Input = &apiv1.Value{Blob: lostBlob(m)} }),
 	badJob("an upload that is too large", "TOO_LARGE", func(j *apiv1.Job, m mark) {
 		j.Input = &apiv1.Value{Blob: lostBlob(m)}
 		j.Input.Blob.Size = 64<<20 + 1
 	}),
-	badJob("an id that is none", "INVALID", func(j *apiv1.Job, m mark) { j.Id = m.text() }),
-	badJob("a namespace that is none", "INVALID", func(j *apiv1.Job, m mark) { j.Namespace = m.text() + "?" }),
+	badJob("an invalid job ID", "INVALID", func(j *apiv1.Job, m mark) { j.Id = m.text() }),
+	badJob("an invalid namespace", "INVALID", func(j *apiv1.Job, m mark) { j.Namespace = m.text() + "?" }),
 	badJob("a key that is too long", "INVALID", func(j *apiv1.Job, m mark) { j.Key = longer(m.text(), 256) }),
 	badJob("a key with a control character", "INVALID", func(j *apiv1.Job, m mark) { j.Key = m.text() + "\x01" }),
-	badJob("a start before time began", "INVALID", func(j *apiv1.Job, _ mark) { j.NotBeforeMs = -1 }),
-	badJob("an end after the last one", "INVALID", func(j *apiv1.Job, _ mark) { j.RetainMs = 1 << 62 }),
-	badOptions("a priority that is out of bounds", "INVALID", func(o *apiv1.JobOptions, _ mark) { o.Priority = 11 }),
-	badOptions("a partition with a control character", "INVALID", func(o *apiv1.JobOptions, m mark) { o.Partition = m.text() + "\x01" }),
+	badJob("a negative start time", "INVALID", func(j *apiv1.Job, _ mark) { j.NotBeforeMs = -1 }),
+	badJob("a retention that is too long", "INVALID", func(j *apiv1.Job, _ mark) { j.RetainMs = 1 << 62 }),
+	badOptions("a priority out of range", "INVALID", func(o *apiv1.JobOptions, _ mark) { o.Priority = 11 }),
+	badOptions("a fairness key with a control character", "INVALID", func(o *apiv1.JobOptions, m mark) { o.Partition = m.text() + "\x01" }),
 	badOptions("headers that are too large", "TOO_LARGE", func(o *apiv1.JobOptions, m mark) { o.Headers[m.text()] = longer(m.text(), 8<<10) }),
-	badOptions("a unique key of no mode", "INVALID", func(o *apiv1.JobOptions, m mark) { o.Unique.Mode = m.text() }),
+	badOptions("a unique key with an unknown mode", "INVALID", func(o *apiv1.JobOptions, m mark) { o.Unique.Mode = m.text() }),
 	badOptions("a throttle without a period", "INVALID", func(o *apiv1.JobOptions, _ mark) { o.Unique.Mode = "throttle" }),
-	badOptions("a batch that is none", "INVALID", func(o *apiv1.JobOptions, m mark) { o.Batch = m.text() }),
-	badOptions("a batch that there is not", "NOT_FOUND", func(o *apiv1.JobOptions, m mark) { o.Batch = string(m) }),
-	conflicting("the id of another job", func(j *apiv1.Job, last acknowledgedJob) { j.Id = last.id }),
+	badOptions("an invalid batch ID", "INVALID", func(o *apiv1.JobOptions, m mark) { o.Batch = m.text() }),
+	badOptions("an unknown batch", "NOT_FOUND", func(o *apiv1.JobOptions, m mark) { o.Batch = string(m) }),
+	conflicting("the ID of another job", func(j *apiv1.Job, last acknowledgedJob) { j.Id = last.id }),
 	conflicting("the idempotency key of another job", func(j *apiv1.Job, last acknowledgedJob) { j.Key = last.key }),
 	badChunk("a chunk out of order", "INVALID", func(q *apiv1.PutChunkRequest, _ mark) { q.Index = 3 }),
-	badChunk("a chunk of nothing", "INVALID", func(q *apiv1.PutChunkRequest, _ mark) { q.Data = nil }),
+	badChunk("an empty chunk", "INVALID", func(q *apiv1.PutChunkRequest, _ mark) { q.Data = nil }),
 	badChunk("a chunk that is too large", "TOO_LARGE", func(q *apiv1.PutChunkRequest, m mark) { q.Data = []byte(longer(m.text(), 256<<10+1)) }),
-	badChunk("a blob id that is none", "INVALID", func(q *apiv1.PutChunkRequest, m mark) { q.Blob = []byte(m.text()) }),
-	{name: "a schedule whose cron is none", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
+	badChunk("an invalid blob ID", "INVALID", func(q *apiv1.PutChunkRequest, m mark) { q.Blob = []byte(m.text()) }),
+	{name: "an invalid cron expression", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		return echoTask.Schedule(ctx, c, m.text(), sdk.Schedule{Name: m.text(), Cron: "61 * * * *"})
 	}},
-	{name: "a limit of nothing", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
+	{name: "a limit of zero", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		return c.SetLimit(ctx, sdk.Limit{Scope: sdk.LimitQueue, Name: m.text(), Kind: sdk.LimitRate, N: 5})
 	}},
-	{name: "by the SDK, a queue whose name is none", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
+	{name: "an invalid queue name, through the SDK", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		_, err := echoTask.Submit(ctx, c, m.text(), sdk.JobID(string(m)), sdk.JobKey(m.text()), sdk.Queue(m.text()+" with spaces"))
 		return err
 	}},
-	{name: "by the SDK, a text that is not UTF-8", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
+	{name: "invalid UTF-8, through the SDK", code: "INVALID", send: func(ctx context.Context, c *sdk.Client, m mark, _ acknowledgedJob) error {
 		_, err := echoTask.Submit(ctx, c, m.text(), sdk.JobID(string(m)), sdk.JobKey(m.text()+"\xff"))
 		return err
 	}},
@@ -179,7 +179,7 @@ func submitWrong(ctx context.Context, c *sdk.Client, m mark, spoil func(*apiv1.J
 			return err
 		}
 		if n := len(answer.Msg.GetResults()); n != 1 {
-			return fmt.Errorf("one job was answered with %d results", n)
+			return fmt.Errorf("one submitted job got %d results", n)
 		}
 		if info := answer.Msg.GetResults()[0].GetError(); info != nil {
 			return &sdk.APIError{Code: info.GetCode(), Message: info.GetMessage(), Leader: info.GetLeader()}
@@ -211,15 +211,15 @@ var transientCodes = []string{"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_
 // checkMistakes checks that every mistake was rejected with its code, and that its mark appears in
 // no key or value of the final state.
 func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
-	told := evidence.Verdict{ID: "S10", Rule: "bad input is refused, with the code that the API documents for it"}
-	right := evidence.Verdict{ID: "S10", Rule: "no submission that is right is refused as a wrong one, whatever others send"}
-	kept := evidence.Verdict{ID: "S10", Rule: "nothing of bad input is in the state"}
+	told := evidence.Verdict{ID: "S10", Rule: "invalid input is rejected with the documented error code"}
+	right := evidence.Verdict{ID: "S10", Rule: "a valid submission is never rejected because of another client's invalid input"}
+	kept := evidence.Verdict{ID: "S10", Rule: "invalid input leaves no trace in the state"}
 	made := map[fsm.JobID]history.Op{}
 	for _, op := range e.Ops {
 		if op.Kind == "submit" {
 			right.Count++
 			if op.Outcome == history.Fail && !slices.Contains(transientCodes, op.Answer) {
-				right.Violate(fmt.Sprintf("the submission of key %s was refused at %v with %s: %s", op.Key, op.End, op.Answer, op.Error))
+				right.Violate(fmt.Sprintf("the valid submission with key %s was rejected at %v with %s: %s", op.Key, op.End, op.Answer, op.Error))
 			}
 		}
 		if op.Kind != opMistake {
@@ -232,12 +232,12 @@ func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
 		i := slices.IndexFunc(mistakes, func(m mistake) bool { return m.name == op.Key })
 		switch {
 		case i < 0:
-			told.Violate(fmt.Sprintf("%s: no mistake of this name is known", op.Key))
+			told.Violate(fmt.Sprintf("%s: unknown kind of invalid input", op.Key))
 		case op.Outcome == history.OK:
 			told.Violate(fmt.Sprintf("%s (%s) was accepted at %v", op.Key, op.Value, op.End))
 		case op.Outcome == history.Unknown || slices.Contains(transientCodes, op.Answer):
 		case op.Answer != mistakes[i].code:
-			told.Violate(fmt.Sprintf("%s (%s) was refused at %v with %s, and not with %s: %s", op.Key, op.Value, op.End, op.Answer, mistakes[i].code, op.Error))
+			told.Violate(fmt.Sprintf("%s (%s) was rejected at %v with %s instead of %s: %s", op.Key, op.Value, op.End, op.Answer, mistakes[i].code, op.Error))
 		default:
 			told.Count++
 		}
@@ -247,11 +247,11 @@ func checkMistakes(e *evidence.Evidence) []evidence.Verdict {
 	}
 	var state bytes.Buffer
 	if _, err := e.Ledger.Machine.WriteSnapshot(&state); err != nil {
-		kept.Violate("the state cannot be read: " + err.Error())
+		kept.Violate("cannot read the state: " + err.Error())
 	}
 	for id, around := range marksIn(state.Bytes(), made) {
 		op := made[id]
-		kept.Violate(fmt.Sprintf("%s (%s), answered at %v with %s: of it %q is in the state", op.Key, op.Value, op.End, op.Answer, around))
+		kept.Violate(fmt.Sprintf("%s (%s) was answered at %v with %s, but left %q in the state", op.Key, op.Value, op.End, op.Answer, around))
 	}
 	return []evidence.Verdict{told, right, kept}
 }

@@ -47,8 +47,8 @@ const (
 func init() {
 	register(Workload{
 		Name: "register",
-		About: "clients create, cancel, retry and read jobs that nobody runs, and set and read queues, " +
-			"each on every node: registers that have to be linearizable",
+		About: "clients change and read jobs and queue settings through every node; " +
+			"the history must be linearizable",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{echoTask} },
 		Run:    runRegister,
 		Settle: settleRegister,
@@ -193,7 +193,7 @@ func settleRegister(ctx context.Context, l *Load) error {
 		job, queue := sdk.NewJobID(), queuePrefix+"settle-"+n.ID
 		for _, op := range [][2]string{{opCreate, job}, {opCancel, job}, {opRetry, job}, {opRead, job}, {opWrite, queue}, {opRead, queue}, {opStale, queue}} {
 			if err := a.retryCall(ctx, op[0], i, op[1]); err != nil {
-				return fmt.Errorf("%s on node %s after healing: %w", op[0], n.ID, err)
+				return fmt.Errorf("%s on node %s after the faults were healed: %w", op[0], n.ID, err)
 			}
 		}
 	}

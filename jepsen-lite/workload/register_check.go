@@ -27,7 +27,7 @@ func checkRegister(e *evidence.Evidence) []evidence.Verdict {
 // judgeRegister checks the history against the register versions in the log.
 func judgeRegister(ops []history.Op, log map[string][]version, dir string) []evidence.Verdict {
 	order := evidence.Verdict{ID: "C1", Rule: "the operations on a register are linearizable"}
-	untrue := evidence.Verdict{ID: "S6", Rule: "a change of a register that was refused was not made"}
+	untrue := evidence.Verdict{ID: "S6", Rule: "a rejected write to a register has no effect"}
 	keys := map[string][]history.Op{}
 	last := time.Duration(0)
 	for _, op := range ops {
@@ -47,7 +47,7 @@ func judgeRegister(ops []history.Op, log map[string][]version, dir string) []evi
 			}
 		}
 		for _, v := range phantoms {
-			untrue.Violate(fmt.Sprintf("index %d: %s of key %s (%s) is in the log; no client has done it, or heard that it may have been done",
+			untrue.Violate(fmt.Sprintf("index %d: %s of key %s (%s) is in the log, but no client's call succeeded or had an unknown outcome",
 				v.index, v.kind, key, v.token))
 		}
 	}
@@ -56,9 +56,9 @@ func judgeRegister(ops []history.Op, log map[string][]version, dir string) []evi
 
 // indexes checks the log index of each reply against the log and against earlier replies.
 func indexes(ops []history.Op, log map[string][]version) []evidence.Verdict {
-	fresh := evidence.Verdict{ID: "C1", Rule: "a linearizable answer holds at an index that nobody had heard of a later one of when it was asked for"}
-	forward := evidence.Verdict{ID: "C2", Rule: "no client sees the cluster go back"}
-	exact := evidence.Verdict{ID: "C3", Rule: "every answer, a stale one too, says its index, and is what the log says at it"}
+	fresh := evidence.Verdict{ID: "C1", Rule: "a linearizable read reflects everything that any client saw before the read started"}
+	forward := evidence.Verdict{ID: "C2", Rule: "reads are monotonic: no client sees an older state after a newer one"}
+	exact := evidence.Verdict{ID: "C3", Rule: "every response, even a stale one, matches the log at the index that it reports"}
 	heard := highWaterOf(ops)
 	newest := map[string]history.Op{} // by client
 	for _, op := range ops {
@@ -74,7 +74,7 @@ func indexes(ops []history.Op, log map[string][]version) []evidence.Verdict {
 		}
 		fresh.Count++
 		if before, ok := heard.before(op.Begin); ok && before.Index > op.Index {
-			fresh.Violate(fmt.Sprintf("index %d: %s of key %s by %s began at %v and was answered by %s; at %v %s had been answered with index %d",
+			fresh.Violate(fmt.Sprintf("index %d: %s of key %s by %s started at %v and was answered by %s; at %v %s had already seen index %d",
 				op.Index, op.Kind, op.Key, op.Client, op.Begin, op.Node, before.End, before.Client, before.Index))
 		}
 		forward.Count++
@@ -96,14 +96,14 @@ func disagrees(op history.Op, log []version) string {
 	}
 	switch {
 	case op.Index == 0:
-		return "the answer does not say its index"
+		return "the response has no index"
 	case op.Kind == opRead || op.Kind == opStale:
 		if holds := valueAt(log, op.Index); holds != op.Answer {
-			return fmt.Sprintf("the answer is %s, and the log says %s", op.Answer, holds)
+			return fmt.Sprintf("the response is %s, but the log has %s", op.Answer, holds)
 		}
 	case op.Kind == opWrite && !has(opWrite, op.Value),
 		op.Kind == opCreate && op.Answer == created && !has(opCreate, ""), op.Kind == opRetry && !has(opRetry, ""):
-		return "the log does not have it"
+		return "it is not in the log"
 	}
 	return ""
 }
@@ -193,13 +193,13 @@ func linearizable(key string, ops []history.Op, timeout time.Duration, dir strin
 	if verdict == porcupine.Ok {
 		return ""
 	}
-	violation = fmt.Sprintf("key %s: its %d operations have no order in which each has the answer that it had", key, len(ops))
+	violation = fmt.Sprintf("key %s: its %d operations are not linearizable", key, len(ops))
 	if verdict == porcupine.Unknown {
-		violation = fmt.Sprintf("key %s: no order of its %d operations was found in %v, nor that there is none", key, len(ops), timeout)
+		violation = fmt.Sprintf("key %s: the linearizability check of its %d operations timed out after %v", key, len(ops), timeout)
 	}
 	page := filepath.Join(dir, "register-"+strings.ReplaceAll(key, "/", "-")+".html")
 	if err := porcupine.VisualizePath(registerModel, info, page); err != nil {
-		return violation + "; they could not be drawn: " + err.Error()
+		return violation + "; cannot draw them: " + err.Error()
 	}
 	return violation + ": see " + page
 }

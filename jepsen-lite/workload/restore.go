@@ -23,7 +23,7 @@ var fenceTask = sdk.NewTask("chaos.fence", func(ctx context.Context, _ string) (
 func init() {
 	register(Workload{
 		Name:   "restore",
-		About:  "backups are taken while clients submit jobs, and the last one is restored beside the cluster",
+		About:  "backups are taken under load, and the last one is restored into a second cluster",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{fenceTask} },
 		Run:    runRestore,
 		Settle: settleRestore,
@@ -151,9 +151,9 @@ func lastBackup(ops []history.Op) (last history.Op, ok bool) {
 func checkRestore(e *evidence.Evidence) []evidence.Verdict {
 	kept := evidence.Verdict{
 		ID:   "R1",
-		Rule: "what was acknowledged before a backup began is in the cluster that is restored from it, with the result that it had",
+		Rule: "a restored cluster has every job acknowledged before the backup started, with the same result",
 	}
-	above := evidence.Verdict{ID: "R2", Rule: "a restored cluster's fences are above all that the old one ever gave"}
+	above := evidence.Verdict{ID: "R2", Rule: "a restored cluster issues higher fencing tokens than the original ever did"}
 	backup, _ := lastBackup(e.Ops)
 	had, highest := map[string]string{}, uint64(0) // results before the backup; highest token
 	for _, op := range e.Ops {
@@ -171,12 +171,12 @@ func checkRestore(e *evidence.Evidence) []evidence.Verdict {
 		case "restored":
 			kept.Count++
 			if want := had[op.Key]; op.Outcome != history.OK || want != "" && op.Value != want {
-				kept.Violate(fmt.Sprintf("job %s: %q %s, and was %q", op.Key, op.Value, op.Error, want))
+				kept.Violate(fmt.Sprintf("job %s: the restored cluster returned %q %s; the original returned %q", op.Key, op.Value, op.Error, want))
 			}
 		case "fence":
 			above.Count++
 			if fence, _ := strconv.ParseUint(op.Value, 10, 64); op.Outcome == history.OK && fence <= highest {
-				above.Violate(fmt.Sprintf("the restored cluster gave the fence %d, the old one had given %d", fence, highest))
+				above.Violate(fmt.Sprintf("the restored cluster issued fencing token %d; the original had issued %d", fence, highest))
 			}
 		}
 	}
@@ -189,5 +189,5 @@ func weakRestore(e *evidence.Evidence) []string {
 			return nil
 		}
 	}
-	return []string{"no job was acknowledged before the last backup: give the run more --time"}
+	return []string{"no job was acknowledged before the last backup: increase --time"}
 }

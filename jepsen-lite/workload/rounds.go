@@ -79,7 +79,7 @@ type added struct {
 func init() {
 	register(Workload{
 		Name:   "rounds",
-		About:  "jobs that start themselves anew, with steps that a task plans, jobs of their own, and the first of two values; some are paused on the way",
+		About:  "continue-as-new jobs with dynamic steps, child jobs and races in every run; some are paused and resumed",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{rounds, addOne} },
 		Run:    runRounds,
 		Settle: settleRounds,
@@ -157,7 +157,7 @@ func settleRounds(ctx context.Context, l *Load) error {
 			_, err := rounds.Attach(l.Client, op.Value).Await(ctx)
 			return "", err
 		}); err != nil {
-			return errors.Join(fmt.Errorf("job %s, which was acknowledged, has not gone all of its rounds after healing", op.Value), err)
+			return errors.Join(fmt.Errorf("acknowledged job %s did not finish all its runs after the faults were healed", op.Value), err)
 		}
 	}
 	return nil
@@ -187,11 +187,11 @@ func checkRounds(e *evidence.Evidence) []evidence.Verdict {
 }
 
 func judgeRounds(results []round) evidence.Verdict {
-	all := evidence.Verdict{ID: "S12", Rule: "of a job that starts itself anew each round counts once, with all that it has come to"}
+	all := evidence.Verdict{ID: "S12", Rule: "each run of a continue-as-new job counts exactly once toward its result"}
 	for _, r := range results {
 		all.Count++
 		if r.Done != roundsPerJob || r.Sum != roundsPerJob*roundAdds {
-			all.Violate(fmt.Sprintf("the job of %s has gone %d rounds with the sum %d, and not %d with %d",
+			all.Violate(fmt.Sprintf("the job with key %s finished %d runs with sum %d; expected %d runs with sum %d",
 				r.Key, r.Done, r.Sum, roundsPerJob, roundsPerJob*roundAdds))
 		}
 	}
@@ -199,7 +199,7 @@ func judgeRounds(results []round) evidence.Verdict {
 }
 
 func judgePauses(entries []ledger.Entry) evidence.Verdict {
-	held := evidence.Verdict{ID: "S12", Rule: "nothing of a paused job begins"}
+	held := evidence.Verdict{ID: "S12", Rule: "a paused job starts no tasks"}
 	paused := map[fsm.JobID]uint64{}
 	for _, entry := range entries {
 		for i, c := range entry.Commands {
@@ -221,7 +221,7 @@ func judgePauses(entries []ledger.Entry) evidence.Verdict {
 		}
 		for _, g := range entry.Result.Grants { // grants follow all commands of their entry
 			if since, is := paused[g.Task.Job]; is {
-				held.Violate(fmt.Sprintf("index %d: %s begins, and its job is paused since index %d", entry.Index, g.Task, since))
+				held.Violate(fmt.Sprintf("index %d: task %s starts, but its job has been paused since index %d", entry.Index, g.Task, since))
 			}
 		}
 	}

@@ -29,7 +29,7 @@ const maxOrderRuns = 3
 func init() {
 	register(Workload{
 		Name:   "sagas",
-		About:  "sagas nested three deep, with maps and a race, that fail, are canceled and are retried; a ledger of their effects must balance",
+		About:  "nested sagas with maps and a race that fail, are canceled and are retried; their effects must balance",
 		Units:  sagaUnits,
 		Run:    runSagas,
 		Settle: settleSagas,
@@ -166,9 +166,9 @@ func settledOrders(e *evidence.Evidence) (all []settledOrder, err error) {
 // payment provider is: a key takes effect once, and never after it was compensated, so an attempt
 // that wakes up late is harmless.
 func judgeSagas(effects []effect, orders []settledOrder) []evidence.Verdict {
-	whole := evidence.Verdict{ID: "S13", Rule: "the effects that stand for a successful saga are exactly those that its result builds on"}
-	none := evidence.Verdict{ID: "S13", Rule: "no effect of a compensated saga stands"}
-	reverse := evidence.Verdict{ID: "S13", Rule: "an effect stands only while all that it builds on stand"}
+	whole := evidence.Verdict{ID: "S13", Rule: "a successful saga leaves exactly the effects that its result depends on"}
+	none := evidence.Verdict{ID: "S13", Rule: "a compensated saga leaves no effects"}
+	reverse := evidence.Verdict{ID: "S13", Rule: "effects are compensated in reverse order of their dependencies"}
 	standing := map[string]map[string][]string{} // by order and key: what the effect builds on
 	void := map[string]bool{}
 	for _, e := range effects {
@@ -182,13 +182,13 @@ func judgeSagas(effects []effect, orders []settledOrder) []evidence.Verdict {
 			delete(stands, e.Key)
 			for key, after := range stands {
 				if slices.Contains(after, e.Key) {
-					reverse.Violate(fmt.Sprintf("order %s: %s was compensated before %s, which builds on it", e.Order, e.Key, key))
+					reverse.Violate(fmt.Sprintf("order %s: %s was compensated before %s, which depends on it", e.Order, e.Key, key))
 				}
 			}
 		case !void[e.Key]:
 			stands[e.Key] = e.After
 			if i := slices.IndexFunc(e.After, func(key string) bool { return void[key] }); i >= 0 {
-				reverse.Violate(fmt.Sprintf("order %s: %s builds on %s, which was already compensated", e.Order, e.Key, e.After[i]))
+				reverse.Violate(fmt.Sprintf("order %s: %s depends on %s, which was already compensated", e.Order, e.Key, e.After[i]))
 			}
 		}
 		reverse.Count++
@@ -198,7 +198,7 @@ func judgeSagas(effects []effect, orders []settledOrder) []evidence.Verdict {
 		if o.result == nil {
 			none.Count++
 			if len(stands) > 0 {
-				none.Violate(fmt.Sprintf("order %s was compensated, but %v still stand", o.key, stands))
+				none.Violate(fmt.Sprintf("order %s was compensated, but the effects %v remain", o.key, stands))
 			}
 			continue
 		}

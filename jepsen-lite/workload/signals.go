@@ -47,7 +47,7 @@ var (
 func init() {
 	register(Workload{
 		Name:   "signals",
-		About:  "jobs that wait for three signals each, which come by the job's id or by what they are about, some before the job and some twice",
+		About:  "jobs that wait for three signals, sent by job ID or by subject; some arrive early, and some twice",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{listener} },
 		Run:    runSignals,
 		Settle: settleSignals,
@@ -140,7 +140,7 @@ func settleSignals(ctx context.Context, l *Load) error {
 			_, err := listener.Attach(l.Client, op.Value).Await(ctx)
 			return "", err
 		}); err != nil {
-			return errors.Join(fmt.Errorf("job %s, which was acknowledged, has not heard all of its signals after healing", op.Value), err)
+			return errors.Join(fmt.Errorf("acknowledged job %s did not receive all its signals after the faults were healed", op.Value), err)
 		}
 	}
 	return nil
@@ -205,14 +205,14 @@ func listeners(e *evidence.Evidence) (all []listened) {
 
 // judgeSignals checks the successful jobs. told holds the keys of the acknowledged signals.
 func judgeSignals(sent []accepted, jobs []listened, told map[string]bool) []evidence.Verdict {
-	once := evidence.Verdict{ID: "S11", Rule: "a signal is taken once, however often it was sent"}
-	order := evidence.Verdict{ID: "S11", Rule: "signals to one address are taken in the order in which they came"}
-	kept := evidence.Verdict{ID: "S11", Rule: "an acknowledged signal is in the log"}
+	once := evidence.Verdict{ID: "S11", Rule: "a signal is consumed once, however often it was sent"}
+	order := evidence.Verdict{ID: "S11", Rule: "signals to one recipient are consumed in the order of their arrival"}
+	kept := evidence.Verdict{ID: "S11", Rule: "every acknowledged signal is in the log"}
 	place, by := map[string]accepted{}, map[string]string{}
 	for _, s := range sent {
 		once.Count++
 		if was, again := place[s.key]; again {
-			once.Violate(fmt.Sprintf("index %d: signal %s is taken as a new one; it was at index %d", s.index, s.key, was.index))
+			once.Violate(fmt.Sprintf("index %d: signal %s is accepted as new, but was already accepted at index %d", s.index, s.key, was.index))
 			continue
 		}
 		place[s.key] = s
@@ -225,12 +225,12 @@ func judgeSignals(sent []accepted, jobs []listened, told map[string]bool) []evid
 			was := last[s.to]
 			switch {
 			case !known:
-				once.Violate(fmt.Sprintf("job %s has heard %q, which nobody has sent", h.job, key))
+				once.Violate(fmt.Sprintf("job %s received signal %q, which no client sent", h.job, key))
 				continue
 			case by[key] != "":
-				once.Violate(fmt.Sprintf("job %s has heard %s, and so has job %s", h.job, key, by[key]))
+				once.Violate(fmt.Sprintf("job %s received signal %s, and so did job %s", h.job, key, by[key]))
 			case was.index > s.index:
-				order.Violate(fmt.Sprintf("job %s has heard %s of index %d before %s of index %d", h.job, was.key, was.index, key, s.index))
+				order.Violate(fmt.Sprintf("job %s received signal %s (index %d) before %s (index %d)", h.job, was.key, was.index, key, s.index))
 			}
 			by[key], last[s.to] = h.job, s
 		}
@@ -238,7 +238,7 @@ func judgeSignals(sent []accepted, jobs []listened, told map[string]bool) []evid
 	for key := range told {
 		kept.Count++
 		if _, ok := place[key]; !ok {
-			kept.Violate("signal " + key + " was acknowledged, and is not in the log")
+			kept.Violate("signal " + key + " was acknowledged, but is not in the log")
 		}
 	}
 	return []evidence.Verdict{once, order, kept}

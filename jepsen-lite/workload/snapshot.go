@@ -23,7 +23,7 @@ var blobTask = sdk.NewTask("chaos.blob", func(_ context.Context, in string) (str
 func init() {
 	register(Workload{
 		Name:     "snapshot",
-		About:    "jobs of up to 16 KB on nodes that flush every 50 entries and keep 20, so that a node that was away is sent the whole state",
+		About:    "jobs of up to 16 KB on nodes that keep only 20 log entries, so that a lagging node needs a snapshot",
 		Units:    func(string) []sdk.Registrable { return []sdk.Registrable{blobTask} },
 		NodeArgs: []string{"--snapshot-threshold", "50", "--snapshot-interval", "100ms", "--trailing-logs", "20"},
 		Hashes:   true,
@@ -86,8 +86,8 @@ func settleSnapshot(ctx context.Context, l *Load) error {
 }
 
 func checkSnapshot(e *evidence.Evidence) []evidence.Verdict {
-	right := evidence.Verdict{ID: "S2", Rule: "a client that was given a result was given the right one"}
-	sent := evidence.Verdict{ID: "X4", Rule: "a state that was sent is installed whole, or not at all", Count: e.Output.Installed()}
+	right := evidence.Verdict{ID: "S2", Rule: "every result that a client received is correct"}
+	sent := evidence.Verdict{ID: "X4", Rule: "a snapshot is installed completely or not at all", Count: e.Output.Installed()}
 	keys := map[string]string{}
 	for _, op := range e.Ops {
 		if op.Kind == "submit" && op.Outcome == history.OK {
@@ -100,12 +100,12 @@ func checkSnapshot(e *evidence.Evidence) []evidence.Verdict {
 		}
 		right.Count++
 		if op.Value != blob(keys[op.Key]) {
-			right.Violate(fmt.Sprintf("job %s of key %s was answered with %d bytes that are not its input at %v", op.Key, keys[op.Key], len(op.Value), op.End))
+			right.Violate(fmt.Sprintf("job %s with key %s returned %d bytes that differ from its input, at %v", op.Key, keys[op.Key], len(op.Value), op.End))
 		}
 	}
 	for id, hash := range e.Final {
 		if want := e.Ledger.Hashes[e.FinalIndex]; e.Output.Installs[id] > 0 && hash != want {
-			sent.Violate(fmt.Sprintf("node %s was sent the state %d times and ends with hash %s; the replay has %s", id, e.Output.Installs[id], hash, want))
+			sent.Violate(fmt.Sprintf("node %s installed %d snapshots and has the final hash %s; the replay has %s", id, e.Output.Installs[id], hash, want))
 		}
 	}
 	return []evidence.Verdict{right, sent}
@@ -117,7 +117,7 @@ var absences = []string{"kill-leader", "kill-one", "pause-leader", "partition-on
 func weakSnapshot(e *evidence.Evidence) []string {
 	away := slices.ContainsFunc(e.Faults, func(f evidence.Fault) bool { return slices.Contains(absences, f.Nemesis) })
 	if away && e.Output.Installed() == 0 {
-		return []string{"nodes were away, and none was sent the state: too little load, or too little time"}
+		return []string{"no node needed a snapshot after its fault: increase --clients or --time"}
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 func init() {
 	register(Workload{
 		Name:    "steady",
-		About:   "5,000 tasks, or --rate, come every second, whatever became of those before; the last backup is restored beside the cluster",
+		About:   "a constant 5,000 tasks per second (--rate) with periodic backups; the last one is restored into a second cluster",
 		Units:   func(string) []sdk.Registrable { return []sdk.Registrable{fenceTask} },
 		Worker:  func(c *sdk.WorkerConfig) { c.Queues = map[string]int{"default": 64} },
 		OwnOnly: true,
@@ -95,7 +95,7 @@ func settleSteady(ctx context.Context, l *Load) error {
 			break
 		}
 		if !wait.Sleep(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("%d tasks wait, and %d run: %w", q.GetPending(), q.GetStarted(), ctx.Err())
+			return fmt.Errorf("%d tasks are still queued, and %d running: %w", q.GetPending(), q.GetStarted(), ctx.Err())
 		}
 	}
 	return restoreBeside(ctx, l)
@@ -103,7 +103,7 @@ func settleSteady(ctx context.Context, l *Load) error {
 
 // checkSteady runs checkRestore, and reports the longest time without a successful submit or await.
 func checkSteady(e *evidence.Evidence) []evidence.Verdict {
-	took := evidence.Verdict{ID: "P1", Rule: "tasks are taken and done while the cluster is worked on"}
+	took := evidence.Verdict{ID: "P1", Rule: "tasks are accepted and completed during maintenance"}
 	for _, kind := range []string{"submit", "await"} {
 		var last, longest time.Duration
 		for _, op := range e.Ops { // in the order of their ends

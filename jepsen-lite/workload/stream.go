@@ -34,7 +34,7 @@ var sayTask = sdk.NewTask("chaos.say", func(ctx context.Context, in string) (str
 		}
 	}
 	if rand.IntN(8) == 0 {
-		return "", errors.New("a failure on purpose")
+		return "", errors.New("injected failure")
 	}
 	return in, nil
 }, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1000, First: 20 * time.Millisecond, Cap: 200 * time.Millisecond, CrashLimit: 1000}))
@@ -46,7 +46,7 @@ var sayChain = sdk.NewWorkflow("chaos.say.chain", func(in sdk.Ref[string]) sdk.R
 func init() {
 	register(Workload{
 		Name:   "stream",
-		About:  "jobs whose status is watched and whose log is followed, by fast and slow readers that break off and go on at another node",
+		About:  "fast and slow readers watch job status and follow job logs, and reconnect to other nodes",
 		Units:  func(string) []sdk.Registrable { return []sdk.Registrable{sayTask} },
 		Run:    runStream,
 		Settle: settleStream,
@@ -219,7 +219,7 @@ func settleStream(ctx context.Context, l *Load) error {
 			}
 			read(ctx)
 			if !d.over {
-				return fmt.Errorf("%s has no end: %w", kind, ctx.Err())
+				return fmt.Errorf("%s did not finish: %w", kind, ctx.Err())
 			}
 		}
 		return nil

@@ -77,10 +77,10 @@ func lineIndexes(entries []ledger.Entry) map[string]uint64 {
 func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verdict {
 	pages := evidence.Verdict{
 		ID: "C4",
-		Rule: "a job's log is followed in order, each line once, without a gap, from any node, " +
-			"and is what the cluster's log says at each page's index",
+		Rule: "a followed job log arrives in order, without gaps or duplicates, from any node, " +
+			"and matches the Raft log",
 	}
-	source := evidence.Verdict{ID: "C4", Rule: "the lines of an attempt are in its job's log in order, each once, and each was brought by an entry of the log"}
+	source := evidence.Verdict{ID: "C4", Rule: "a job log has each line of an attempt once, in order, and only committed lines"}
 	type cursor struct {
 		seen  int // lines
 		index uint64
@@ -108,29 +108,29 @@ func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verd
 		}
 		log := logs[op.Key]
 		if op.Index < c.index {
-			fault("the page before had index %d", c.index)
+			fault("the previous page had index %d", c.index)
 		}
 		if p.After != c.next || p.Next < p.After {
-			fault("the cursor goes from %d to %d; it was %d", p.After, p.Next, c.next)
+			fault("the cursor moves from %d to %d; it was at %d", p.After, p.Next, c.next)
 		}
 		for i, line := range p.Lines {
 			switch n := c.seen + i; {
 			case n >= len(log):
-				fault("line %d, %q, is not in the last state, which has %d", n, line, len(log))
+				fault("line %d, %q, is not in the final state, which has %d lines", n, line, len(log))
 			case log[n].text != line:
-				fault("line %d is %q; the last state has %q there", n, line, log[n].text)
+				fault("line %d is %q; the final state has %q", n, line, log[n].text)
 			case log[n].index > op.Index:
-				fault("line %d, %q, came at index %d", n, line, log[n].index)
+				fault("line %d, %q, was committed only at index %d", n, line, log[n].index)
 			}
 		}
 		c.seen += len(p.Lines)
 		c.index = op.Index
 		c.next = p.Next
 		if n := c.seen; !p.More && n < len(log) && log[n].index <= op.Index && log[n].index > 0 {
-			fault("there is said to be no more after %d lines; line %d came at index %d", n, n, log[n].index)
+			fault("the page reports no more lines after %d, but line %d was committed at index %d", n, n, log[n].index)
 		}
 		if n := c.seen; p.Ended && !p.More && n < len(log) && log[n].index <= op.Index {
-			fault("it ends after %d lines of %d", n, len(log))
+			fault("the stream ends after %d of %d lines", n, len(log))
 		}
 	}
 	for _, job := range slices.Sorted(maps.Keys(logs)) {
@@ -142,7 +142,7 @@ func judgeFollowers(ops []history.Op, logs map[string][]logLine) []evidence.Verd
 				source.Violate(fmt.Sprintf("index %d: the log of job %s has line %q after line %s of the same attempt", line.index, job, line.text, was))
 			}
 			if line.index == 0 {
-				source.Violate(fmt.Sprintf("the log of job %s has line %q, which no entry has brought", job, line.text))
+				source.Violate(fmt.Sprintf("the log of job %s has line %q, which was never committed", job, line.text))
 			}
 			newest[attempt] = number
 		}
@@ -169,7 +169,7 @@ func statusText(j *apiv1.JobStatus) string {
 
 // judgeWatchers checks every status that a watcher received against the log at its index.
 func judgeWatchers(ops []history.Op, log map[string][]version) evidence.Verdict {
-	v := evidence.Verdict{ID: "C4", Rule: "a watched status is what the log says at its index, never goes back, and comes once in a stream"}
+	v := evidence.Verdict{ID: "C4", Rule: "a watched status matches the log, never goes backward, and is not repeated in a stream"}
 	newest := map[string]history.Op{}
 	for _, op := range ops {
 		if op.Kind != opWatch || op.Outcome != history.OK {
@@ -181,15 +181,15 @@ func judgeWatchers(ops []history.Op, log map[string][]version) evidence.Verdict 
 				op.Index, op.Key, op.Client, op.End, op.Node) + fmt.Sprintf(format, args...))
 		}
 		if holds := valueAt(log[op.Key], op.Index); holds != op.Answer {
-			fault("it is %s; the log says %s", op.Answer, holds)
+			fault("it is %s, but the log has %s", op.Answer, holds)
 		}
 		was, ok := newest[op.Client+" "+op.Key]
 		switch {
 		case !ok:
 		case was.Index > op.Index:
-			fault("the one before had index %d", was.Index)
+			fault("the previous status had index %d", was.Index)
 		case op.Value != "0" && was.Answer == op.Answer && was.Index == op.Index:
-			fault("it came twice in a stream")
+			fault("it arrived twice in one stream")
 		}
 		newest[op.Client+" "+op.Key] = op
 	}

@@ -27,7 +27,7 @@ var echoTask = sdk.NewTask("chaos.echo", func(_ context.Context, in string) (str
 func init() {
 	register(Workload{
 		Name:   "submit",
-		About:  "clients submit jobs with keys, a fifth of them twice, wait for the results, share unique keys of all modes, and make mistakes",
+		About:  "clients submit jobs and await their results, with duplicate submissions, shared unique keys and invalid input",
 		Units:  submitUnits,
 		Run:    runSubmit,
 		Settle: settleSubmit,
@@ -119,9 +119,9 @@ func settleSubmit(ctx context.Context, l *Load) error {
 
 // checkSubmit compares the clients' results with the final state.
 func checkSubmit(e *evidence.Evidence) []evidence.Verdict {
-	lost := evidence.Verdict{ID: "S1", Rule: "an acknowledged submission is in the state, and has its result"}
-	once := evidence.Verdict{ID: "S3", Rule: "one key is one job, however often it was submitted"}
-	right := evidence.Verdict{ID: "S2", Rule: "a client that was given a result was given the right one"}
+	lost := evidence.Verdict{ID: "S1", Rule: "every acknowledged job is in the final state, with its result"}
+	once := evidence.Verdict{ID: "S3", Rule: "one idempotency key creates one job, however often it is submitted"}
+	right := evidence.Verdict{ID: "S2", Rule: "every result that a client received is correct"}
 	keys := map[string]string{} // key -> job
 	input := map[string]string{}
 	v := e.Ledger.Machine.View()
@@ -132,23 +132,23 @@ func checkSubmit(e *evidence.Evidence) []evidence.Verdict {
 			lost.Count++
 			once.Count++
 			if was, ok := keys[op.Key]; ok && was != op.Value {
-				once.Violate(fmt.Sprintf("key %s was answered with job %s, and at %v with job %s", op.Key, was, op.End, op.Value))
+				once.Violate(fmt.Sprintf("key %s returned job %s, and at %v job %s", op.Key, was, op.End, op.Value))
 			}
 			keys[op.Key], input[op.Value] = op.Value, op.Key
 			id, err := fsm.ParseJobID(op.Value)
 			if err == nil {
 				var j *fsm.JobView
 				if j, err = v.Job(id); err == nil && j.State != fsm.JobSuccess {
-					err = errors.New("it is " + j.State.String())
+					err = errors.New("its state is " + j.State.String())
 				}
 			}
 			if err != nil {
-				lost.Violate(fmt.Sprintf("job %s of key %s, acknowledged at %v: %v", op.Value, op.Key, op.End, err))
+				lost.Violate(fmt.Sprintf("job %s with key %s, acknowledged at %v: %v", op.Value, op.Key, op.End, err))
 			}
 		case op.Kind == "await" && op.Outcome == history.OK:
 			right.Count++
 			if want := input[op.Key]; op.Value != want {
-				right.Violate(fmt.Sprintf("job %s of key %q was answered with %q at %v", op.Key, want, op.Value, op.End))
+				right.Violate(fmt.Sprintf("job %s with key %q returned %q at %v", op.Key, want, op.Value, op.End))
 			}
 		}
 	}

@@ -51,7 +51,7 @@ const (
 func init() {
 	register(Workload{
 		Name:  "timers",
-		About: "jobs that wait for their time or run out of it, schedules that tick each second under all policies, and queues with rates, windows and slots",
+		About: "delayed jobs, timeouts, schedules under every policy, and rate, window and concurrency limits",
 		Units: func(string) []sdk.Registrable { return []sdk.Registrable{napTask, jotTask, hangTask} },
 		Worker: func(c *sdk.WorkerConfig) {
 			c.Queues = map[string]int{"default": 6, queueRate: 4, queueWindow: 4, queueFew: 4}
@@ -287,7 +287,7 @@ func settleTimers(ctx context.Context, l *Load) error {
 				break
 			}
 			if !wait.UpTo(ctx, 100*time.Millisecond) {
-				return fmt.Errorf("%d jobs of schedule %s do not end: %w", s.GetRunning(), t.Name, ctx.Err())
+				return fmt.Errorf("%d jobs of schedule %s did not finish: %w", s.GetRunning(), t.Name, ctx.Err())
 			}
 		}
 	}
@@ -296,7 +296,7 @@ func settleTimers(ctx context.Context, l *Load) error {
 
 // checkTimers compares the terminal states that clients saw with the final state.
 func checkTimers(e *evidence.Evidence) []evidence.Verdict {
-	right := evidence.Verdict{ID: "S2", Rule: "a client that was told how a job ended was told the right end"}
+	right := evidence.Verdict{ID: "S2", Rule: "every final job state that a client received is correct"}
 	v := e.Ledger.Machine.View()
 	defer v.Close()
 	for _, op := range e.Ops {
@@ -308,11 +308,11 @@ func checkTimers(e *evidence.Evidence) []evidence.Verdict {
 		if err == nil {
 			var j *fsm.JobView
 			if j, err = v.Job(id); err == nil && j.State.String() != op.Value {
-				err = errors.New("it is " + j.State.String())
+				err = errors.New("its state is " + j.State.String())
 			}
 		}
 		if err != nil {
-			right.Violate(fmt.Sprintf("job %s was answered with %s at %v: %v", op.Key, op.Value, op.End, err))
+			right.Violate(fmt.Sprintf("job %s was reported as %s at %v: %v", op.Key, op.Value, op.End, err))
 		}
 	}
 	return []evidence.Verdict{right}

@@ -98,7 +98,7 @@ func readStarts(path string) (all []checker.Start, err error) {
 		var s checker.Start
 		var ns int64
 		if _, err := fmt.Sscan(line, &s.Job, &s.PID, &ns); err != nil {
-			return all, fmt.Errorf("%s has the line %q: %w", path, line, err)
+			return all, fmt.Errorf("%s: invalid line %q: %w", path, line, err)
 		}
 		s.At = time.Unix(0, ns)
 		all = append(all, s)

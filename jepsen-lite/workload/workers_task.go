@@ -33,7 +33,7 @@ const (
 
 var workersWorkload = Workload{
 	Name:  "workers",
-	About: "tasks of up to 14 s that record every start; no worker that is alive and reachable may lose one",
+	About: "tasks of up to 14 s that record every start; a live, reachable worker must never lose one",
 	Units: func(dir string) []sdk.Registrable {
 		go starveOnRequest(dir)
 		return []sdk.Registrable{recordedTask(dir)}

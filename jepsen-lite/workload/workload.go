@@ -110,7 +110,7 @@ func Find(name string) (Workload, error) {
 		for _, w := range All() {
 			known = append(known, w.Name)
 		}
-		return Workload{}, fmt.Errorf("there is no workload %q; there are %s", name, strings.Join(known, ", "))
+		return Workload{}, fmt.Errorf("unknown workload %q: use one of %s", name, strings.Join(known, ", "))
 	}
 	return all[i], nil
 }
@@ -127,7 +127,7 @@ func awaitAll(l *Load, await func(id string) error) error {
 		}
 		seen[op.Value] = true
 		if err := await(op.Value); err != nil {
-			return fmt.Errorf("job %s of key %s, which was acknowledged, has no result after healing: %w", op.Value, op.Key, err)
+			return fmt.Errorf("acknowledged job %s with key %s has no result after the faults were healed: %w", op.Value, op.Key, err)
 		}
 	}
 	return nil

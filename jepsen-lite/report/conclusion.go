@@ -1,0 +1,102 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+)
+
+// The results of a run.
+const (
+	Passed       = "passed"
+	Failed       = "failed"
+	Inconclusive = "inconclusive"
+)
+
+// Conclusion is the verdict on a whole run, as the terminal and the report show it.
+type Conclusion struct {
+	Result   string // Passed, Failed or Inconclusive
+	Sentence string
+	Figures  []Figure
+}
+
+// Figure is one number of a conclusion.
+type Figure struct {
+	Label, Value, Detail string
+	Bad                  bool // the value violates a guarantee
+}
+
+// Conclude returns the verdict on a run.
+func Conclude(r Run) Conclusion {
+	var c Conclusion
+	var violated []string
+	checked := 0
+	for _, v := range r.Verdicts {
+		if !v.Idle() {
+			checked++
+		}
+		if !v.Held() {
+			violated = append(violated, v.ID)
+		}
+	}
+	switch n := len(violated); {
+	case n > 0:
+		slices.SortFunc(violated, compareIDs)
+		c.Result, c.Sentence = Failed, fmt.Sprintf("%d of %d checked invariants did not hold (%s)", n, checked, strings.Join(slices.Compact(violated), ", "))
+	case len(r.Invalid) > 0:
+		c.Result, c.Sentence = Inconclusive, strings.Join(r.Invalid, "; ")
+	default:
+		c.Result, c.Sentence = Passed, fmt.Sprintf("all %d invariants that this run exercised held", checked)
+	}
+	outage := "without progress, starting at " + seconds(r.Outage.Begin)
+	if len(r.Outage.Faults) > 0 {
+		outage += " (" + strings.Join(r.Outage.Faults, ", ") + ")"
+	}
+	n := r.Submissions
+	repeated := Figure{Label: "jobs repeated", Value: strconv.Itoa(n.Repeated), Detail: "no task was dispatched again after a lost lease"}
+	if n.Repeated > 0 {
+		repeated.Detail = plural(n.RepeatedTasks, "task") + " dispatched again after a lost lease; tasks run at least once"
+	}
+	c.Figures = []Figure{
+		{Label: "faults", Value: strconv.Itoa(len(r.Faults)), Detail: faultKinds(r.Faults)},
+		{Label: "longest outage", Value: seconds(r.Outage.Length()), Detail: outage},
+		{Label: "jobs acknowledged", Value: strconv.Itoa(n.Acked), Detail: "submitted with an idempotency key, and confirmed to a client"},
+		{Label: "jobs lost", Value: strconv.Itoa(n.Lost), Detail: "acknowledged, but missing or never finished", Bad: n.Lost > 0},
+		{Label: "jobs duplicated", Value: strconv.Itoa(n.Duplicated), Detail: "created twice for one submission", Bad: n.Duplicated > 0},
+		repeated,
+	}
+	return c
+}
+
+// faultKinds counts faults by nemesis, in the order of their first injection.
+func faultKinds(faults []evidence.Fault) string {
+	var names, parts []string
+	count, harmless := map[string]int{}, 0
+	for _, f := range faults {
+		if count[f.Nemesis]++; count[f.Nemesis] == 1 {
+			names = append(names, f.Nemesis)
+		}
+		if f.Effect == "" {
+			harmless++
+		}
+	}
+	for _, name := range names {
+		parts = append(parts, fmt.Sprintf("%d %s", count[name], name))
+	}
+	text := cmp.Or(strings.Join(parts, ", "), "no nemesis ran")
+	if harmless > 0 {
+		text += fmt.Sprintf("; %d had no observable effect", harmless)
+	}
+	return text
+}
+
+func plural(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return strconv.Itoa(n) + " " + noun
+}

@@ -1,0 +1,87 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+)
+
+// group is the exercised invariants of one topic.
+type group struct {
+	Title    string
+	Verdicts []evidence.Verdict
+	Violated int // how many of them did not hold
+}
+
+// topics assigns invariants to groups by the letter of their ID. The last takes all other letters.
+var topics = []struct{ letters, title string }{
+	{"S", "Jobs and submissions"},
+	{"A", "Leases and attempts"},
+	{"W", "Workers"},
+	{"D", "Workflows"},
+	{"T", "Timers, schedules and limits"},
+	{"C", "Reads and streams"},
+	{"X", "Replication and storage"},
+	{"L", "Availability and process health"},
+	{"RUP", "Backups, upgrades and maintenance"},
+	{"", "Other"},
+}
+
+// byTopic sorts verdicts by topic and ID. It returns those that the run did not exercise separately.
+func byTopic(verdicts []evidence.Verdict) (groups []group, idle []evidence.Verdict) {
+	groups = make([]group, len(topics))
+	for _, v := range slices.SortedStableFunc(slices.Values(verdicts), func(a, b evidence.Verdict) int { return compareIDs(a.ID, b.ID) }) {
+		if v.Idle() {
+			idle = append(idle, v)
+			continue
+		}
+		i := 0
+		for i < len(topics)-1 && strings.IndexAny(v.ID, topics[i].letters) != 0 {
+			i++
+		}
+		g := &groups[i]
+		g.Title, g.Verdicts = topics[i].title, append(g.Verdicts, v)
+		if !v.Held() {
+			g.Violated++
+		}
+	}
+	return slices.DeleteFunc(groups, func(g group) bool { return len(g.Verdicts) == 0 }), idle
+}
+
+// compareIDs orders A2 before A10.
+func compareIDs(a, b string) int {
+	const digits = "0123456789"
+	return cmp.Or(cmp.Compare(strings.TrimRight(a, digits), strings.TrimRight(b, digits)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
+}
+
+// PrintInvariants lists the exercised invariants by topic, with the number of cases checked.
+func PrintInvariants(w io.Writer, verdicts []evidence.Verdict) {
+	groups, idle := byTopic(verdicts)
+	if len(groups) > 0 {
+		fmt.Fprintf(w, "\n  %-3s %-8s %8s  %s\n", "ID", "RESULT", "CASES", "INVARIANT")
+	}
+	for _, g := range groups {
+		fmt.Fprintln(w, g.Title)
+		for _, v := range g.Verdicts {
+			mark := "ok"
+			if !v.Held() {
+				mark = "VIOLATED"
+			}
+			fmt.Fprintf(w, "  %-3s %-8s %8d  %s\n", v.ID, mark, v.Count, v.Rule)
+			for _, line := range v.Violations {
+				fmt.Fprintf(w, "        %s\n", line)
+			}
+		}
+	}
+	var ids []string
+	for _, v := range idle {
+		ids = append(ids, v.ID)
+	}
+	if len(ids) > 0 {
+		fmt.Fprintf(w, "Not exercised: %d invariants under %s (-o json lists them)\n", len(idle), strings.Join(slices.Compact(ids), ", "))
+	}
+}
