@@ -15,9 +15,9 @@ import (
 // for stack traces even in a stripped binary, error messages, and the help of a flag.
 var marks = []string{
 	"jepsen-lite/inject.(*Faults)", "jepsen-lite/inject.(*logStore)", "jepsen-lite/inject.(*conn)",
-	"chaos: the disk failed on order", "chaos: the disk is full on order",
+	"chaos: injected disk failure", "chaos: injected full disk",
 	"chaos: a planted panic",
-	"where to take orders for faults; none: no faults",
+	"address on which to accept fault commands",
 }
 
 // A release binary contains no fault injection, and one built with the chaos tag does. The default

@@ -31,7 +31,7 @@ var topics = []struct{ letters, title string }{
 	{"", "Other"},
 }
 
-// byTopic sorts verdicts by topic and ID. It returns those that the run did not exercise separately.
+// byTopic sorts verdicts by topic and ID. Those that the run did not exercise are idle.
 func byTopic(verdicts []evidence.Verdict) (groups []group, idle []evidence.Verdict) {
 	groups = make([]group, len(topics))
 	for _, v := range slices.SortedStableFunc(slices.Values(verdicts), func(a, b evidence.Verdict) int { return compareIDs(a.ID, b.ID) }) {
