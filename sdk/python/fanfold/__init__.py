@@ -6,8 +6,19 @@ from ._async_client import AsyncClient, AsyncJob
 from ._batches import Batch, BatchStatus
 from ._canvas import Signature, chain, chord, group
 from ._client import Client
-from ._context import Context, Discard, LogHandler, Permanent, RetryAfter, Snooze, Stopped, current
+from ._context import (
+    Context,
+    Discard,
+    LogHandler,
+    Permanent,
+    RetryAfter,
+    Snooze,
+    SoftTimeLimitExceeded,
+    Stopped,
+    current,
+)
 from ._dead import DeadJob
+from ._eager import EagerResult
 from ._errback import Request
 from ._errors import (
     BadArguments,
@@ -59,6 +70,7 @@ __all__ = [
     "DeadJob",
     "Debounce",
     "Discard",
+    "EagerResult",
     "Error",
     "Exists",
     "Hooks",
@@ -85,6 +97,7 @@ __all__ = [
     "ScheduleStatus",
     "Signature",
     "Snooze",
+    "SoftTimeLimitExceeded",
     "Step",
     "StepStatus",
     "Stopped",

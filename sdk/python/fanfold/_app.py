@@ -109,6 +109,7 @@ class App(_Registry):
             "tls",
             "certificates",
             "token",
+            "worker_token",
         }:
             raise Invalid(f"App has no option {min(unknown)}: its options are those of Client")
         self._settings = self._settings | options

@@ -16,8 +16,10 @@ from ._canvas import Signature
 from ._client import Client
 from ._context import Permanent, RetryAfter, running
 from ._convert import convert
+from ._eager import EagerResult
 from ._errback import ERRBACK_WORKFLOW, Request, errback_arguments
 from ._errors import BadArguments, Invalid
+from ._expiry import submit_expiring
 from ._graph import graph_of
 from ._job import Job
 from ._parameters import Arguments, Parameters
@@ -80,12 +82,23 @@ class AppTask(Generic[P, Returned, R]):
     ) -> Job[R]:
         """Submits a job with options.
 
-        They are countdown, eta, expires, task_id, queue, link_error, and those of Client.submit.
+        They are countdown, eta, expires, task_id, queue, link, link_error, and those of
+        Client.submit.
         """
-        if "queue" in options or "link_error" in options:
+        if options.keys() & {"queue", "link", "link_error"}:
             return self.s().apply_async(args, kwargs, **options)
         doc = self._parameters.encode(args or (), kwargs or {})
-        return self._client()._submit(self._graph, doc, submit_options(options), self._decode)
+
+        def submit(graph: bytes, options: dict[str, Any]) -> Job[R]:
+            return self._client()._submit(graph, doc, options, self._decode)
+
+        return submit_expiring(submit, self._graph, submit_options(options), retries=True)
+
+    def apply(
+        self, args: Sequence[Any] = (), kwargs: Mapping[str, Any] | None = None, **options: Any
+    ) -> EagerResult[R]:
+        """Runs the task and its retries here and now, without a cluster. See Signature.apply."""
+        return self.s().apply(args, kwargs, **options)
 
     def job(self, job_id: str) -> Job[R]:
         """A handle for an existing job of this task, with a typed result."""
@@ -106,7 +119,7 @@ class AppTask(Generic[P, Returned, R]):
         if c is None:
             return Request("", self.name, 0, {})
         alone = c.workflow == c.step == c.task and not c.item
-        return Request(c.job if alone else c.key, self.name, c.attempt - 1, c.headers)
+        return Request(c.job if alone else c.key, self.name, c._retries, c.headers)
 
     def retry(
         self,
@@ -128,7 +141,7 @@ class AppTask(Generic[P, Returned, R]):
                 f"task {self.name} is declared with max_retries={self.max_retries}, "
                 f"so retry cannot allow {max_retries}: raise it in @app.task"
             )
-        if context and max_retries is not None and context.attempt > max_retries:
+        if context and max_retries is not None and context._retries >= max_retries:
             if context._stop.seen and context._stop.cause != "timeout":
                 context.check()  # a shutdown must not use up the last attempt
             raise Permanent(str(exc or "") or f"no retries left after {max_retries}") from exc
@@ -141,14 +154,14 @@ class AppTask(Generic[P, Returned, R]):
             again.after_ms = 0  # the policy's delay
         raise again from exc
 
-    @functools.cached_property
-    def _errback_parameters(self) -> Parameters:
-        """The parameters after (request, exc, traceback), if this task is an error callback."""
+    def _errback_parameters(self, told: int) -> Parameters:
+        """As an error callback: the parameters after those that are about the failure."""
         try:
-            return Parameters(self.name, self._function, len(self._bound) + 3)
+            return Parameters(self.name, self._function, len(self._bound) + told)
         except BadArguments:
             raise BadArguments(
-                f"{self.name}: an error callback takes (request, exc, traceback)"
+                f"{self.name}: an error callback takes (request, exc, traceback) or the job's ID; "
+                "use si() for one that takes neither"
             ) from None
 
     def _arguments(self, doc: Any) -> Arguments | None:

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
-from typing import Any, Generic, overload
+from typing import Any, Generic, Literal, overload
 
 from ._client import Client
+from ._errors import JobError
+from ._failures import is_verdict
 from ._graph import Workflow
 from ._job import Job, JobStatus, T
 from ._results import inline_result, wait_over
@@ -29,8 +31,24 @@ class AsyncJob(Generic[T]):
     def __repr__(self) -> str:
         return f"<AsyncJob {self.id}>"
 
-    async def result(self, timeout: Span | None = None) -> T:
+    @overload
+    async def result(
+        self, timeout: Span | None = None, *, propagate: Literal[True] = True
+    ) -> T: ...
+    @overload
+    async def result(self, timeout: Span | None = None, *, propagate: bool) -> Any: ...
+    async def result(self, timeout: Span | None = None, *, propagate: bool = True) -> Any:
         """Waits for the result, as Job.result does. Canceling the wait leaves the job running."""
+        try:
+            return await self._wait(timeout)
+        except JobError as e:
+            if propagate:
+                raise
+            return await asyncio.to_thread(self._job._unsuccessful, e)
+
+    get = result
+
+    async def _wait(self, timeout: Span | None) -> T:
         seconds = None if timeout is None else millis(timeout, "timeout") / 1000
         if seconds == 0:
             return await asyncio.to_thread(self._job.result, 0)
@@ -42,12 +60,11 @@ class AsyncJob(Generic[T]):
                 result = await asyncio.wait_for(asyncio.wrap_future(future), seconds)
             except asyncio.TimeoutError:
                 raise wait_over(self.id) from None
-        if result.keys() & {"large", "undo", "refused"}:  # each takes further calls
+        # Each of these takes further calls.
+        if result.keys() & {"large", "undo", "refused"} or is_verdict(result.get("error", {})):
             left = None if seconds is None else max(0.001, began + seconds - clock())
             return await asyncio.to_thread(self._job.result, left)
-        return self._job._typed(inline_result(self.id, result))
-
-    get = result
+        return self._job._typed(inline_result(self.id, result, self._job._parse))
 
     async def status(self) -> JobStatus:
         return await asyncio.to_thread(self._job.status)

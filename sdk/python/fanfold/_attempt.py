@@ -30,7 +30,7 @@ class Attempt:
         self.started: float | None = None  # None while it waits for a slot
         self.reported = False
         self.gone = False  # the lease is lost, so there is nothing to report
-        timeout = int(message.get("timeoutMs", 0)) / 1000
+        timeout = (int(message.get("timeoutMs", 0)) or int(message.get("hardTimeoutMs", 0))) / 1000
         self.deadline = now + timeout if timeout else None
         self.overdue_at: float | None = None  # by when it should have obeyed its interruption
         self.overdue = False

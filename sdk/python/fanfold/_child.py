@@ -18,6 +18,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from ._context import StopSignal
+from ._event_loop import EventLoop
 from ._forkserver import ignore
 from ._host import context_of
 from ._pipe import CAUSES, STOP, Pipe
@@ -35,7 +36,7 @@ class Child(Caller):
         self._stop = StopSignal()
         self._interruptible = False  # the main thread is in the task's function
         self._interrupted = False
-        self._loop: asyncio.AbstractEventLoop | None = None
+        self._loop: EventLoop | None = None
         self._coroutine: asyncio.Task[Any] | None = None
 
     def serve(self) -> None:
@@ -57,12 +58,16 @@ class Child(Caller):
         self._stop, self._interrupted = StopSignal(), False
         self._sequence = sequence
         emit = functools.partial(self._emit, sequence)
-        context = context_of(self._runner.client, message, session, self._stop, emit)
+        # A task that tests for its first attempt must be able to avoid what killed that attempt.
+        crashes = int(message.get("crashes", 0))
+        context = context_of(self._runner.client, message, session, self._stop, emit, crashes)
         outcome = contextvars.copy_context().run(self._runner.run, message, context, self)
         if os.getpid() != self._pid:  # the task forked, and both processes returned
             os._exit(0)
         peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
-        self._send(("done", sequence, outcome, peak if sys.platform == "darwin" else peak << 10))
+        memory = peak if sys.platform == "darwin" else peak << 10
+        polluted = self._loop is not None and self._loop.polluted
+        self._send(("done", sequence, outcome, memory, polluted))
 
     def call(self, function: Callable[[Any], Any], value: Any) -> Any:
         try:
@@ -75,11 +80,14 @@ class Child(Caller):
     def wait(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
         """The loop outlives the task, and with it the application's asyncio connections."""
         if self._loop is None:
-            self._loop = asyncio.new_event_loop()
+            self._loop = EventLoop()
+        loop = self._loop.loop
         try:
-            self._coroutine = self._loop.create_task(coroutine)
+            self._coroutine = task = loop.create_task(coroutine)
+            task.add_done_callback(lambda _: loop.stop())
             self._look()
-            return self._loop.run_until_complete(self._coroutine)
+            self._loop.run_until(task.done)
+            return task.result()
         finally:
             self._coroutine = None
 
@@ -93,7 +101,7 @@ class Child(Caller):
             return
         if self._loop is not None and self._coroutine is not None:
             self._interrupted = True
-            self._loop.call_soon_threadsafe(self._coroutine.cancel)
+            self._loop.loop.call_soon_threadsafe(self._stop.cancel, self._coroutine)
         elif self._interruptible:
             self._interrupted = True
             raise self._stop.error()

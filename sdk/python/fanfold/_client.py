@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import base64
+import copy
 import hashlib
+import os
 import secrets
 import ssl
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -12,6 +14,7 @@ from typing import Any, overload
 
 from ._batches import Batches
 from ._bulk import rejection, submit_all
+from ._certs import target
 from ._dead import DeadLetters
 from ._errors import Error, Invalid, refusal
 from ._graph import Workflow, graph_of
@@ -33,7 +36,9 @@ class Client:
     timeout: of a call, including its retries
     certificates: a directory made by `fanfold tls init`; defaults to FANFOLD_TLS
     tls: your own context instead, for addresses that start with https://
-    token: an API token; defaults to FANFOLD_TOKEN
+    token: the application's API token, which its tasks use too; defaults to FANFOLD_TOKEN
+    worker_token: the token of this client's workers; defaults to FANFOLD_WORKER_TOKEN.
+        If only one of the two is set, it serves for both.
     """
 
     def __init__(
@@ -45,12 +50,18 @@ class Client:
         tls: ssl.SSLContext | None = None,
         certificates: str | None = None,
         token: str | None = None,
+        worker_token: str | None = None,
     ) -> None:
         self.namespace = name(namespace, "namespace") if namespace else ""
         self.timeout = millis(timeout, "timeout") / 1000
-        self.nodes = Nodes(addresses, tls, certificates, token)
-        # PutChunk has no field for the namespace.
-        self.nodes.shown["X-Fanfold-Namespace"] = self.namespace or "default"
+        addresses, certificates, token = target(addresses, certificates, token)
+        if worker_token is None:
+            worker_token = os.environ.get("FANFOLD_WORKER_TOKEN", "")
+        self.nodes = self._worker_nodes = Nodes(addresses, tls, certificates, token or worker_token)
+        if token and worker_token:
+            self._worker_nodes = Nodes(addresses, tls, certificates, worker_token)
+        for nodes in (self.nodes, self._worker_nodes):  # PutChunk has no field for the namespace
+            nodes.shown["X-Fanfold-Namespace"] = self.namespace or "default"
         self.schedules = Schedules(self)
         self.batches = Batches(self)
         self.queues = Queues(self)
@@ -66,6 +77,7 @@ class Client:
 
     def close(self) -> None:
         self.nodes.close()
+        self._worker_nodes.close()
 
     def call(self, method: str, message: dict[str, Any] | None = None) -> dict[str, Any]:
         """Calls any method of sdk/api/v1/fanfold.proto. The request must be safe to repeat.
@@ -239,6 +251,14 @@ class Client:
             )
             sums.update(hashlib.sha256(chunk).digest())
         return {"blob": {"id": base(blob), "size": str(len(doc)), "sha256": base(sums.digest())}}
+
+    def _for_workers(self) -> Client:
+        """This client with the workers' token."""
+        if self._worker_nodes is self.nodes:
+            return self
+        other = copy.copy(self)
+        other.nodes = self._worker_nodes
+        return other
 
     def _read(self, method: str, message: dict[str, Any]) -> dict[str, Any]:
         request = in_namespace(method, message, self.namespace)

@@ -119,7 +119,7 @@ class Connection(threading.Thread):
         if proxied and now - nodes.routes.buffered.get(node, -_RETEST_AFTER) < _RETEST_AFTER:
             self._serve(Polling(nodes, node, self._session), release)
             return
-        stream = Stream(nodes, node, "Work", proxied)
+        stream = Stream(nodes, node, "Work", proxied, resumes=self._session.id != "0")
         try:
             self._serve(stream, release)
         except Lost:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextvars
 import logging
 import threading
@@ -48,12 +49,22 @@ class Stopped(Error):
         self.cause = cause
 
 
+class SoftTimeLimitExceeded(Stopped):
+    """The attempt has timed out. Unlike Stopped, it is never a shutdown or a cancellation."""
+
+    fanfold_code = "fanfold._context.Stopped"  # the type that timeouts have always been stored with
+
+    def __init__(self, cause: str = "timeout") -> None:
+        super().__init__(cause)
+
+
 class StopSignal:
     """Tells a task to stop. Unlike threading.Event, it can be set from a signal handler."""
 
     def __init__(self) -> None:
         self.cause = ""
         self.seen = False  # the task has noticed, so an error that follows may be its reaction
+        self.raised = False  # the task's code was cut short by Stopped or by a cancellation
         self._gate = threading.Lock()
         self._gate.acquire()
 
@@ -67,9 +78,14 @@ class StopSignal:
         if not self.cause and self._gate.acquire(timeout=max(0.0, seconds)):
             self._gate.release()
 
+    def cancel(self, task: asyncio.Task[Any]) -> None:
+        """Interrupts a coroutine. It must be called in the coroutine's loop."""
+        if task.cancel():
+            self.seen = self.raised = True
+
     def error(self) -> Stopped:
-        self.seen = True
-        return Stopped(self.cause)
+        self.seen = self.raised = True
+        return SoftTimeLimitExceeded() if self.cause == "timeout" else Stopped(self.cause)
 
 
 class Host(Protocol):
@@ -92,12 +108,18 @@ class Context:
     step: str
     task: str
     item: int  # of a map
-    attempt: int  # from 1
+    attempt: int  # from 1; in the process pool, crashes count too
     headers: Mapping[str, str]
     _host: Host = field(repr=False)
     _stop: StopSignal = field(repr=False)
     _undone: int = 0  # how often the task has started clean, as after compensation
     _outcome: Mapping[str, Any] = field(default_factory=dict, repr=False)
+    _crashes: int = 0  # included in `attempt`
+
+    @property
+    def _retries(self) -> int:
+        """The earlier attempts that count toward the retry policy's limit."""
+        return self.attempt - 1 - self._crashes
 
     @property
     def outcome(self) -> JobError | None:

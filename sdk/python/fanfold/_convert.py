@@ -6,16 +6,18 @@ import collections
 import dataclasses
 import enum
 import functools
-import json
 import types
 import typing
 from collections import abc
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ._containers import at, collection, fixed_tuple, mapping, optional, union
+from ._containers import collection, fixed_tuple, mapping, optional, union
+from ._equality import is_model, same
 from ._errors import BadArguments
-from ._scalars import SCALARS, Converter, Mismatch, expected
+from ._models import model
+from ._records import record, typed_dict
+from ._scalars import SCALARS, Converter, Mismatch, scalar
 
 _COLLECTIONS: dict[Any, type] = {
     **{kind: kind for kind in (list, set, frozenset, collections.deque)},
@@ -52,7 +54,7 @@ def _plain(value: Any) -> Any:
     raise Mismatch(f"{type(value).__name__} is not a JSON type: add a type hint for it")
 
 
-PLAIN = Converter(_plain, lambda doc: doc)
+PLAIN = Converter(_plain, lambda doc: doc, "any")
 _PLAIN_LIST = collection(list, PLAIN)
 _PLAIN_DICT = mapping(dict, PLAIN, PLAIN)
 
@@ -67,12 +69,18 @@ def lazy(hint: Callable[[], Any], variables: _Variables | None = None) -> Conver
         except NameError as e:
             raise Mismatch(f"its type hint must be importable at run time: {e}") from None
 
-    return Converter(lambda v: resolved().encode(v), lambda v: resolved().decode(v))
+    return Converter(
+        lambda v: resolved().encode(v), lambda v: resolved().decode(v), "lazy", resolved
+    )
 
 
 def converter(hint: Any, variables: _Variables | None = None) -> Converter:
     """The converter of a type hint. That of an unsupported type fails when it is used."""
-    variables = variables or {}
+    made = _converter(hint, variables or {})
+    return made if variables else made._replace(hint=hint)
+
+
+def _converter(hint: Any, variables: _Variables) -> Converter:
     kind, args = typing.get_origin(hint) or hint, typing.get_args(hint)
     if hint is Any or hint is object:
         return PLAIN
@@ -108,14 +116,15 @@ def _class(kind: Any, variables: _Variables) -> Converter:
     if isinstance(kind, type):
         if issubclass(kind, enum.Enum):
             return _enum(kind)
-        if hasattr(kind, "model_validate_json"):
-            return _pydantic(kind)
+        if is_model(kind):
+            return model(kind)
         if dataclasses.is_dataclass(kind):
-            return _record(kind, [f.name for f in dataclasses.fields(kind) if f.init], variables)
+            names = [f.name for f in dataclasses.fields(kind)]
+            return record(kind, _fields(kind, names, variables), variables.values())
         if issubclass(kind, tuple) and hasattr(kind, "_fields"):
-            return _record(kind, list(kind._fields), variables)
+            return record(kind, _fields(kind, list(kind._fields), variables), variables.values())
         if hasattr(kind, "__required_keys__"):
-            return _typed_dict(kind, variables)
+            return typed_dict(kind, _fields(kind, list(kind.__annotations__), variables), PLAIN)
 
     def unsupported(_: Any) -> Any:
         name = getattr(kind, "__name__", kind)
@@ -133,39 +142,36 @@ def _choice(name: str, allowed: tuple[Any, ...]) -> Converter:
                 return pair[1 - side]
         raise Mismatch(f"the value is not in {name}")
 
-    return Converter(lambda v: find(v, 0), lambda v: find(v, 1))
+    def encode(value: Any) -> Any:
+        doc = find(value, 0)
+        if find(doc, 1) != value:
+            raise Mismatch(f"two values of {name} have the same form in JSON")
+        return doc
+
+    return scalar(Converter(encode, lambda v: find(v, 1)), *allowed)
 
 
 def _enum(kind: type[enum.Enum]) -> Converter:
-    def decode(doc: Any) -> enum.Enum:
+    def member(value: Any) -> enum.Enum:
         try:
-            return kind(tuple(doc) if isinstance(doc, list) else doc)
+            return kind(value)
         except (ValueError, TypeError):
             raise Mismatch(f"the value is not a member of {kind.__name__}") from None
 
-    # Django's TextChoices fields hold the member's value rather than the member.
-    return Converter(lambda v: _plain(decode(v).value), decode)
-
-
-def _pydantic(kind: Any) -> Converter:
-    def decode(doc: Any) -> Any:
-        try:
-            return kind.model_validate_json(json.dumps(doc))
-        except ValueError as e:
-            raise Mismatch(str(e)) from None
+    def decode(doc: Any) -> enum.Enum:
+        if isinstance(doc, list):  # its value may be a list or a tuple, at any depth
+            return member(next((m for m in kind if same(m.value, doc)), doc))
+        return member(doc)
 
     def encode(value: Any) -> Any:
-        if type(value) is not kind:
-            raise expected(kind.__name__, value)
-        try:
-            doc = json.loads(value.model_dump_json(by_alias=True, round_trip=True))
-        except ValueError as e:
-            raise Mismatch(str(e)) from None
-        if decode(doc).model_dump() != value.model_dump():
-            raise Mismatch(f"{kind.__name__} changes in JSON, as with a SecretStr or an Any field")
+        # Django's TextChoices fields hold the member's value rather than the member.
+        sent = decode(value)
+        doc = _plain(sent.value)
+        if isinstance(doc, (list, dict)) and decode(doc) is not sent:
+            raise Mismatch(f"two members of {kind.__name__} have the same form in JSON")
         return doc
 
-    return Converter(encode, decode)
+    return scalar(Converter(encode, decode), *kind)
 
 
 def _fields(kind: Any, names: list[str], variables: _Variables) -> dict[str, Converter]:
@@ -173,41 +179,3 @@ def _fields(kind: Any, names: list[str], variables: _Variables) -> dict[str, Con
         return typing.get_type_hints(kind, localns={kind.__name__: kind}).get(name, Any)
 
     return {name: lazy(functools.partial(hint, name), variables) for name in names}
-
-
-def _record(kind: Any, names: list[str], variables: _Variables) -> Converter:
-    """A dataclass or named tuple. Unknown fields are ignored, so that senders can add some."""
-    fields = _fields(kind, names, variables)
-
-    def encode(value: Any) -> dict[str, Any]:
-        if type(value) is not kind:  # a subclass would lose its own fields
-            raise expected(kind.__name__, value)
-        return {n: at("." + n, c.encode, getattr(value, n)) for n, c in fields.items()}
-
-    def decode(doc: Any) -> Any:
-        if not isinstance(doc, dict):
-            raise expected(f"{kind.__name__} as an object", doc)
-        given = {n: at("." + n, c.decode, doc[n]) for n, c in fields.items() if n in doc}
-        try:
-            return kind(**given)
-        except (TypeError, ValueError) as e:
-            raise Mismatch(str(e)) from None
-
-    return Converter(encode, decode)
-
-
-def _typed_dict(kind: Any, variables: _Variables) -> Converter:
-    fields = _fields(kind, list(kind.__annotations__), variables)
-    # With postponed annotations, __required_keys__ does not see NotRequired.
-    required = {
-        n for n in kind.__required_keys__ if "NotRequired[" not in str(kind.__annotations__[n])
-    }
-
-    def either(value: Any, direction: int) -> dict[str, Any]:
-        if not isinstance(value, dict):
-            raise expected(kind.__name__, value)
-        if missing := required - value.keys():
-            raise Mismatch(f"{kind.__name__} lacks {', '.join(sorted(missing))}")
-        return {n: at(f"[{n!r}]", fields.get(n, PLAIN)[direction], v) for n, v in value.items()}
-
-    return Converter(lambda v: either(v, 0), lambda v: either(v, 1))

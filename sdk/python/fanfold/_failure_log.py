@@ -39,5 +39,5 @@ class FailureLog:
         text = f"{error['type']}: {error['message']}\n{error.get('stack', '')}".rstrip()
         # An error can quote a job's input, which must not control the terminal.
         text = _CONTROL.sub(lambda m: f"\\x{ord(m[0]):02x}", text)
-        level = logging.ERROR if permanent else logging.WARNING
-        _log.log(level, "%s failed%s: %s", attempt, " permanently" if permanent else "", text)
+        how = "crashed" if failure.get("crash") else "failed permanently" if permanent else "failed"
+        _log.log(logging.ERROR if permanent else logging.WARNING, "%s %s: %s", attempt, how, text)

@@ -12,11 +12,11 @@ import os
 import signal
 import socket
 import struct
-import sys
 import traceback
 from collections.abc import Callable
 from typing import NoReturn
 
+from ._output import flush
 from ._signals import handling
 
 _REQUEST = struct.Struct("?i")  # spawn for a slot, or reap a process
@@ -30,7 +30,7 @@ class ForkServer:
 
     def __init__(self, main: Main) -> None:
         self._sock, theirs = socket.socketpair()
-        _flush()  # or each process would write the buffered output again
+        flush()  # or each process would write the buffered output again
         self._pid = os.fork()
         if self._pid == 0:
             self._sock.close()
@@ -131,11 +131,5 @@ def _exit_after(body: Callable[[], None]) -> NoReturn:
     except BaseException:
         traceback.print_exc()
     finally:
-        _flush()
+        flush()
         os._exit(code)
-
-
-def _flush() -> None:
-    for stream in (sys.stdout, sys.stderr):
-        with contextlib.suppress(Exception):
-            stream.flush()

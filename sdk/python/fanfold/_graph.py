@@ -6,7 +6,9 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
+from ._containers import collection
 from ._errors import Invalid, TooLarge
+from ._handover import item_types
 from ._step import Condition, Step, conditions, expression, step_names
 from ._task import AnyTask, as_task, step_options
 from ._values import Span, count, document, millis, name
@@ -50,7 +52,9 @@ class Workflow:
         settled: catch a failure. The result is {"value": ...} or {"error": {"type", "message"}}.
         """
         declared = as_task(task)
-        if declared._parameters and not isinstance(value, Step):
+        if declared._parameters and isinstance(value, Step):
+            declared._parameters.check_input(value)
+        elif declared._parameters:
             value = declared._parameters.encode_value(value, steps=True)
         options = _flags(settled=settled)
         if delay is not None:
@@ -74,17 +78,22 @@ class Workflow:
         need: int | None = None,
         undo: AnyTask | None = None,
         settled: bool = False,
+        run_all: bool = False,
     ) -> Step:
         """Runs a task for each item of a list, and returns the list of results.
 
         tolerate: this many items may fail; they are left out of the results
         need: finish as soon as there are this many results
+        run_all: if an item fails, run the others before failing
         undo, settled: as in step, for each item
         """
         parameters = as_task(task)._parameters
         if parameters and isinstance(items, (list, tuple)):
             items = [parameters.encode_value(item, steps=True) for item in items]
-        options = _parallel(max_parallel) | _flags(settled=settled)
+        elif parameters and isinstance(items, Step):
+            for item in item_types(items._type):
+                parameters.check_input(Step(items._expr, self, item))
+        options = _parallel(max_parallel) | _flags(settled=settled, run_all=run_all)
         if tolerate:
             options["tolerate"] = count(tolerate, 0, 1 << 40, "tolerate")
         if need is not None:
@@ -105,6 +114,8 @@ class Workflow:
         The task takes a list of values and returns one. It must be associative and accept an empty
         list. A fold of a map's results starts while the map is still running.
         """
+        if (parameters := as_task(task)._parameters) and isinstance(items, Step):
+            parameters.check_input(items)
         options = {"fan_in": count(fan_in, 2, 1000, "fan_in")}
         return self._task("fold", task, items, as_name, after, options, {})
 
@@ -214,7 +225,11 @@ class Workflow:
             "input": expression(value, self),
             "options": step_options(declared) | options,
         }
-        return self._put(as_name, declared.name, made | more, after)
+        step = self._put(as_name, declared.name, made | more, after)
+        if declared._parameters and not options.get("settled"):
+            result = declared._parameters.result
+            step._type = collection(list, result) if kind == "map" else result
+        return step
 
     def _job(
         self,

@@ -10,6 +10,7 @@ from typing import Any
 from ._client import Client
 from ._context import Context, StopSignal
 from ._errors import OverBudget, Unavailable
+from ._expiry import visible
 from ._values import base
 
 # Passes ("progress", done, total, note) or ("log", level, text) to the worker's stream.
@@ -17,7 +18,12 @@ Emit = Callable[[tuple[Any, ...]], None]
 
 
 def context_of(
-    client: Client, message: dict[str, Any], session: str, stop: StopSignal, emit: Emit
+    client: Client,
+    message: dict[str, Any],
+    session: str,
+    stop: StopSignal,
+    emit: Emit,
+    crashes: int = 0,
 ) -> Context:
     m = message
     return Context(
@@ -26,12 +32,13 @@ def context_of(
         m.get("step", ""),
         m.get("kind", ""),
         int(m["task"].get("shard", 0)),
-        int(m.get("attempt", 1)),
-        m.get("headers", {}),
+        int(m.get("attempt", 1)) + crashes,
+        visible(m.get("headers", {})),
         _ClusterHost(client, m, session, emit, stop),
         stop,
         int(m.get("undone", 0)),
         m.get("outcome", {}),
+        crashes,
     )
 
 

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
 
-from ._values import Span, moment
+from ._errors import JobError, NotEnded
+from ._expiry import visible
+from ._failures import Remains
+from ._numbers import exact_value_of
+from ._results import FINAL_STATES, Parser, wait_for_result
+from ._values import Span, moment, value_of
 
 if TYPE_CHECKING:
     from ._client import Client
 
 T = TypeVar("T")
-
-FINAL_STATES = ("SUCCESS", "FAILURE", "CANCELED")
 
 
 @dataclass(frozen=True)
@@ -88,7 +92,7 @@ def status_of(job: dict[str, Any]) -> JobStatus:
         moment(job.get("startsMs")),
         moment(job.get("finishedMs")),
         job.get("error", {}).get("message", ""),
-        job.get("headers", {}),
+        visible(job.get("headers", {})),
         steps,
         job.get("attributes", {}),
         _activity_of(job["activity"]) if job.get("activity") else None,
@@ -111,15 +115,36 @@ class Job(Generic[T]):
         self.existing = existing  # a job with the same ID or key was submitted before
         self._client = client
         self._decode = decode
+        self._parse: Parser = exact_value_of if decode else value_of
+        self._itemize: Callable[[Remains], list[Any]] | None = None  # set for a run_all group
 
     def __repr__(self) -> str:
         return f"<Job {self.id}>"
 
-    def result(self, timeout: Span | None = None) -> T:
-        """Waits for the result. Raises JobFailed, JobCanceled, or WaitOver at the timeout."""
-        return self._typed(self._client.result(self.id, timeout))
+    @overload
+    def result(self, timeout: Span | None = None, *, propagate: Literal[True] = True) -> T: ...
+    @overload
+    def result(self, timeout: Span | None = None, *, propagate: bool) -> Any: ...
+    def result(self, timeout: Span | None = None, *, propagate: bool = True) -> Any:
+        """Waits for the result. Raises JobFailed, JobCanceled, or WaitOver at the timeout.
+
+        Without `propagate`, it returns JobFailed or JobCanceled instead. A run_all group then
+        returns a list with the result or the JobFailed of each member.
+        """
+        try:
+            return self._typed(wait_for_result(self._client, self.id, timeout, self._parse))
+        except JobError as e:
+            if propagate:
+                raise
+            return self._unsuccessful(e)
 
     get = result
+
+    def _unsuccessful(self, error: JobError) -> Any:
+        with contextlib.suppress(NotEnded):
+            if self._itemize:
+                return self._itemize(Remains(self._client, self.id))
+        return error
 
     def _typed(self, doc: Any) -> T:
         value: T = self._decode(doc) if self._decode else doc
@@ -136,6 +161,12 @@ class Job(Generic[T]):
     def ready(self) -> bool:
         """Whether the job has finished, in any state."""
         return self.status().ended
+
+    def successful(self) -> bool:
+        return self.state == "SUCCESS"
+
+    def failed(self) -> bool:
+        return self.state == "FAILURE"
 
     def cancel(self, reason: str = "") -> None:
         self._client.cancel(self.id, reason)

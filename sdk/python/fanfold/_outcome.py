@@ -57,7 +57,8 @@ def for_release_0_3(report: Outcome) -> Outcome:
     report = {k: v for k, v in report.items() if k != "lease_lost"}
     if "failure" in report:
         error = {k: v for k, v in report["failure"]["error"].items() if k != "details"}
-        report["failure"] = report["failure"] | {"error": error}
+        failed = {k: v for k, v in report["failure"].items() if k != "crash"}
+        report["failure"] = failed | {"error": error}
     return report
 
 

@@ -1,7 +1,9 @@
 """Maps a function's arguments to a task's one JSON input, and back.
 
 A function with one parameter takes the bare value, one with none takes null, and any other takes
-an object with a field for each argument. A Go task reads that object as a struct.
+an object with a field for each argument. A Go task reads that object as a struct. The field of
+*args is a list, or an object with the keys "0", "1"... if a step's result is among them, because
+the cluster cannot build lists.
 """
 
 from __future__ import annotations
@@ -16,8 +18,9 @@ from typing import Any
 from ._containers import collection
 from ._convert import PLAIN, convert, lazy
 from ._errors import BadArguments
+from ._handover import change, is_object, joined
 from ._scalars import Converter
-from ._step import has_step
+from ._step import Step, has_step
 
 Arguments = tuple[Sequence[Any], Mapping[str, Any]]
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
@@ -33,6 +36,7 @@ class Parameters:
         if len(leading) < skip and all(p.kind is not p.VAR_POSITIONAL for p in given):
             raise BadArguments(f"task {task} needs at least {skip} positional parameters")
         self._task = task
+        self.module: str = getattr(function, "__module__", "")
         self._all = given[min(skip, len(leading)) :]
         self._signature = signature.replace(parameters=self._all)
         self._scope = getattr(inspect.unwrap(function), "__globals__", {})
@@ -48,6 +52,7 @@ class Parameters:
         self._only = (
             self._all[0] if len(self._all) == 1 and not (self._rest or self._extra) else None
         )
+        self.takes_one = self._only is not None
         self.result = self._converter(signature.return_annotation)
 
     def _converter(self, annotation: Any) -> Converter:
@@ -57,9 +62,43 @@ class Parameters:
         holder = types.SimpleNamespace(__annotations__={"value": annotation})
         return lazy(lambda: typing.get_type_hints(holder, self._scope)["value"])
 
-    def _convert(self, name: str, direction: int, value: Any) -> Any:
-        known = name if name in self._named else self._extra or ""
-        return convert(f"{self._task}: {name}", self._converters[known][direction], value)
+    def _converter_of(self, name: str) -> Converter:
+        return self._converters[name if name in self._named else self._extra or ""]
+
+    def _encode(self, name: str, value: Any, steps: bool) -> Any:
+        c = self._converter_of(name)
+        if not (steps and has_step(value)):
+            return convert(f"{self._task}: {name}", c.encode, value)
+        if name == self._rest:
+            return {str(i): self._place(name, c.parts[0], v) for i, v in enumerate(value)}
+        return self._place(name, c, value)
+
+    def _place(self, name: str, c: Converter, value: Any) -> Any:
+        """Converts a constant, or checks that a step's result fits the parameter."""
+        if not has_step(value):
+            return convert(f"{self._task}: {name}", c.encode, value)
+        sent = value._type if isinstance(value, Step) else None
+        if isinstance(value, dict):
+            sent = joined({k: v._type for k, v in value.items() if isinstance(v, Step)}, c)
+        if sent and (how := change(sent, c)):
+            raise BadArguments(
+                f"{self._task}: {name}: in the result of the step before it, {how}: "
+                "give the parameter the type hint of that result"
+            )
+        return value
+
+    def check_input(self, step: Step) -> None:
+        """Checks a Step that is the whole input. An object's members are separate arguments."""
+        if self._only:
+            self._encode(self._only.name, step, steps=True)
+        elif len(self._required) == 1 and step._type and not is_object(step._type):
+            self._encode(self._required[0], step, steps=True)
+
+    def _decode(self, name: str, doc: Any) -> Any:
+        if name == self._rest and isinstance(doc, dict):
+            places = [str(i) for i in range(len(doc))]
+            doc = [doc[i] for i in places] if doc.keys() == set(places) else doc
+        return convert(f"{self._task}: {name}", self._converter_of(name).decode, doc)
 
     def encode(self, args: Sequence[Any], kwargs: Mapping[str, Any], steps: bool = False) -> Any:
         """Checks the arguments and returns the input. With `steps`, a Step stays in its place."""
@@ -75,7 +114,7 @@ class Parameters:
             fields[self._only.name] = self._only.default
             if self._only.default is None:
                 return None
-        doc = {n: v if steps and has_step(v) else self._convert(n, 0, v) for n, v in fields.items()}
+        doc = {n: self._encode(n, v, steps) for n, v in fields.items()}
         if self._only:
             return doc[self._only.name]
         return doc if self._all else None
@@ -86,11 +125,15 @@ class Parameters:
 
     def decode(self, doc: Any) -> Arguments:
         if self._only and doc is None and not self._required:
+            # Null is also the input of a job that was submitted without one.
             try:
-                return self._call({self._only.name: self._convert(self._only.name, 1, None)})
-            except BadArguments:  # submitted without an input
+                value = self._decode(self._only.name, None)
+            except BadArguments:
                 return (), {}
-        return self._call({n: self._convert(n, 1, v) for n, v in self._split(doc).items()})
+            if self._only.default is None or isinstance(value, (bytes, bytearray)):
+                return (), {}
+            return self._call({self._only.name: value})
+        return self._call({n: self._decode(n, v) for n, v in self._split(doc).items()})
 
     def _split(self, value: Any) -> Mapping[str, Any]:
         """The arguments in an input, by name."""

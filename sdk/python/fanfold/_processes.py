@@ -29,6 +29,7 @@ _log = logging.getLogger("fanfold")
 _EXIT_WAIT = 5.0  # for a retiring process's stop hooks
 _START_TRIES = 3  # failed starts in a row, after which the worker gives up
 _CRASH_LIMIT = 3
+_CRASH_DELAY_MS = "500"
 
 
 @dataclass(eq=False)
@@ -172,11 +173,14 @@ class ProcessPool:
                 else:
                     self._done(p, p.attempt, *fields[1:])
 
-    def _done(self, p: _Process, attempt: Attempt, outcome: Outcome, memory: int) -> None:
+    def _done(
+        self, p: _Process, attempt: Attempt, outcome: Outcome, memory: int, polluted: bool
+    ) -> None:
         p.attempt = None
         p.tasks += 1
         # An exception from a signal can leave locks held, and subprocesses running.
-        if p.interrupted or 0 < self._max_tasks <= p.tasks or 0 < self._max_memory < memory:
+        unsafe = p.interrupted or polluted
+        if unsafe or 0 < self._max_tasks <= p.tasks or 0 < self._max_memory < memory:
             _log.info(
                 "replacing process %d after %d tasks, at %d MiB", p.pid, p.tasks, memory >> 20
             )
@@ -220,12 +224,14 @@ class ProcessPool:
     def _death(self, p: _Process, a: Attempt, how: str) -> Outcome:
         if p.killed:  # the worker knows why, and reports a timeout itself
             return RELEASE
-        policy = self._runner.tasks[a.message["kind"]].retry
-        exhausted = int(a.message.get("attempt", 1)) >= (policy.crash_limit or _CRASH_LIMIT)
-        permanent = exhausted or not policy._retries_any_error()
-        return plain_failure(
-            "fanfold.ProcessDied", f"the task's process {how}", permanent=permanent
+        # Before version 6, a cluster can only count it as a failure. Every attempt so far may then
+        # have been a crash, and the policy's backoff may be minutes.
+        limit = self._runner.tasks[a.message["kind"]].retry.crash_limit or _CRASH_LIMIT
+        runs = int(a.message.get("attempt", 1)) + int(a.message.get("crashes", 0))
+        died = plain_failure(
+            "fanfold.ProcessDied", f"the task's process {how}", permanent=runs >= limit
         )
+        return {"failure": died["failure"] | {"crash": True, "retry_after_ms": _CRASH_DELAY_MS}}
 
 
 def _describe(code: int) -> str:

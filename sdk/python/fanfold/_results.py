@@ -18,7 +18,7 @@ from ._errors import (
     WaitOver,
     WaitUnavailable,
 )
-from ._job import FINAL_STATES
+from ._failures import causes, is_verdict
 from ._values import Span, millis, value_of
 from ._wire import TRY_TIMEOUT
 
@@ -26,32 +26,40 @@ if TYPE_CHECKING:
     from ._client import Client
 
 T = TypeVar("T")
+Parser = Callable[[bytes], Any]
+
+FINAL_STATES = ("SUCCESS", "FAILURE", "CANCELED")
 
 _log = logging.getLogger("fanfold")
 _LONG_POLL = 2.0  # short, because a request that has reached a frozen node looks the same
 
 
-def wait_for_result(client: Client, job: str, timeout: Span | None) -> Any:
+def wait_for_result(
+    client: Client, job: str, timeout: Span | None, parse: Parser = value_of
+) -> Any:
     seconds = None if timeout is None else millis(timeout, "timeout") / 1000
     end = None if seconds is None else time.monotonic() + seconds
-    result = _wait(client, job, end, once=seconds == 0)["result"]
+    answer = _wait(client, job, end, once=seconds == 0)
+    result = answer["result"]
+    if is_verdict(result.get("error", {})):
+        raise causes(answer["job"])[0]
     if result.get("large"):
         ask = {"id": job, "namespace": client.namespace, "result": True}
-        return value_of(_persist(job, end, lambda: client.nodes.read(ask, client.timeout)))
+        return parse(_persist(job, end, lambda: client.nodes.read(ask, client.timeout)))
     try:
-        return inline_result(job, result)
+        return inline_result(job, result, parse)
     except JobError as e:
         e.undo = _compensation(client, job, result.get("undo", {}), end)
         raise
 
 
-def inline_result(job: str, result: dict[str, Any]) -> Any:
+def inline_result(job: str, result: dict[str, Any], parse: Parser) -> Any:
     """The value of a JobResult that is not large, or its error."""
     if result.get("state") == "FAILURE":
         raise JobFailed(job, result.get("error", {}))
     if result.get("state") == "CANCELED":
         raise JobCanceled(job, result.get("error", {}))
-    return value_of(base64.b64decode(result.get("result", "")))
+    return parse(base64.b64decode(result.get("result", "")))
 
 
 def wait_over(job: str) -> WaitOver:

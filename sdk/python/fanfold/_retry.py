@@ -35,7 +35,7 @@ class Retry:
     crash_limit: int | None = None  # how often the task may take its process down; 3
 
     def _retries_any_error(self) -> bool:
-        """Decides about failures that are no exception, such as a crash."""
+        """Decides about failures that are no exception, such as an ignored timeout."""
         kinds = self.retry_on
         return kinds is None or Exception in kinds or BaseException in kinds
 

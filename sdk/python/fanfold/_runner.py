@@ -15,8 +15,12 @@ from typing import Any
 from ._client import Client
 from ._context import Context, Discard, Permanent, StopSignal, running
 from ._errors import Error, Invalid, Unavailable
+from ._event_loop import Scope
+from ._expiry import retry_has_expired
 from ._hooks import Hooks
+from ._numbers import exact_value_of
 from ._outcome import DIRECTIVES, RELEASE, UNSTARTED, Outcome, failure
+from ._output import flush
 from ._retry import matches
 from ._task import Task
 from ._values import INLINE_MAX, document, value_of
@@ -50,6 +54,7 @@ _DIRECT = Caller()
 class Runner:
     def __init__(self, client: Client, tasks: Mapping[str, Task[Any, Any]], hooks: Hooks) -> None:
         self.client, self.tasks, self.hooks = client, tasks, hooks
+        self._packages = {_package(task) for task in tasks.values()}
         self.coroutines = {name for name, t in tasks.items() if inspect.iscoroutinefunction(t.run)}
         self._job_policies = functools.lru_cache(maxsize=16)(self._read_policies)
 
@@ -70,6 +75,7 @@ class Runner:
             return self._failed(e, context)
         finally:
             running.reset(token)
+            flush()
 
     async def run_async(self, message: Message, context: Context) -> Outcome:
         """Like run, on a loop that other tasks share. Calls to the cluster must not block it."""
@@ -91,13 +97,16 @@ class Runner:
             return await asyncio.to_thread(self._succeeded, doc, context._stop)
         except BaseException as e:
             return await asyncio.to_thread(self._failed, e, context)
+        finally:
+            flush()
 
     async def _await(self, coroutine: Coroutine[Any, Any, Any], context: Context) -> Any:
         try:
             async with contextlib.AsyncExitStack() as hooks:
                 for hook in self.hooks._around_async:
                     await hooks.enter_async_context(hook(context))
-                return await coroutine
+                async with Scope(context.task, self._packages):
+                    return await coroutine
         finally:
             coroutine.close()  # if a hook failed, it was never started
 
@@ -105,6 +114,8 @@ class Runner:
         task = self.tasks.get(message.get("kind", ""))
         if task is None or task.run is None:
             raise _Ended(UNSTARTED)
+        if int(message.get("attempt", 1)) > 1 and retry_has_expired(message):
+            raise Discard("the task expired before its retry")
         return task.run
 
     def _input(self, message: Message) -> Any:
@@ -124,11 +135,14 @@ class Runner:
         except Error as e:
             raise _Ended(failure(e)) from e
         try:
-            return value_of(doc)
+            typed = self.tasks[message["kind"]]._parameters is not None
+            return exact_value_of(doc) if typed else value_of(doc)
         except Invalid as e:
             raise Permanent(str(e)) from None
 
     def _succeeded(self, doc: bytes, stop: StopSignal) -> Outcome:
+        if stop.raised and stop.cause != "timeout":
+            return RELEASE  # the task has caught its interruption, so its work is not finished
         while True:
             try:
                 return {"result": self.client.upload(doc)}
@@ -178,6 +192,12 @@ class Runner:
         return {
             (s["name"], s.get("task", "")): s.get("options", {}).get("retry", {}) for s in steps
         }
+
+
+def _package(task: Task[Any, Any]) -> str:
+    """The top-level package that defines a task."""
+    module = task._parameters.module if task._parameters else getattr(task.run, "__module__", "")
+    return (module or "").partition(".")[0]
 
 
 def _document(result: Any) -> bytes:

@@ -12,12 +12,35 @@ from pathlib import Path, PurePath, PurePosixPath
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from ._equality import same
+from ._numbers import Rounded
+
+_TOO_MANY_DIGITS = "the integer has too many digits for a float"
+
 
 class Converter(NamedTuple):
     """Converts the values of one type hint to and from plain JSON. Both raise Mismatch."""
 
     encode: Callable[[Any], Any]
     decode: Callable[[Any], Any]
+    # The structure of the type, for comparing two hints:
+    #   form        of                   parts
+    #   scalar                           some typical values, or all values of an Enum or Literal
+    #   list        its class            the item
+    #   tuple       its class            each item
+    #   dict                             the key and the item
+    #   typed dict  the keys             the item of each key
+    #   record      its class            the type arguments
+    #   union                            the members
+    #   lazy        returns a Converter
+    #   any, unknown
+    form: str = "unknown"
+    of: Any = None
+    parts: tuple[Any, ...] = ()
+    hint: Any = None  # None if it has type variables
+
+    def way(self, decoding: bool) -> Callable[[Any], Any]:
+        return self.decode if decoding else self.encode
 
 
 class Mismatch(Exception):
@@ -56,22 +79,36 @@ def _encode_int(value: Any) -> int:
 
 
 def _decode_int(value: Any) -> int:
-    return int(value) if isinstance(value, float) and value.is_integer() else _encode_int(value)
+    if isinstance(value, float) and value.is_integer():
+        # The digits as they were written: int(1e23) is 99999999999999991611392.
+        exact = value.exact if isinstance(value, Rounded) else Decimal(repr(value))
+        if exact == int(exact):
+            return int(exact)
+    return _encode_int(value)
 
 
 def _encode_float(value: object) -> float:
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         raise expected("float", value)
-    if isinstance(value, float) and not math.isfinite(value):
-        raise Mismatch(f"JSON has no {value}")
+    if isinstance(value, float):
+        if not math.isfinite(value):
+            raise Mismatch(f"JSON has no {value}")
+    elif abs(value) > 2**53 and _decode_float(value) != value:
+        raise Mismatch(_TOO_MANY_DIGITS)
     return value
 
 
 def _decode_float(value: Any) -> float:
-    try:
+    if not isinstance(value, int) or abs(value) <= 2**53:
         return float(_encode_float(value))
+    try:
+        nearest = float(value)
     except OverflowError:
         raise Mismatch("the number is too large for a float") from None
+    # Go and Node.js write a large float as its shortest digits, followed by zeros.
+    if value != nearest and value != Decimal(repr(nearest)):
+        raise Mismatch(_TOO_MANY_DIGITS)
+    return nearest
 
 
 def _text(
@@ -83,7 +120,11 @@ def _text(
         # A datetime is also a date, but would lose its time.
         if not isinstance(value, kinds) or (kinds is date and isinstance(value, datetime)):
             raise expected(name, value)
-        return write(value)
+        text = write(value)
+        # A subclass may hold more than its text shows, as may the zone of a time without a date.
+        if (type(value) is not kinds or kinds is time) and not same(decode(text), value):
+            raise Mismatch(f"this {type(value).__name__} would arrive as a different {name}")
+        return text
 
     def decode(value: Any) -> Any:
         if not isinstance(value, str):
@@ -104,7 +145,13 @@ def _iso(text: str) -> str:
 
 def _decimal() -> Converter:
     text = _text(Decimal, "Decimal", str, Decimal)
-    return Converter(text.encode, lambda v: text.decode(str(v) if type(v) in (int, float) else v))
+
+    def decode(doc: Any) -> Any:
+        if isinstance(doc, Rounded):
+            return doc.exact
+        return text.decode(str(doc) if type(doc) in (int, float) else doc)
+
+    return Converter(text.encode, decode)
 
 
 def _encode_duration(value: Any) -> int:
@@ -121,29 +168,44 @@ def _decode_duration(value: Any) -> timedelta:
 
 
 def _bytes(kind: type) -> Converter:
-    return _text(
-        (bytes, bytearray),
-        "bytes",
-        lambda b: base64.b64encode(b).decode(),
-        lambda s: kind(base64.b64decode(s, validate=True)),
+    def encode(value: Any) -> str:
+        if not isinstance(value, (bytes, bytearray)):
+            raise expected("bytes", value)
+        return base64.b64encode(value).decode()
+
+    text = _text(kind, "bytes", encode, lambda s: kind(base64.b64decode(s, validate=True)))
+    # Go writes a nil slice as null.
+    return Converter(encode, lambda doc: kind() if doc is None else text.decode(doc))
+
+
+def scalar(c: Converter, *samples: Any) -> Converter:
+    return c._replace(form="scalar", parts=samples)
+
+
+def _moment(kind: Any, sample: Any) -> Converter:
+    return scalar(
+        _text(kind, kind.__name__, lambda v: v.isoformat(), lambda s: kind.fromisoformat(_iso(s))),
+        sample,
     )
 
 
 SCALARS: dict[Any, Converter] = {
-    type(None): _exact(type(None)),
-    bool: _exact(bool),
-    str: _exact(str),
-    int: Converter(_encode_int, _decode_int),
-    float: Converter(_encode_float, _decode_float),
-    bytes: _bytes(bytes),
-    bytearray: _bytes(bytearray),
-    Decimal: _decimal(),
-    UUID: _text(UUID, "UUID", str, UUID),
-    datetime: _text(
-        datetime, "datetime", datetime.isoformat, lambda s: datetime.fromisoformat(_iso(s))
-    ),
-    date: _text(date, "date", date.isoformat, date.fromisoformat),
-    time: _text(time, "time", time.isoformat, lambda s: time.fromisoformat(_iso(s))),
-    timedelta: Converter(_encode_duration, _decode_duration),  # nanoseconds, as time.Duration
-    **{kind: _text(PurePath, "path", str, kind) for kind in (Path, PurePath, PurePosixPath)},
+    type(None): scalar(_exact(type(None)), None),
+    bool: scalar(_exact(bool), False, True),
+    str: scalar(_exact(str), "text"),
+    int: scalar(Converter(_encode_int, _decode_int), 1000),
+    float: scalar(Converter(_encode_float, _decode_float), 0.1),
+    bytes: scalar(_bytes(bytes), b"hi"),
+    bytearray: scalar(_bytes(bytearray), bytearray(b"hi")),
+    Decimal: scalar(_decimal(), Decimal("2.50"), Decimal(1000)),
+    UUID: scalar(_text(UUID, "UUID", str, UUID), UUID(int=1)),
+    datetime: _moment(datetime, datetime(2020, 1, 2, 3, 4, 5)),
+    date: _moment(date, date(2020, 1, 2)),
+    time: _moment(time, time(3, 4, 5)),
+    # Nanoseconds, as time.Duration.
+    timedelta: scalar(Converter(_encode_duration, _decode_duration), timedelta(seconds=1)),
+    **{
+        kind: scalar(_text(PurePath, "path", str, kind), kind("a/b"))
+        for kind in (Path, PurePath, PurePosixPath)
+    },
 }

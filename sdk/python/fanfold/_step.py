@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, NoReturn
 
 from ._errors import Invalid
+from ._scalars import Converter
 from ._values import count, document
 
 Scalar = str | int | float | bool | None
@@ -29,9 +30,10 @@ _COMPUTE = "pass it to a task with step(...) and do that there"
 class Step:
     """A value that a job will have later: the workflow's input or the result of a step."""
 
-    def __init__(self, expr: dict[str, Any], workflow: object) -> None:
+    def __init__(self, expr: dict[str, Any], workflow: object, of: Converter | None = None) -> None:
         self._expr = expr
         self._workflow = workflow
+        self._type = of  # if the value comes from a task with type hints
 
     def __repr__(self) -> str:
         return f"<Step {self._expr.get('step', self._expr['op'])}>"

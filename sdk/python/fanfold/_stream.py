@@ -94,10 +94,12 @@ class _Both(io.RawIOBase):
 class Stream:
     """Messages to and from a node. One thread sends, one receives."""
 
-    def __init__(self, nodes: Nodes, node: str, method: str, proxied: bool = False) -> None:
+    def __init__(self, nodes: Nodes, node: str, method: str, proxied: bool = False, resumes: bool = False) -> None:
         """Behind a proxy it asks for keep-alive messages, and expects one within its patience."""
         self._io = _Both(nodes.connection(node, TRY_TIMEOUT).sock)
         headers, url = nodes.headers(node), urlsplit(node)
+        if resumes:  # admitted even at the node's limit of streams
+            headers["Fanfold-Resume"] = "1"
         if proxied:
             headers["Fanfold-Keep-Alive"] = "1"
             self._io.silent_for = _FIRST_RESPONSE

@@ -19,12 +19,16 @@ Decoder = Callable[[Any], Any]
 
 @dataclass(frozen=True)
 class Unique:
-    """Allows one unfinished job per key. Without a key, it is derived from the input."""
+    """Allows one unfinished job per key. Without a key, it is derived from the input.
+
+    With on_conflict="wait", the jobs of a key run one at a time, in order of submission.
+    """
 
     key: str = ""
-    on_conflict: Literal["existing", "replace", "reject"] = "existing"
+    on_conflict: Literal["existing", "replace", "reject", "wait"] = "existing"
     scope: Literal["until-done", "until-start"] = "until-done"
     ttl: Span | None = None  # releases the key even if the job is still running
+    shared_scope: str = ""  # with wait or reject: workflows with the same one share their keys
 
     def _json(self) -> dict[str, Any]:
         ttl = 0 if self.ttl is None else millis(self.ttl, "ttl")
@@ -33,6 +37,7 @@ class Unique:
             "on_conflict": self.on_conflict,
             "scope": self.scope,
             "period_ms": ttl,
+            **({"shared_scope": self.shared_scope} if self.shared_scope else {}),
         }
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
 from typing import Any, TypedDict
 
 from ._errors import Invalid
@@ -18,7 +17,7 @@ class TaskOptions(TypedDict, total=False):
     name: str  # defaults to module.function
     queue: str
     priority: int  # 0 goes first, 9 last
-    soft_time_limit: Span  # raises Stopped in the task
+    soft_time_limit: Span  # raises SoftTimeLimitExceeded in the task
     time_limit: Span  # kills its process
     retry: Retry  # retries every error; replaces the options below
     max_retries: int | None  # 3; None is the cluster's maximum
@@ -61,11 +60,18 @@ def declaration(default_name: str, options: TaskOptions) -> Task[Any, Any]:
     return task
 
 
+class _CeleryRetry(Retry):
+    """Only the worker applies dont_autoretry_for: the cluster would apply it to self.retry too."""
+
+    def _json(self) -> dict[str, Any]:
+        return {k: v for k, v in super()._json().items() if k != "permanent_on"}
+
+
 def _celery_policy(options: TaskOptions) -> Retry:
     """As in Celery, only self.retry and the errors in autoretry_for lead to another attempt."""
     retries = options.get("max_retries", 3)
     backoff = options.get("retry_backoff", False)
-    return Retry(
+    return _CeleryRetry(
         attempts=MAX_ATTEMPTS
         if retries is None
         else count(retries, 0, MAX_ATTEMPTS - 1, "max_retries") + 1,
@@ -79,18 +85,9 @@ def _celery_policy(options: TaskOptions) -> Retry:
 
 
 def submit_options(given: dict[str, Any]) -> dict[str, Any]:
-    """The options of apply_async as those of Client.submit, which it also accepts."""
+    """The options of apply_async as those of Client.submit, which it accepts too, and `expires`."""
     options = dict(given)
     for celery, ours in (("countdown", "delay"), ("eta", "at"), ("task_id", "id")):
         if (value := options.pop(celery, None)) is not None:
             options[ours] = value
-    expires = options.pop("expires", None)
-    if isinstance(expires, datetime):
-        options["start_by"] = expires
-    elif expires is not None and ("delay" in options or "at" in options):
-        # Celery counts from now, and start_within from the start time.
-        span = timedelta(milliseconds=millis(expires, "expires"))
-        options["start_by"] = datetime.now(timezone.utc) + span
-    elif expires is not None:
-        options["start_within"] = expires
     return options

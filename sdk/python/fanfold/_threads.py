@@ -10,6 +10,7 @@ import threading
 
 from ._attempt import Attempt
 from ._context import Context
+from ._event_loop import EventLoop
 from ._host import context_of
 from ._outcome import failure
 from ._pool import Events
@@ -24,6 +25,7 @@ class ThreadPool:
         self._idle: list[queue.SimpleQueue[Attempt | None]] = []
         self._closed = False
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._retired: set[asyncio.AbstractEventLoop] = set()
         self._coroutines: dict[Attempt, asyncio.Task[None]] = {}  # only the loop changes it
 
     def open(self) -> None:
@@ -53,9 +55,13 @@ class ThreadPool:
         while self._idle:
             self._idle.pop().put(None)
         if self._loop is not None:
-            self._loop.call_soon_threadsafe(self._loop.stop)
+            self._loop.call_soon_threadsafe(self._retire, self._loop)
             self._loop = None
         self._runner.hooks._stopping()
+
+    def _retire(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._retired.add(loop)
+        loop.stop()
 
     def _context(self, a: Attempt) -> Context:
         emit = functools.partial(self._events.emitted, a)
@@ -75,12 +81,17 @@ class ThreadPool:
 
     def _event_loop(self) -> asyncio.AbstractEventLoop:
         if self._loop is None:
-            loop = asyncio.new_event_loop()
+            shared = EventLoop()
             threading.Thread(
-                target=_serve, args=(loop,), name="fanfold-asyncio", daemon=True
+                target=self._serve, args=(shared,), name="fanfold-asyncio", daemon=True
             ).start()
-            self._loop = loop
+            self._loop = shared.loop
         return self._loop
+
+    def _serve(self, shared: EventLoop) -> None:
+        asyncio.set_event_loop(shared.loop)
+        shared.run_until(lambda: shared.loop in self._retired)
+        shared.loop.close()
 
     def _begin(self, attempt: Attempt) -> None:
         self._coroutines[attempt] = asyncio.ensure_future(self._await(attempt))
@@ -96,10 +107,4 @@ class ThreadPool:
     def _cancel(self, attempt: Attempt) -> None:
         if task := self._coroutines.get(attempt):
             # One turn later, because a task that is canceled before its first step never runs.
-            asyncio.get_running_loop().call_soon(task.cancel)
-
-
-def _serve(loop: asyncio.AbstractEventLoop) -> None:
-    asyncio.set_event_loop(loop)
-    loop.run_forever()
-    loop.close()
+            asyncio.get_running_loop().call_soon(attempt.stop.cancel, task)

@@ -19,6 +19,7 @@ from ._dispatcher import Dispatcher
 from ._errors import Error, Invalid
 from ._hooks import Hooks
 from ._lane import Lane
+from ._output import write_by_line
 from ._pool import Events, Pool
 from ._runner import Runner
 from ._session import Session
@@ -79,6 +80,7 @@ class Worker:
             raise Invalid("the process pool needs fork, which this system lacks: use threads")
         if pool != "processes" and (max_tasks_per_child or max_memory_per_child):
             raise Invalid("max_tasks_per_child and max_memory_per_child need the process pool")
+        client = client._for_workers()
         self._client, self._pool, self._exit_when_stuck = client, pool, exit_when_stuck
         self._runner = Runner(client, self._tasks, hooks or Hooks())
         self._max_tasks = count(max_tasks_per_child, 0, 1 << 62, "max_tasks_per_child")
@@ -130,6 +132,7 @@ class Worker:
                     "add the queue, or pass all_queues=True",
                     *(task.name, queue),
                 )
+        write_by_line()
         main = threading.current_thread() is threading.main_thread()
         handlers = dict.fromkeys((signal.SIGTERM.value, signal.SIGINT.value), self._signaled)
         with handling(handlers) if main else contextlib.nullcontext():

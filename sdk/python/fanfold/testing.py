@@ -148,8 +148,9 @@ class Node:
         shutil.rmtree(self._directory, ignore_errors=True)
 
     def client(self, **options: Any) -> Client:
-        """A client that ignores the token and certificates of the environment."""
-        return Client(self.address, token="", certificates="", **options)
+        """A client that ignores the tokens and certificates of the environment."""
+        blank: dict[str, Any] = {"token": "", "worker_token": "", "certificates": ""}
+        return Client(self.address, **(blank | options))
 
     def start(self) -> None:
         """Starts the node, or restarts it with its data, and waits until it serves."""

@@ -43,7 +43,7 @@ def start_worker(fanfold_node, fanfold_client, tmp_path):
         log = tmp_path / f"worker{len(started)}.log"
         with log.open("w") as output:
             process = subprocess.Popen(
-                command, cwd=cwd, stderr=output, env=os.environ | environment
+                command, cwd=cwd, stdout=output, stderr=output, env=os.environ | environment
             )
         process.log = log
         started.append(process)

@@ -1,12 +1,14 @@
 """The tasks that the tests run."""
 
 import asyncio
+import contextlib
 import ctypes
 import multiprocessing
 import os
 import resource
 import signal
 import subprocess
+import sys
 import threading
 import time
 from dataclasses import dataclass
@@ -14,11 +16,12 @@ from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 
-from fanfold import App, Permanent, Retry, Stopped, current
+from fanfold import App, Permanent, Retry, SoftTimeLimitExceeded, Stopped, current
 
 app = App("sample")
 events = []
 leaked = []
+library = {"__name__": "driver"}
 
 
 @app.hooks.process_start
@@ -134,7 +137,7 @@ def hold_gil(seconds: int) -> int:
 def soft() -> str:
     try:
         time.sleep(600)
-    except Stopped as e:
+    except SoftTimeLimitExceeded as e:
         return e.cause
     return "slept"
 
@@ -195,3 +198,143 @@ def forks() -> list[int]:
 @app.task(queue="mail", max_retries=0, priority=1)
 def mail(to: str) -> str:
     return to
+
+
+@app.task
+def dies_once() -> int:
+    if current().attempt == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
+    return current().attempt
+
+
+@app.task(bind=True, max_retries=2, default_retry_delay=0.01)
+def dies_on_its_last_attempt(self, path: Path) -> int:
+    if self.request.retries < 2:
+        raise self.retry()
+    if not path.exists():
+        path.touch()
+        os.kill(os.getpid(), signal.SIGKILL)
+    return self.request.retries
+
+
+@app.task(soft_time_limit=600)
+def report(path: Path, catches: str) -> str:
+    path.touch()
+    try:
+        time.sleep(600)
+    except {"stopped": Stopped, "limit": SoftTimeLimitExceeded, "all": Exception}[catches]:
+        return "timed out"
+    return "complete"
+
+
+@app.task
+async def swallows(path: Path) -> str:
+    path.touch()
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.sleep(600)
+    return "complete"
+
+
+@app.task
+def prints(path: Path):
+    print("a line")
+    while not path.exists():
+        time.sleep(0.01)
+    print("no newline", end="")
+
+
+@app.task
+async def exits(how: str):
+    async def parse():
+        sys.exit(2)
+
+    if how == "stop":
+        asyncio.get_running_loop().stop()
+        await asyncio.sleep(0.01)
+    if how == "forgotten":
+        leaked.append(asyncio.create_task(parse()))
+        await asyncio.sleep(600)
+    await (asyncio.gather(parse()) if how == "gather" else parse())
+
+
+@app.task
+async def leaves(path: Path, how: str) -> int:
+    async def leftover():
+        while True:
+            try:
+                await asyncio.sleep(600)
+            except asyncio.CancelledError:
+                path.write_text(current().job)
+                if how != "stubborn":
+                    raise
+
+    async def fails():
+        raise ValueError
+
+    leaked.append(asyncio.create_task(leftover()))
+    await (asyncio.gather(fails()) if how == "fail" else asyncio.sleep(0))
+    return os.getpid()
+
+
+@app.task
+async def shares() -> bool:
+    """Whether a coroutine that a library started during an earlier job still runs."""
+    if not library.get("reader"):
+        source = "import asyncio; reader = asyncio.create_task(asyncio.sleep(600))"
+        exec(compile(source, "/lib/site-packages/driver.py", "exec"), library)
+    return not library["reader"].done()
+
+
+@app.task
+def record(value, path: Path) -> str:
+    with path.open("a") as f:
+        print(value, file=f)
+    return "recorded"
+
+
+@app.task
+def after_file(path: Path, value: int) -> int:
+    while not path.exists():
+        time.sleep(0.01)
+    return value
+
+
+@app.task
+def inverse(x: int) -> Decimal:
+    return Decimal(10 // x)
+
+
+@app.task
+def price() -> Decimal:
+    return Decimal("2.50")
+
+
+@app.task
+def same_price(p: Decimal) -> Decimal:
+    return p
+
+
+@app.task
+def spread(*args):
+    return args
+
+
+@app.task
+def note_id(job_id):
+    events.append(f"failed {job_id}")
+
+
+@app.task(bind=True, dont_autoretry_for=(KeyError,), autoretry_for=(LookupError,))
+def insists(self, countdown: float) -> int:
+    if self.request.retries == 0:
+        raise self.retry(exc=KeyError(), countdown=countdown)
+    if countdown == 0:
+        raise KeyError
+    return len(self.request.headers)
+
+
+@app.task
+def submits(size: int) -> int:
+    current().save(size)
+    current().publish("size", size)
+    return len(mul.delay("x", current().saved()).get(60))

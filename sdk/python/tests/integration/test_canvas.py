@@ -1,7 +1,37 @@
-import pytest
-from sample import add, fail, mul, note_error, total
+import asyncio
+from datetime import datetime, timedelta, timezone
+from decimal import Decimal
 
-from fanfold import BadArguments, Invalid, JobFailed, Workflow, chain, chord, group
+import pytest
+from sample import (
+    add,
+    after_file,
+    events,
+    fail,
+    insists,
+    inverse,
+    mul,
+    note_error,
+    note_id,
+    price,
+    record,
+    same_price,
+    spread,
+    total,
+)
+
+from fanfold import (
+    AsyncJob,
+    BadArguments,
+    Invalid,
+    JobCanceled,
+    JobFailed,
+    Workflow,
+    chain,
+    chord,
+    group,
+)
+from fanfold._values import base
 
 pytestmark = pytest.mark.usefixtures("fanfold_worker")
 
@@ -14,6 +44,7 @@ def test_shapes():
         (add.s(1, 1) | group(add.si(i, i) for i in range(3)), [0, 2, 4]),
         (group(group(add.s(1, 1), add.s(2, 2)), mul.s(3, 3)), [2, 4, 9]),
         (group(add.s(1, 1)), [2]),
+        (add.s(1, 1) | spread.s(*range(11)), [2, *range(11)]),
         (group([]), []),
         (chord([], total.s()), 0),
         (
@@ -21,7 +52,10 @@ def test_shapes():
             [2, 3],
         ),
     ):
-        assert canvas.delay().get(60) == result
+        assert canvas.delay().get(60) == canvas.apply().get() == result
+    assert add.s(1).delay(y=2).get(60) == add.s(1)(y=2) == 3
+    assert group(add.s(1), mul.s(2)).delay(y=5).get(60) == [6, 10]
+    assert group(total.s(), total.s()).delay(iter([1, 2])).get(60) == [3, 3]
     assert chain(add.s(1), mul.s(2)).delay(4).get(60) == 10
     assert chord(add.s(i, i) for i in range(4))(total.s()).get(60) == 12
     with pytest.raises(BadArguments):
@@ -82,3 +116,119 @@ def test_a_step_is_no_value():
     ):
         with pytest.raises(Invalid, match=verb):
             misuse()
+
+
+def test_a_failure_stops_the_immutable_steps_after_it(tmp_path):
+    never = record.si("ran", tmp_path / "never")
+    for run_all in (False, True):
+        mixed = [add.si(1, 1), mul.si(2, 2)]
+        for canvas in (
+            fail.s() | never | group(mixed, run_all=run_all),
+            group(fail.s() | never, *mixed, run_all=run_all) | never,
+            group(fail.s() | group([never, never]), *mixed, run_all=run_all),
+            (fail.s() | never).link(never),
+        ):
+            error = canvas.delay().get(60, propagate=False)
+            error = error[0] if isinstance(error, list) else error
+            assert (error.type, error.step) == ("ValueError", "sample.fail")
+    assert not (tmp_path / "never").exists()
+
+
+def outcomes(job):
+    results = job.get(60, propagate=False)
+    return [r.type if isinstance(r, JobFailed) else r for r in results]
+
+
+def test_run_all_finishes_every_call_of_one_task(tmp_path):
+    numbers = [1, 0, *[5] * 200, 0, 2]
+    job = group((inverse.s(n) for n in numbers), run_all=True).delay()
+    assert outcomes(job) == [10 // n if n else "ZeroDivisionError" for n in numbers]
+    with pytest.raises(JobFailed, match="2 of 204"):
+        job.get(0)
+    assert chord(group([add.s(1), add.s(2)], run_all=True), total.s()).delay().get(60) == 23
+
+
+def test_run_all_finishes_every_branch(fanfold_client, tmp_path, eventually):
+    gate = tmp_path / "gate"
+    slow = after_file.s(gate, 1) | add.s(1) | group(mul.s(2), add.s(3))
+    job = group(inverse.s(0), slow, add.s(1) | fail.s(), inverse.s(5), run_all=True).delay()
+    eventually(lambda: sum(s.state == "SKIPPED" for s in job.status().steps) >= 2)
+    assert job.state == "RUNNING"
+    gate.touch()
+    assert outcomes(job) == ["ZeroDivisionError", [4, 5], "ValueError", Decimal(2)]
+    assert asyncio.run(AsyncJob(job).get(60, propagate=False))[1] == [4, 5]
+    assert fanfold_client.job(job.id).get(0, propagate=False).type == "ZeroDivisionError"
+    assert chord(group(add.s(1), mul.s(2, 3), run_all=True), total.s()).delay().get(60) == 17
+
+
+def test_a_retry_of_run_all_runs_only_the_failed_members(fanfold_client, tmp_path):
+    missing = tmp_path / "missing" / "log"
+    job = group(record.s(1, missing), add.s(1) | record.s(tmp_path / "log"), run_all=True).delay()
+    assert outcomes(job) == ["FileNotFoundError", "recorded"]
+    missing.parent.mkdir()
+    fanfold_client.retry(job.id)
+    assert (job.get(60), (tmp_path / "log").read_text()) == (["recorded"] * 2, "11\n")
+
+
+def test_a_link_gets_the_result_and_does_not_change_it(tmp_path):
+    log = tmp_path / "log"
+    links = [fail.s() | record.si("never", log), mul.s(2) | record.s(log)]
+    assert add.apply_async((1, 2), link=links).get(60) == 3
+    assert (add.s(2, 2).link(record.s(log)) | mul.s(5)).delay().get(60) == 20
+    assert chord(group(add.s(1), add.s(2)).link(record.s(log)), total.s()).delay().get(60) == 23
+    assert (
+        fail.apply_async(link=record.si("never", log)).get(60, propagate=False).type == "ValueError"
+    )
+    members = add.s(1).link(fail.s()), fail.s().link(record.si("never", log))
+    assert outcomes(group(members, run_all=True).delay()) == [11, "ValueError"]
+    assert log.read_text() == "6\n4\n[11, 12]\n"
+
+
+def test_error_callbacks_of_other_shapes(fanfold_client, tmp_path, eventually):
+    log = tmp_path / "log"
+    job = fail.apply_async(link_error=[record.si("x", log), note_id.s()])
+    (callbacks,) = eventually(lambda: list(fanfold_client.jobs(workflow="fanfold.on_error")))
+    fanfold_client.result(callbacks.id, 60)
+    assert (log.read_text(), f"failed {job.id}" in events) == ("x\n", True)
+    with pytest.raises(BadArguments):
+        fail.apply_async(link_error=note_error.si("path"))
+
+
+def test_a_result_is_rejected_if_the_next_step_would_see_another_value(fanfold_client):
+    assert (price.s() | same_price.s()).delay().get(60) == Decimal("2.50")
+    flow = Workflow("w")
+    for build in (
+        lambda: (price.s() | mul.s(2)).delay(),
+        lambda: (price.s() | spread.s()).delay(),
+        lambda: chord([price.s(), price.s()], spread.s()).delay(),
+        lambda: chord([add.s(1), price.s()], spread.s()).delay(),
+        lambda: price.apply_async(link=spread.s()),
+        lambda: flow.step(fail, flow.step(price)),
+        lambda: flow.step(fail, {"price": flow.step(price)}),
+        lambda: flow.map(fail, flow.map(inverse, [1])),
+    ):
+        with pytest.raises(BadArguments, match="Decimal would arrive as str"):
+            build()
+    assert list(fanfold_client.jobs(state="FAILURE")) == []
+
+
+def test_a_number_keeps_its_digits_for_a_decimal(fanfold_client):
+    digits, flow = "12345678901234567.89", Workflow("w")
+    for returns in (flow.step(same_price, flow.input), flow.input):
+        flow.returns(returns)
+        job = {"graph": base(flow._graph()), "input": {"inline": base(digits.encode())}}
+        (created,) = fanfold_client.call("SubmitJobs", {"jobs": [job]})["results"]
+        assert same_price.job(created["id"]).get(60) == Decimal(digits)
+
+
+def test_expires(fanfold_client):
+    past = datetime.now(timezone.utc) - timedelta(days=1)
+    for options in ({"expires": 0}, {"expires": past}, {"expires": 60, "countdown": 600}):
+        for canvas in (add.s(1), group(add.s(1), add.s(2)), add.s(1) | add.s(1)):
+            job = canvas.apply_async(**options)
+            assert "EXPIRED" in job.get(60, propagate=False).message
+            assert not any(s.total and s.succeeded for s in job.status().steps)
+    assert insists.apply_async((0.01,), expires=600, headers={"a": "b"}).get(60) == 1
+    with pytest.raises(JobCanceled, match=r"(?i)expired"):
+        insists.apply_async((1.0,), expires=0.9).get(60)
+    assert insists.delay(0).get(60, propagate=False).type == "KeyError"

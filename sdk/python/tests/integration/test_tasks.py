@@ -190,3 +190,16 @@ def test_mistakes_are_rejected_at_the_declaration():
     ):
         with pytest.raises(Invalid):
             declare()
+
+
+def test_apply_needs_no_cluster(tmp_path):
+    assert sample.resumes.apply().get() == [1, 2, 3]
+    assert sample.later.apply((4,)).get() == 4
+    failed = sample.fail.apply(task_id="a", link_error=sample.note_error.s(str(tmp_path / "log")))
+    assert (tmp_path / "log").read_text() == "a sample.fail ValueError True\n"
+    assert failed.get(propagate=False) is failed.result and "KeyError" in failed.traceback
+    for run in (failed.get, lambda: sample.fail.apply(throw=True)):
+        with pytest.raises(ValueError, match="broken"):
+            run()
+    with pytest.raises(BadArguments):
+        add.apply(("1",))

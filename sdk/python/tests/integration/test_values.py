@@ -1,7 +1,8 @@
 import enum
 import json
-from dataclasses import dataclass
-from datetime import date, datetime, timedelta, timezone
+import threading
+from dataclasses import InitVar, dataclass, field
+from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from typing import Any, Generic, Literal, NamedTuple, TypedDict, TypeVar
 from uuid import UUID
@@ -11,6 +12,8 @@ import pytest
 
 from fanfold import BadArguments
 from fanfold._convert import convert, converter
+from fanfold._handover import change
+from fanfold._numbers import exact_value_of
 from fanfold._parameters import Parameters
 
 T = TypeVar("T")
@@ -49,6 +52,42 @@ class User(pydantic.BaseModel):
     password: pydantic.SecretStr | None = None
 
 
+class Pay(pydantic.BaseModel):
+    amount: Decimal = Decimal(0)
+
+
+class Card(Pay):
+    last4: str
+
+
+class Order(pydantic.BaseModel, extra="forbid"):
+    pay: Pay | None = None
+    token: str = pydantic.Field("", exclude=True)
+    active: bool = True
+
+
+@dataclass
+class Account:
+    name: str = ""
+    retry_count: int = 0
+    seen: list[int] = field(init=False, default_factory=list)
+    lock: Any = field(init=False, default_factory=threading.Lock)
+
+
+@dataclass
+class Scaled:
+    size: int
+    factor: InitVar[int] = 2
+
+    def __post_init__(self, factor):
+        self.size *= factor
+
+
+class Seasonal(tzinfo):
+    def utcoffset(self, moment):
+        return moment and timedelta(hours=1)
+
+
 DAY, ID = date(2020, 1, 2), UUID(int=1)
 NOON = datetime(2020, 1, 2, 12, tzinfo=timezone.utc)
 
@@ -71,7 +110,7 @@ NOON = datetime(2020, 1, 2, 12, tzinfo=timezone.utc)
         (Box[UUID], Box(ID), {"item": str(ID)}),
         (Point, Point(Decimal(1)), {"x": "1"}),
         (Row, {"id": ID}, {"id": str(ID)}),
-        (list[User], [User(Born=DAY)], [{"Born": str(DAY), "password": None}]),
+        (list[User], [User(Born=DAY, password=None)], [{"Born": str(DAY), "password": None}]),
         (float | int | None, 1, 1),
         (int | float, 1.0, 1.0),
         (date | Literal["never"], "never", "never"),
@@ -88,6 +127,78 @@ def test_the_forms_that_go_writes_are_read():
         microsecond=1
     )
     assert (converter(list[int]).decode(None), converter(dict[int, int]).decode(None)) == ([], {})
+    assert converter(bytes).decode(None) == b""
+    account = converter(Crate | Account).decode({"Name": "ann", "seen": None})
+    assert (account.name, account.seen) == ("ann", [])
+    for text in (b"1e23", b"100000000000000000000000"):
+        doc = exact_value_of(text)
+        assert (converter(float).decode(doc), converter(int).decode(doc)) == (1e23, 10**23)
+
+
+@pytest.mark.parametrize(
+    ("hint", "text"),
+    [
+        (Account, b'{"RetryCount": 3}'),
+        (Order, b'{"pay": {"Amount": "5"}}'),
+        (Order, b'{"pay": {"amount": 12345678901234567.89}}'),
+        (float, b"9007199254740993"),
+        (int, b"9007199254740993.5"),
+    ],
+)
+def test_json_that_would_be_misread_is_rejected(hint, text):
+    with pytest.raises(BadArguments):
+        convert("value", converter(hint).decode, exact_value_of(text))
+
+
+def sent(hint, value):
+    return converter(hint).decode(json.loads(json.dumps(converter(hint).encode(value))))
+
+
+def test_state_beyond_the_arguments_of_the_constructor_arrives():
+    account = Account("ann")
+    assert converter(Account).encode(account) == {"name": "ann", "retry_count": 0}
+    account.seen.append(7)
+    assert sent(Account, account).seen == [7]
+    for order in (Order(pay=Pay()), Order(pay=None, active=True)):
+        assert sent(Order, order).model_dump(exclude_unset=True) == order.model_dump(
+            exclude_unset=True
+        )
+    doc = converter(Order).encode(Order())
+    assert doc["active"] is True  # for Go, where a missing member is false
+    assert converter(Order).decode(doc | {"active": False}).model_fields_set == {"active"}
+
+
+def test_a_union_consumes_a_generator_once():
+    assert sent(list[int] | list[str], iter("abc")) == ["a", "b", "c"]
+    assert sent(Box[list[int]] | Box[list[str]], Box(iter("abc"))) == Box(["a", "b", "c"])
+
+
+@pytest.mark.parametrize(
+    ("result", "parameter", "changes"),
+    [
+        (bytes, str, True),
+        (dict[int, int], Any, True),
+        (int, timedelta, True),
+        (Card, Pay, True),
+        (Crate, Any, True),
+        (set[int], Any, True),
+        (Box[Decimal], Box, True),
+        (list[Row], list[dict], True),
+        (datetime, str | datetime, True),
+        (list[int] | None, list[int], True),
+        (int, float, False),
+        (int | None, int, False),
+        (tuple[int, str], Any, False),
+        (dict[str, list[float]], Any, False),
+        (dict[str, Any], Crate, False),
+        (Any, Decimal, False),
+        (Literal["a"], str, False),
+        (list[Tree], tuple[Tree, ...] | None, False),
+        (Tree, Crate | Tree, False),
+    ],
+)
+def test_the_hints_of_two_steps_are_compared(result, parameter, changes):
+    assert bool(change(converter(result), converter(parameter))) == changes
 
 
 @pytest.mark.parametrize(
@@ -104,6 +215,14 @@ def test_the_forms_that_go_writes_are_read():
         (Box[int] | Crate, Crate(1)),
         (User, User(Born=DAY, password="secret")),
         (complex, 1j),
+        (Order, Order(pay=Card(amount=5, last4="4242"))),
+        (Order, Order(token="secret")),
+        (Scaled, Scaled(1)),
+        (float, 2**53 + 1),
+        (time, time(1, tzinfo=Seasonal())),
+        (Color | int, 1),
+        (Literal[Color.RED, 1], 1),
+        (list[int] | set[int], {1}),
     ],
 )
 def test_a_value_that_would_change_is_rejected(hint, value):

@@ -1,0 +1,69 @@
+"""Decides whether a value has arrived unchanged."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+from collections.abc import Mapping
+from datetime import datetime, time
+from typing import Any
+
+
+def is_model(kind: type) -> bool:
+    """Whether a class is a pydantic model. The package itself is never imported."""
+    return hasattr(kind, "model_validate_json")
+
+
+def same(a: Any, b: Any) -> bool:
+    """Like ==, but it compares the class and every field of a record, whatever its __eq__ does.
+
+    Lists and tuples are interchangeable, as they are in JSON. A time zone counts by its offset.
+    """
+    if a is b:
+        return True
+    if _is_record(a) or _is_record(b):
+        return type(a) is type(b) and _same_fields(a, b)
+    if isinstance(a, (list, tuple)) and isinstance(b, (list, tuple)):
+        return len(a) == len(b) and all(map(same, a, b))
+    if isinstance(a, Mapping) and isinstance(b, Mapping):
+        return len(a) == len(b) and all(map(same, a.items(), b.items()))
+    if isinstance(a, (datetime, time)) and isinstance(b, (datetime, time)):
+        zones = (a.tzinfo is None, a.utcoffset()) == (b.tzinfo is None, b.utcoffset())
+        return zones and a.replace(tzinfo=None) == b.replace(tzinfo=None)
+    try:
+        equal = a == b
+        if not isinstance(equal, bool):  # NumPy compares element by element
+            equal = bool(equal.all())
+    except (ArithmeticError, AttributeError, TypeError, ValueError):
+        equal = False
+    return equal or (type(a) is type(b) and str(a) == str(b) and "nan" in str(a).lower()[:5])
+
+
+def recreated(a: Any, b: Any) -> bool:
+    """Like same, for state that a constructor sets up. One lock is as good as another."""
+    kind = type(a)
+    by_identity = not any("__eq__" in vars(base) for base in kind.__mro__[:-1])
+    opaque = kind is type(b) and by_identity and not (_is_record(a) or isinstance(a, enum.Enum))
+    return opaque or same(a, b)
+
+
+def _is_record(value: Any) -> bool:
+    kind = type(value)
+    named_tuple = isinstance(value, tuple) and hasattr(kind, "_fields")
+    return named_tuple or dataclasses.is_dataclass(kind) or is_model(kind)
+
+
+def _same_fields(a: Any, b: Any) -> bool:
+    if isinstance(a, tuple):
+        return all(map(same, a, b))
+    if not is_model(type(a)):
+        return all(
+            (same if f.init else recreated)(getattr(a, f.name, None), getattr(b, f.name, None))
+            for f in dataclasses.fields(a)
+        )
+    ours, theirs = a.__pydantic_private__ or {}, b.__pydantic_private__ or {}
+    return (
+        all(same(a.__dict__.get(name), b.__dict__.get(name)) for name in type(a).model_fields)
+        and same(a.model_extra or {}, b.model_extra or {})
+        and all(recreated(ours.get(name), theirs.get(name)) for name in ours.keys() | theirs.keys())
+    )

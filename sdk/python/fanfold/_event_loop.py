@@ -1,0 +1,118 @@
+"""An event loop that outlives jobs, without letting one job's coroutines affect another.
+
+asyncio.run would give each job a clean loop, but connections that an application keeps between jobs
+belong to one loop. So the loop stays, and a Scope gives each job the guarantees of asyncio.run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import logging
+import sys
+from collections.abc import Callable, Collection
+from types import FrameType
+from typing import Any
+
+_log = logging.getLogger("fanfold")
+
+_CLEANUP = 5.0  # seconds for canceled coroutines to end
+_scope: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("scope", default=None)
+
+
+class EventLoop:
+    """A loop that survives sys.exit and loop.stop in the code that it runs."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.new_event_loop()
+        self.loop.set_task_factory(self)
+        self.scopes: set[Scope] = set()
+        self.polluted = False  # a coroutine of a finished job has ignored its cancellation
+
+    def __call__(self, loop: Any, coroutine: Any, /, **options: Any) -> asyncio.Task[Any]:
+        """Creates a task, and assigns it to the job that asks for it."""
+        task = asyncio.Task(coroutine, loop=loop, **options)
+        given = options.get("context")
+        scope = _scope.get() if given is None else given.get(_scope)
+        if scope in self.scopes and scope is not None:
+            scope.adopt(task, sys._getframe(1))
+        return task
+
+    def run_until(self, done: Callable[[], bool]) -> None:
+        """Runs the loop until it is stopped while `done` holds."""
+        while not done():
+            try:
+                self.loop.run_forever()
+            except (SystemExit, KeyboardInterrupt) as e:  # asyncio passes these through the loop
+                if not any(scope.fail_if_raised(e) for scope in self.scopes):
+                    _log.debug("the event loop continues after %r", e)
+
+
+class Scope:
+    """Cancels the asyncio tasks that are started in its block and still run at the end of it.
+
+    Tasks that an installed library starts are left alone: they serve connections and pools that
+    other jobs share. `packages` are the application's own, which may be installed too.
+    """
+
+    def __init__(self, name: str, packages: Collection[str]) -> None:
+        self._name, self._packages = name, packages
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._exit: BaseException | None = None
+
+    async def __aenter__(self) -> None:
+        factory = asyncio.get_running_loop().get_task_factory()
+        self._owner = factory if isinstance(factory, EventLoop) else None
+        self._main = asyncio.current_task()
+        self._token = _scope.set(self)
+        if self._owner:
+            self._owner.scopes.add(self)
+
+    async def __aexit__(self, *_: object) -> None:
+        self._main = None
+        try:
+            if self._tasks:
+                await self._cancel_leftovers()
+        finally:
+            _scope.reset(self._token)
+            if self._owner:
+                self._owner.scopes.discard(self)
+        if self._exit is not None:
+            raise self._exit from None
+
+    def adopt(self, task: asyncio.Task[Any], caller: FrameType | None) -> None:
+        while caller is not None and _package(caller) == "asyncio":
+            caller = caller.f_back
+        if caller is None or caller.f_globals is globals():  # the loop itself, for a connection
+            return
+        path = caller.f_code.co_filename
+        installed = "site-packages" in path or "dist-packages" in path
+        if not installed or _package(caller) in self._packages:
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+
+    def fail_if_raised(self, e: BaseException) -> bool:
+        """Ends the block with `e` if one of its tasks has just raised that."""
+        if not any(t.done() and not t.cancelled() and t.exception() is e for t in self._tasks):
+            return False
+        if self._main is not None and self._exit is None:
+            self._exit = e
+            self._main.cancel()
+        return True
+
+    async def _cancel_leftovers(self) -> None:
+        clock = asyncio.get_running_loop().time
+        end = clock() + _CLEANUP
+        while left := [t for t in self._tasks if not t.done()]:  # a cleanup may start more
+            if clock() >= end:
+                _log.warning("task %s left a coroutine that ignores cancellation", self._name)
+                if self._owner:
+                    self._owner.polluted = True
+                return
+            for task in left:
+                task.cancel()
+            await asyncio.wait(left, timeout=end - clock())
+
+
+def _package(frame: FrameType) -> str:
+    return str(frame.f_globals.get("__name__", "")).partition(".")[0]

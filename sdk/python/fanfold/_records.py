@@ -1,0 +1,133 @@
+"""JSON forms of dataclasses, named tuples and TypedDicts: an object with a member per field."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Collection, Iterable, Mapping
+from typing import Any
+
+from ._containers import at
+from ._equality import recreated
+from ._scalars import Converter, Mismatch, expected
+
+# The member that carries fields with init=False, if the constructor does not restore them. They
+# have no members of their own, so that another language's zero values cannot overwrite them.
+_STATE = "fanfold.fields"
+
+
+def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Converter]) -> Converter:
+    """A dataclass or named tuple. Unknown members are ignored, so that senders can add some."""
+    declared = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
+    derived = {f.name: f for f in declared if not f.init}
+    given = {name: c for name, c in fields.items() if name not in derived}
+    checked = bool(derived) or _has_own_constructor(kind)
+
+    def members(value: Any) -> dict[str, Any]:
+        return {n: at("." + n, c.encode, getattr(value, n)) for n, c in given.items()}
+
+    def encode(value: Any) -> dict[str, Any]:
+        if type(value) is not kind:  # a subclass would lose its own fields
+            raise expected(kind.__name__, value)
+        doc = members(value)
+        if not checked:
+            return doc
+        arrives = decode(doc)
+        for name, again in members(arrives).items():
+            if again != doc[name]:
+                raise Mismatch(f"{kind.__name__}'s constructor would change it").within("." + name)
+        if state := lost_state(value, arrives):
+            doc[_STATE] = state
+        return doc
+
+    def lost_state(value: Any, arrives: Any) -> dict[str, Any]:
+        state = {}
+        for name, field in derived.items():
+            ours = getattr(value, name, dataclasses.MISSING)
+            theirs = getattr(arrives, name, dataclasses.MISSING)
+            if ours is not dataclasses.MISSING and not recreated(ours, theirs):
+                try:
+                    state[name] = at("." + name, fields[name].encode, ours)
+                except Mismatch:
+                    if field.compare:  # otherwise the class says that it is no part of the value
+                        raise
+        return state
+
+    def decode(doc: Any) -> Any:
+        if not isinstance(doc, dict):
+            raise expected(f"{kind.__name__} as an object", doc)
+        if doc.keys() != given.keys():
+            doc = doc | _in_other_case(doc, given.keys(), fields.keys())
+        values = {n: at("." + n, c.decode, doc[n]) for n, c in given.items() if n in doc}
+        try:
+            value = kind(**values)
+        except (TypeError, ValueError) as e:
+            raise Mismatch(str(e)) from None
+        if derived and isinstance(state := doc.get(_STATE), dict):
+            for name in derived.keys() & state.keys():
+                object.__setattr__(value, name, at("." + name, fields[name].decode, state[name]))
+        return value
+
+    return Converter(encode, decode, "record", kind, tuple(arguments))
+
+
+def _has_own_constructor(kind: Any) -> bool:
+    """Whether creating an instance runs code that may do more than store the arguments."""
+    if issubclass(kind, tuple):
+        return "_fields" not in vars(kind)
+    source = getattr(getattr(kind.__init__, "__code__", None), "co_filename", "")
+    hooks = hasattr(kind, "__post_init__") or any(
+        isinstance(f.type, dataclasses.InitVar) or "InitVar" in str(f.type)
+        for f in kind.__dataclass_fields__.values()
+    )
+    return hooks or not source.startswith("<string")
+
+
+def _in_other_case(
+    doc: dict[str, Any], wanted: Collection[str], known: Collection[str]
+) -> dict[str, Any]:
+    """The missing fields that the object has in another case, as Go would read them."""
+    missing = [name for name in wanted if name not in doc]
+    found = {}
+    for name, member in misspelled(missing, [m for m in doc if m not in known]):
+        if name.casefold() != member.casefold() or name in found:
+            raise misnamed(member, name)
+        found[name] = doc[member]
+    return found
+
+
+def misspelled(missing: Collection[str], unknown: Collection[str]) -> list[tuple[str, str]]:
+    """The pairs of a field and a member whose names differ only in style, as user_id and UserID."""
+    if not (missing and unknown):
+        return []
+    names = {_bare(name): name for name in missing}
+    return [(names[_bare(member)], member) for member in unknown if _bare(member) in names]
+
+
+def misnamed(member: str, name: str) -> Mismatch:
+    return Mismatch(f"the object has {member!r:.80}, but the field is {name!r}: rename one of them")
+
+
+def _bare(name: str) -> str:
+    return name.casefold().replace("_", "").replace("-", "")
+
+
+def typed_dict(kind: Any, fields: Mapping[str, Converter], plain: Converter) -> Converter:
+    """Unknown members stay in the dict, as plain JSON."""
+    # With postponed annotations, __required_keys__ does not see NotRequired.
+    required = {
+        n for n in kind.__required_keys__ if "NotRequired[" not in str(kind.__annotations__[n])
+    }
+
+    def either(value: Any, decoding: bool) -> dict[str, Any]:
+        if value is None and decoding and not required:  # a nil map from Go
+            return {}
+        if not isinstance(value, dict) or not all(isinstance(key, str) for key in value):
+            raise expected(kind.__name__, value)
+        if missing := required - value.keys():
+            raise Mismatch(f"{kind.__name__} lacks {', '.join(sorted(missing))}")
+        return {n: at(f"[{n!r}]", fields.get(n, plain).way(decoding), v) for n, v in value.items()}
+
+    names, parts = tuple(fields), tuple(fields.values())
+    return Converter(
+        lambda v: either(v, False), lambda v: either(v, True), "typed dict", names, parts
+    )
