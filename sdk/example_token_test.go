@@ -42,3 +42,41 @@ func ExampleClient_CreateToken() {
 	// <nil>
 	// 1 <nil>
 }
+
+// A worker has a token of its own, and its tasks submit jobs with the application's.
+func ExampleClientOf_workerToken() {
+	ctx := context.Background()
+	cluster, err := sdktest.Start()
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer cluster.Close()
+	create := func(c *sdk.Client, role sdk.Role) string {
+		secret, err := c.CreateToken(ctx, sdk.Token{Name: string(role), Role: role})
+		if err != nil {
+			log.Fatal(err)
+		}
+		return secret
+	}
+	root := create(cluster.Client(), sdk.RoleAdmin)
+	cluster.ConfigureClients(func(c *sdk.ClientConfig) { c.Token = root })
+	admin := cluster.NewClient("admin")
+	submit, work := create(admin, sdk.RoleSubmit), create(admin, sdk.RoleWork)
+	cluster.ConfigureClients(func(c *sdk.ClientConfig) { c.Token, c.WorkerToken = submit, work })
+
+	send := sdk.NewTask("send", func(_ context.Context, to string) (string, error) { return "sent to " + to, nil })
+	signUp := sdk.NewTask("sign-up", func(ctx context.Context, user string) (string, error) {
+		job, err := send.Submit(ctx, sdk.ClientOf(ctx), user)
+		if err != nil {
+			return "", err
+		}
+		return job.Await(ctx)
+	})
+	cluster.StartWorker(sdk.WorkerConfig{}, send, signUp)
+	job, err := signUp.Submit(ctx, cluster.NewClient("app"), "ann", sdk.NoRetry())
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(job.Await(ctx))
+	// Output: sent to ann <nil>
+}
