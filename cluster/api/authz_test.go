@@ -1,6 +1,7 @@
 package api
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
 	"github.com/fanfold/fanfold/cluster/people"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -143,6 +145,36 @@ func TestForward_ANodeThatIsBehindPassesTheTokenOn(t *testing.T) {
 	}
 	wantCode(t, list("ci"), authz.CodeForbidden)
 	wantCode(t, list(""), authz.CodeUnauthenticated)
+}
+
+// The job page's own reads stay within the reader's namespaces.
+func TestJobTrace_StaysInTheScope(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("eu", fsm.RoleRead, []string{"eu"}, nil)
+	mine, theirs := w.submitAs("root", "eu"), w.submitAs("root", "us")
+	tried := 0
+	page := func(api apiv1connect.FanfoldHandler) http.Handler {
+		return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			for _, c := range []struct {
+				namespace, id string
+				allowed       bool
+			}{{"eu", mine, true}, {"us", theirs, false}, {"eu", theirs, false}} {
+				reader := api.(jobtrace.Reader)
+				_, traceErr := reader.TraceJob(r.Context(), c.namespace, c.id)
+				valueErr := reader.CopyStepValue(r.Context(), jobtrace.Value{Namespace: c.namespace, Job: c.id}, io.Discard)
+				if tried++; (traceErr == nil) != c.allowed || (valueErr == nil) != c.allowed {
+					t.Errorf("%+v: %v, %v", c, traceErr, valueErr)
+				}
+			}
+		})
+	}
+	r := httptest.NewRequest(http.MethodGet, "/ui/job?namespace=eu", nil)
+	r.AddCookie(&http.Cookie{Name: authz.TokenCookie, Value: "eu"})
+	New(w.leader, Config{PagesPath: "/ui/", Pages: page}).ServeHTTP(httptest.NewRecorder(), r)
+	if tried == 0 {
+		t.Error("the page was not served")
+	}
 }
 
 // buttons is a dashboard whose pages pause a queue on behalf of the user.

@@ -3,12 +3,14 @@ package api
 import (
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -111,6 +113,75 @@ func readJob(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error)
 		res.Result, err = convert.JobResult(v, j)
 	}
 	return res, err
+}
+
+var _ jobtrace.Reader = (*server)(nil)
+
+// TraceJob serves the dashboard. It needs the permissions of GetJob.
+func (s *server) TraceJob(ctx context.Context, namespace, id string) (*jobtrace.Trace, error) {
+	q := &apiv1.GetJobRequest{Id: id, Namespace: namespace}
+	if err := s.authorize(ctx, q); err != nil {
+		return nil, s.fail(err)
+	}
+	trace, err := withView(s, q, traceJob)
+	return trace, s.fail(err)
+}
+
+func traceJob(v *fsm.View, q *apiv1.GetJobRequest) (*jobtrace.Trace, error) {
+	res, err := readJob(v, q)
+	if err != nil {
+		return nil, err
+	}
+	id, _ := convert.ParseJobID(q.GetId()) // readJob has validated it
+	steps, err := v.Trace(id)
+	if err != nil {
+		return nil, err
+	}
+	trace := &jobtrace.Trace{Job: res.GetJob(), Steps: make([]jobtrace.Step, len(steps))}
+	for i, from := range steps {
+		to := &trace.Steps[i]
+		*to = jobtrace.Step{BeganMS: from.BeganMS, EndedMS: from.EndedMS, Sampled: from.Sampled, ChildCount: from.ChildCount}
+		for _, child := range from.Children {
+			to.Children = append(to.Children, child.ID.String())
+		}
+		for _, a := range from.Attempts {
+			attempt := convert.Attempt(&a)
+			if attempt.GetState() == fsm.TaskSuccess.String() {
+				if attempt.Warning, err = v.Warning(a.Ref, a.Fence); err != nil {
+					return nil, err
+				}
+			}
+			to.Attempts = append(to.Attempts, attempt)
+		}
+	}
+	trace.InputChanged, err = v.InputChanged(id)
+	return trace, err
+}
+
+// CopyStepValue serves the dashboard. It needs the permissions of ReadValue.
+func (s *server) CopyStepValue(ctx context.Context, of jobtrace.Value, w io.Writer) error {
+	if err := s.authorize(ctx, &apiv1.ReadValueRequest{Id: of.Job, Namespace: of.Namespace}); err != nil {
+		return s.fail(err)
+	}
+	v := s.host.Machine().View()
+	defer v.Close()
+	id, err := existingJob(v, of.Job, of.Namespace)
+	if err != nil {
+		return s.fail(err)
+	}
+	step, err := v.Step(id, of.Step)
+	switch {
+	case err != nil:
+	case of.Shard != nil && of.Result:
+		err = v.ItemResult(w, fsm.TaskRef{Job: id, Step: step, Shard: *of.Shard})
+	case of.Shard != nil:
+		err = v.ItemInput(w, fsm.TaskRef{Job: id, Step: step, Shard: *of.Shard}, ctx.Err)
+	case of.Result:
+		err = v.StepResult(w, id, of.Step)
+	default:
+		err = v.StepInput(w, id, step)
+	}
+	return s.fail(err)
 }
 
 // jobIn parses the ID and namespace of a request, and rejects a job that is in another
