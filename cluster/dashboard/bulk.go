@@ -90,11 +90,11 @@ func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *pageState) (any, 
 
 func (d *dashboard) selected(ctx context.Context, v *bulkView, ids []string) error {
 	for _, id := range ids {
-		res, err := d.getJob(ctx, id, v.Namespace, false)
+		j, err := d.getJob(ctx, id, v.Namespace)
 		switch {
 		case err != nil && connect.CodeOf(err) != connect.CodeNotFound:
 			return err
-		case err == nil && bulks[v.Do].appliesTo(res.GetJob()):
+		case err == nil && bulks[v.Do].appliesTo(j):
 			v.IDs, v.Newest = append(v.IDs, id), id
 			v.Jobs++
 		default:

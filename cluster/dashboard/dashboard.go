@@ -49,10 +49,7 @@ type pageState struct {
 	initial bool // this is the initial load, so slow parts are left to the live stream
 	rates   glance.Meter
 	logs    logTail
-	input   struct {
-		value
-		read bool
-	}
+	input   itemInput
 	results map[string]stepResults // of map-reduce steps, by name
 	picture *items.Picture         // of the map page
 	changed *cells                 // changes to picture since the last refresh; nil on other pages

@@ -325,6 +325,9 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 	_, at := serve(t)
 	for _, page := range []string{
 		"overview", "jobs", "job?id=" + id, "task?step=plan&id=" + id,
+		"job?view=timeline&id=" + id, "job?view=steps&id=" + id, "job?view=tasks&id=" + id, "job?view=events&id=" + id,
+		"job?step=plan&open=all&id=" + id, "job?id=" + id + "&step=" + url.QueryEscape(evil), "job?id=" + id + "&shard=3&step=" + url.QueryEscape(evil),
+		"job?id=" + id + "&only=%3Cscript%3E&open=%3Cscript%3E&view=%3Cscript%3E&of=%3Cscript%3E",
 		"map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil),
 		"dead", "queues", "workers", "retries", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E",
 		"versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x",
@@ -755,25 +758,6 @@ func TestJob_ShowsTheBeginningOfALargeInput(t *testing.T) {
 	}
 }
 
-func TestTimeline_TheLongestWayIsMarked(t *testing.T) {
-	step := func(name, kind string, began, ended int64, after ...string) bar {
-		return bar{Name: name, Step: &apiv1.StepStatus{Name: name, Kind: kind, State: "SUCCESS", After: after}, Began: began, Ended: ended}
-	}
-	line := &timeline{Rows: []bar{
-		step("plan", "task", 1000, 2000),
-		step("quick", "task", 2000, 3000, "plan"),
-		step("each", "map", 5000, 0, "plan"),
-		step("sum", "task", 9000, 11_000, "quick", "each"),
-	}}
-	line.finish(1000, 11_000)
-	if want := "plan 1 s, then each 4 s after waiting 3 s, then sum 2 s"; line.Longest != want || line.Rows[1].Critical || !line.Rows[2].Critical {
-		t.Errorf("%s, not %s: %+v", line.Longest, want, line.Rows)
-	}
-	if r := line.Rows[2]; r.X != 100 || r.Wait != 300 || r.Run != 400 {
-		t.Errorf("the map's bar: %+v", r)
-	}
-}
-
 // A map's grid is sent as changes.
 func TestMap_SendsItsPicture(t *testing.T) {
 	_, at := serve(t)
@@ -824,16 +808,6 @@ func TestLines_SayHowManyAreMissing(t *testing.T) {
 	}
 	if l := first([]int{1}); len(l.Rows) != 1 || l.More != 0 {
 		t.Errorf("%+v", l)
-	}
-}
-
-func TestGraph_AStepStandsAfterThoseThatItWaitsFor(t *testing.T) {
-	g := layOut([]*apiv1.StepStatus{{Name: "a"}, {Name: "b"}, {Name: "c", After: []string{"a"}}, {Name: "d", After: []string{"b", "c"}}})
-	if g.Boxes[2].X <= g.Boxes[0].X || g.Boxes[3].X <= g.Boxes[2].X || g.Boxes[0].Y == g.Boxes[1].Y || len(g.Edges) != 3 {
-		t.Errorf("%+v", g)
-	}
-	if layOut(make([]*apiv1.StepStatus, maxDrawnSteps+1)) != nil {
-		t.Error("a graph that is too large is drawn")
 	}
 }
 

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/drawing"
 	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/jobtree"
 	"github.com/fanfold/fanfold/cluster/dashboard/internal/jsontree"
 	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -38,8 +40,11 @@ var functions = template.FuncMap{
 	"bulk":      func(do string) string { return bulks[do].Button },
 	"unsigned":  func(n int64) uint64 { return uint64(max(n, 0)) },
 	"taskName":  glance.Task,
-	// activity is the most specific state of a job.
-	"activity": func(j *apiv1.JobStatus) string { return cmp.Or(j.GetActivity().GetState(), glance.State(j)) },
+	"activity":  jobtree.StateOf,
+	"look":      jobtree.LookOf,
+	"arrows":    func() []string { return drawing.ArrowClasses },
+	"span":      func(from, to int64) string { return jobtree.Duration(cmp.Or(to, time.Now().UnixMilli()) - from) },
+	"instant":   func(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000") },
 	// section builds the argument of a partial template: the frame, for links and forms, and the
 	// data to show.
 	"section": func(f *frame, v any) map[string]any { return map[string]any{"Frame": f, "View": v} },
@@ -59,7 +64,6 @@ var functions = template.FuncMap{
 	"level":   func(l int32) string { return fmt.Sprintf("%-5s", slog.Level(l)) },
 	// indent keeps the further lines of a log entry from passing for entries of their own.
 	"indent": strings.NewReplacer("\r\n", "\n    ", "\r", "\n    ", "\n", "\n    ").Replace,
-	"step":   stepAddress,
 	"state":  glance.State,
 	"shard":  glance.Shard,
 	"lower":  strings.ToLower,

@@ -3,38 +3,213 @@ package dashboard
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/drawing"
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/jobtree"
 	"github.com/fanfold/fanfold/cluster/dashboard/items"
+	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 type jobView struct {
 	Job     *apiv1.JobStatus
-	Steps   []*apiv1.StepStatus
-	More    int // steps that are not shown
-	Graph   *graph
+	Steps   []*apiv1.StepStatus // that forms offer
 	Reasons []*apiv1.Reason
 	Waits   []signalWait
-	Result  string
-	Large   bool
-	Tasks   []*apiv1.TaskStatus // failed or running tasks, including map items
-	Failed  []items.Group       // errors of up to maxFailedTasks tasks
-	Times   *timeline
-	Events  []event
-	Input   value
-	Shown   []*apiv1.Shown
 
+	Tree *jobtree.Tree
+	Tabs []tab
+	View string // which of the following is shown
+
+	Graph         *drawing.Drawing // nil if it is too large
+	Tasks         *tasksView
+	Events        []jobtree.Event
+	EarlierEvents int
+
+	Selection  *selection
+	Values     jobValues
+	Shown      []*apiv1.Shown
 	MapReduces []*mapReduceView
 }
 
+// maxFormSteps limits the steps that a form offers.
+const maxFormSteps = 2000
+
+// Explained reports whether the selection already says why the job has not finished.
+func (v *jobView) Explained() bool {
+	s := v.Selection
+	return s != nil && s.Task != nil && len(v.Reasons) > 0 &&
+		slices.EqualFunc(v.Reasons, s.Task.Reasons, func(a, b *apiv1.Reason) bool { return a.GetText() == b.GetText() })
+}
+
 func (v *jobView) heading() string { return v.Job.GetWorkflow() }
+
+func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
+	at := jobtree.ParseLocation(q)
+	trace, err := d.rootTrace(ctx, at.Job, at.Namespace)
+	if err != nil {
+		return nil, err
+	}
+	j := trace.Job
+	if steps := j.GetSteps(); len(steps) == 1 && at.Step == "" && at.Of == "" {
+		at.Step = steps[0].GetName()
+	}
+	read := func(id string) (*jobtrace.Trace, error) { return d.traceJob(ctx, id, at.Namespace) }
+	v := &jobView{Job: j, Steps: firstOf(j.GetSteps(), maxFormSteps).Rows, Tree: jobtree.Load(trace, at, read, time.Now().UnixMilli())}
+	if j.GetFinishedMs() == 0 || j.GetActivity() != nil {
+		why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: j.GetId(), Namespace: at.Namespace})
+		if err == nil { // optional: the job may have finished, or there may be no leader
+			v.Reasons = d.withSuggestion(ctx, j, why)
+		}
+		if j.GetFinishedMs() != 0 { // only its compensation is left; the page shows the error elsewhere
+			v.Reasons = slices.DeleteFunc(v.Reasons, func(r *apiv1.Reason) bool { return r.GetJob() == "" })
+		}
+		v.Waits = d.waits(ctx, j)
+	}
+	d.loadTab(ctx, v)
+	v.Values = d.jobValues(ctx, j)
+	v.Selection = d.selection(ctx, v, state)
+	shown, err := call(ctx, d.api.ListShown, &apiv1.ListShownRequest{Id: j.GetId(), Namespace: at.Namespace, Consistency: stale})
+	if err == nil { // optional, too
+		v.Shown = shown.GetShown()
+	}
+	v.MapReduces = d.mapReduces(ctx, j, state)
+	return v, nil
+}
+
+// loadTab loads the one view of the tree that the page shows.
+func (d *dashboard) loadTab(ctx context.Context, v *jobView) {
+	at := v.Tree.At
+	views := [][2]string{{"", "Graph"}, {"timeline", "Timeline"}, {"steps", "Steps"}, {"tasks", "Tasks"}, {"events", "Events"}}
+	if !slices.ContainsFunc(v.Tree.Visible(), (*jobtree.Node).HasItems) { // its tasks are its steps
+		views = slices.Delete(views, 3, 4)
+	}
+	if slices.ContainsFunc(views, func(view [2]string) bool { return view[0] == at.View }) {
+		v.View = at.View
+	}
+	for _, view := range views {
+		v.Tabs = append(v.Tabs, tab{Title: view[1], Href: at.In(view[0]).String(), Here: view[0] == v.View})
+	}
+	switch v.View {
+	case "":
+		v.Graph = drawing.Draw(v.Tree)
+	case "tasks":
+		v.Tasks = d.tasksOf(ctx, v.Tree.Visible())
+	case "events":
+		v.Events, v.EarlierEvents = v.Tree.Events(d.operatorEvents(ctx, v.Job))
+	}
+}
+
+// tasksView lists the tasks of maps and folds that are unfinished or have failed.
+type tasksView struct {
+	Rows []itemRow
+	More bool
+}
+
+type itemRow struct {
+	*apiv1.TaskStatus
+	Node *jobtree.Node
+}
+
+func (d *dashboard) tasksOf(ctx context.Context, nodes []*jobtree.Node) *tasksView {
+	v := new(tasksView)
+	for _, n := range nodes {
+		if !n.HasItems() || n.Step.GetSucceeded() == n.Step.GetTotal() {
+			continue
+		}
+		if len(v.Rows) == maxLines {
+			v.More = true
+			break
+		}
+		tasks, more := d.listTasks(ctx, n.Job, n.Step, maxLines-len(v.Rows))
+		for _, t := range tasks {
+			v.Rows = append(v.Rows, itemRow{t, n})
+		}
+		v.More = v.More || more
+	}
+	return v
+}
+
+// listTasks returns the first tasks of a map or fold that have a record. It returns none if the job
+// has just been purged.
+func (d *dashboard) listTasks(ctx context.Context, j *apiv1.JobStatus, s *apiv1.StepStatus, limit int) (tasks []*apiv1.TaskStatus, more bool) {
+	res, _ := call(ctx, d.api.ListTasks, &apiv1.ListTasksRequest{
+		Id: j.GetId(), Namespace: j.GetNamespace(), Step: s.GetName(), PageSize: uint32(limit), Consistency: stale,
+	})
+	return res.GetTasks(), res.GetNextPageToken() != ""
+}
+
+// operatorEvents returns the audit events of a job, or none if the user may not read the audit log.
+func (d *dashboard) operatorEvents(ctx context.Context, j *apiv1.JobStatus) (all []jobtree.Event) {
+	done, _ := call(ctx, d.api.ListAudit, &apiv1.ListAuditRequest{
+		Namespace: j.GetNamespace(), Text: j.GetId(), SinceMs: j.GetCreatedMs(), PageSize: maxRows, Consistency: stale,
+	})
+	for _, deed := range done.GetDeeds() {
+		all = append(all, jobtree.Event{AtMS: deed.GetAtMs(), What: deed.GetCall(), Who: cmp.Or(deed.GetWho(), deed.GetCertificate(), deed.GetFrom())})
+	}
+	return all
+}
+
+// selection is what the page shows about the selected step, item or job.
+type selection struct {
+	Node  *jobtree.Node
+	Error string // why the details are missing
+
+	Task     *taskView        // nil if a job is selected
+	Failures []items.Group    // of a map or fold
+	Slowest  []*apiv1.Attempt // of a map
+	Values   jobValues        // of a selected job
+}
+
+func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState) *selection {
+	n := v.Tree.Selected
+	if n == nil {
+		return nil
+	}
+	s := &selection{Node: n}
+	if n.Step == nil {
+		if n.Child != nil {
+			s.Values = d.jobValues(ctx, n.Child)
+		}
+		return s
+	}
+	task, err := d.taskOf(ctx, n.Job, n.Step, v.Tree.At.Shard, n.Parent.InputChanged, state)
+	if err != nil {
+		s.Error = errorText(err)
+		return s
+	}
+	s.Task = task
+	if len(task.Reasons) > 1 { // the page already shows how the job has ended
+		task.Reasons = slices.DeleteFunc(task.Reasons, func(r *apiv1.Reason) bool { return r.GetCode() == "JOB_ENDED" && n.Job == v.Job })
+	}
+	if len(v.Job.GetSteps()) == 1 && n.Job == v.Job && task.Shard == "" { // the step is the job: say everything once
+		if task.Input == v.Values.Input {
+			v.Values.Input = value{}
+		}
+		if task.Result == v.Values.Result {
+			v.Values.Result = value{}
+		}
+		task.Reasons = nil
+	}
+	if n.HasItems() && task.Shard == "" {
+		tasks, _ := d.listTasks(ctx, n.Job, n.Step, maxFailedTasks)
+		s.Failures, task.Attempts = items.Groups(tasks), nil
+		if n.Step.GetKind() == "map" {
+			times, _ := d.itemTimes(ctx, n.Job, n.Step) // optional
+			s.Slowest = firstOf(times.Slowest, maxSlowestSelected).Rows
+		}
+	}
+	return s
+}
+
+// maxSlowestSelected is how many of a map's slowest items the job page shows.
+const maxSlowestSelected = 5
 
 // signalWait is a step that waits for a signal.
 type signalWait struct {
@@ -60,107 +235,40 @@ func (d *dashboard) waits(ctx context.Context, job *apiv1.JobStatus) (all []sign
 	return all
 }
 
-func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	id, ns := strings.TrimSpace(q.Get("id")), q.Get("namespace")
-	res, err := d.getJob(ctx, id, ns, true)
+// rootTrace is traceJob for the job that a user has asked for, which may have been submitted so
+// recently that only the leader has it.
+func (d *dashboard) rootTrace(ctx context.Context, id, ns string) (*jobtrace.Trace, error) {
+	trace, err := d.traceJob(ctx, id, ns)
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return d.bareTrace(ctx, id, ns)
+	}
+	return trace, err
+}
+
+func (d *dashboard) traceJob(ctx context.Context, id, ns string) (*jobtrace.Trace, error) {
+	if reader, ok := d.api.(jobtrace.Reader); ok {
+		return reader.TraceJob(ctx, ns, id)
+	}
+	return d.bareTrace(ctx, id, ns)
+}
+
+// bareTrace returns a job without the history of its steps.
+func (d *dashboard) bareTrace(ctx context.Context, id, ns string) (*jobtrace.Trace, error) {
+	j, err := d.getJob(ctx, id, ns)
 	if err != nil {
 		return nil, err
 	}
-	v := &jobView{Job: res.GetJob(), Steps: res.GetJob().GetSteps(), Result: string(res.GetResult().GetResult()), Large: res.GetResult().GetLarge()}
-	v.Graph = layOut(v.Steps)
-	if n := len(v.Steps); n > maxSteps {
-		v.Steps, v.More = v.Steps[:maxSteps], n-maxSteps
-	}
-	if v.Job.GetFinishedMs() == 0 {
-		why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: id, Namespace: ns})
-		if err == nil { // optional: the job may have finished, or there may be no leader
-			v.Reasons = d.withSuggestion(ctx, v.Job, why)
-		}
-		v.Waits = d.waits(ctx, v.Job)
-	}
-	began := time.Now()
-	tasks, err := call(ctx, d.api.ListTasks, &apiv1.ListTasksRequest{Id: id, Namespace: ns, PageSize: maxFailedTasks, Consistency: stale})
-	if err == nil {
-		v.Tasks, v.Failed = tasks.GetTasks(), items.Groups(tasks.GetTasks())
-		v.Tasks = v.Tasks[:min(len(v.Tasks), maxRows)]
-	}
-	rows, err := d.stepTimes(ctx, v.Job)
-	if err != nil {
-		return nil, err
-	}
-	v.Times, v.Events = newTimeline(v.Job, rows), d.events(ctx, v.Job, rows)
-	if !state.input.read {
-		state.input.value, err = d.read(ctx, &apiv1.ReadValueRequest{Id: id, Namespace: ns, What: &apiv1.ReadValueRequest_Input{Input: true}}, maxValueBytes)
-		state.input.read = err == nil // optional: the job may have been purged
-	}
-	v.Input = state.input.value
-	shown, err := call(ctx, d.api.ListShown, &apiv1.ListShownRequest{Id: id, Namespace: ns, Consistency: stale})
-	if err == nil { // optional, too
-		v.Shown = shown.GetShown()
-	}
-	v.MapReduces = d.mapReduces(ctx, v.Job, state)
-	state.recordCost(time.Since(began))
-	return v, nil
+	return &jobtrace.Trace{Job: j, Steps: make([]jobtrace.Step, len(j.GetSteps()))}, nil
 }
 
 // getJob reads a job from this node's state, or from the leader's if this node does not have it
 // yet.
-func (d *dashboard) getJob(ctx context.Context, id, ns string, result bool) (*apiv1.GetJobResponse, error) {
-	request := &apiv1.GetJobRequest{Id: id, Namespace: ns, Consistency: stale, WithResult: result}
+func (d *dashboard) getJob(ctx context.Context, id, ns string) (*apiv1.JobStatus, error) {
+	request := &apiv1.GetJobRequest{Id: id, Namespace: ns, Consistency: stale}
 	res, err := call(ctx, d.api.GetJob, request)
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		request.Consistency = apiv1.Consistency_CONSISTENCY_LINEARIZABLE
 		res, err = call(ctx, d.api.GetJob, request)
 	}
-	return res, err
-}
-
-const maxEvents = 100 // the newest are shown
-
-// event is an entry of a job's history.
-type event struct {
-	At   int64
-	What string
-	Step string // "" for the job as a whole
-	Who  string // worker or user
-}
-
-// events returns the history of a job: the attempts of its tasks and its audit events. Map items
-// have their own page.
-func (d *dashboard) events(ctx context.Context, j *apiv1.JobStatus, rows []bar) []event {
-	all := []event{{At: j.GetCreatedMs(), What: "created", Who: j.GetSchedule()}}
-	for _, r := range rows {
-		if r.Step.GetKind() != "task" {
-			if r.Began != 0 {
-				all = append(all, event{r.Began, "first item started", r.Name, ""})
-			}
-			continue
-		}
-		for _, a := range r.attempts {
-			all = append(all, event{a.GetBeganMs(), fmt.Sprintf("attempt %d started", a.GetNumber()), r.Name, a.GetWorker()})
-			if a.GetEndedMs() != 0 {
-				what := "finished: " + a.GetState()
-				if a.GetErrorMessage() != "" {
-					what += ", " + a.GetErrorMessage()
-				}
-				if a.GetWarning() != "" {
-					what += ", " + a.GetWarning()
-				}
-				all = append(all, event{a.GetEndedMs(), what, r.Name, a.GetWorker()})
-			}
-		}
-	}
-	done, err := call(ctx, d.api.ListAudit, &apiv1.ListAuditRequest{
-		Namespace: j.GetNamespace(), Text: j.GetId(), SinceMs: j.GetCreatedMs(), PageSize: maxRows, Consistency: stale,
-	})
-	if err == nil { // the user may not be allowed to read the audit log
-		for _, deed := range done.GetDeeds() {
-			all = append(all, event{deed.GetAtMs(), deed.GetCall(), "", cmp.Or(deed.GetWho(), deed.GetCertificate(), deed.GetFrom())})
-		}
-	}
-	if j.GetFinishedMs() != 0 {
-		all = append(all, event{At: j.GetFinishedMs(), What: "finished: " + j.GetState()})
-	}
-	slices.SortStableFunc(all, func(a, b event) int { return cmp.Compare(a.At, b.At) })
-	return all[max(0, len(all)-maxEvents):]
+	return res.GetJob(), err
 }

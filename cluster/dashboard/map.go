@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -32,11 +33,11 @@ type mapView struct {
 func (d *dashboard) items(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	began := time.Now()
 	id, ns := strings.TrimSpace(q.Get("id")), q.Get("namespace")
-	job, err := d.getJob(ctx, id, ns, false)
+	job, err := d.getJob(ctx, id, ns)
 	if err != nil {
 		return nil, err
 	}
-	v := &mapView{Job: job.GetJob()}
+	v := &mapView{Job: job}
 	if v.Step, err = stepOf(v.Job, q.Get("step")); err != nil {
 		return nil, err
 	}
@@ -64,10 +65,22 @@ func (d *dashboard) items(ctx context.Context, q url.Values, state *pageState) (
 	for _, g := range now.Groups {
 		v.Failed += g.Dead
 	}
-	ended := v.Job.GetFinishedMs() != 0 || v.Step.GetState() == "SUCCESS" || v.Step.GetState() == "DEAD"
-	v.Times, err = d.clocks.of(ns+"/"+id+"/"+v.Step.GetName()).Look(ctx, d.api, id, ns, v.Step.GetName(), ended)
+	v.Times, err = d.itemTimes(ctx, v.Job, v.Step)
 	state.recordCost(time.Since(began))
 	return v, err
+}
+
+// itemTimes returns the run times of a map's items. The slowest include those that still run.
+func (d *dashboard) itemTimes(ctx context.Context, j *apiv1.JobStatus, s *apiv1.StepStatus) (items.Times, error) {
+	id, ns := j.GetId(), j.GetNamespace()
+	ended := j.GetFinishedMs() != 0 || s.GetState() == "SUCCESS" || s.GetState() == "DEAD"
+	times, err := d.clocks.of(fmt.Sprint(ns, "/", id, "/", s.GetName(), "/", j.GetRuns())).Look(ctx, d.api, id, ns, s.GetName(), ended)
+	if err != nil {
+		return times, err
+	}
+	running, err := items.LongestRunning(ctx, d.api, id, ns, s)
+	times.Slowest = items.Slowest(times.Slowest, running, time.Now().UnixMilli())
+	return times, err
 }
 
 // cells is an update of the grid, for the page's script.

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/items"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -22,6 +24,8 @@ const (
 type mapReduceView struct {
 	mrstats.Report
 	Largest    []mrstats.Partition // by records
+	Splits     []splitRow          // the slowest, including those that still run
+	MapStep    string
 	ReduceStep string
 	Skewed     bool
 }
@@ -54,9 +58,31 @@ func (d *dashboard) mapReduces(ctx context.Context, job *apiv1.JobStatus, state 
 		if report.Skew == 0 { // the records are unknown
 			largest = nil
 		}
-		all = append(all, &mapReduceView{report, firstOf(largest, maxPartitionsShown).Rows, m.Reduce.GetName(), report.Skew >= skewWarning})
+		all = append(all, &mapReduceView{
+			Report: report, Largest: firstOf(largest, maxPartitionsShown).Rows, Splits: d.slowestSplits(ctx, job, m.Map, report.Slowest),
+			MapStep: m.Map.GetName(), ReduceStep: m.Reduce.GetName(), Skewed: report.Skew >= skewWarning,
+		})
 	}
 	return all
+}
+
+type splitRow struct {
+	mrstats.Split
+	Running bool
+}
+
+// slowestSplits merges the splits that have run longest so far with the slowest finished ones.
+func (d *dashboard) slowestSplits(ctx context.Context, job *apiv1.JobStatus, step *apiv1.StepStatus, finished []mrstats.Split) (all []splitRow) {
+	for _, s := range finished {
+		all = append(all, splitRow{Split: s})
+	}
+	running, _ := items.LongestRunning(ctx, d.api, job.GetId(), job.GetNamespace(), step) // optional
+	for _, a := range running {
+		task := mrstats.Task{Worker: a.GetWorker(), TookMS: time.Now().UnixMilli() - a.GetBeganMs()}
+		all = append(all, splitRow{mrstats.Split{N: int(a.GetShard()), Task: task}, true})
+	}
+	slices.SortStableFunc(all, func(a, b splitRow) int { return cmp.Compare(b.TookMS, a.TookMS) })
+	return firstOf(all, maxSlowestSelected).Rows
 }
 
 // stepResults caches a step's results, with the number of tasks that had succeeded.

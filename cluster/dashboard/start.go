@@ -35,11 +35,11 @@ func (d *dashboard) start(ctx context.Context, q url.Values, _ *pageState) (any,
 	v := &startView{Form: url.Values{"name": {name}}}
 	switch {
 	case like != "":
-		job, err := d.getJob(ctx, like, ns, false)
+		job, err := d.getJob(ctx, like, ns)
 		if err != nil {
 			return nil, err
 		}
-		v.Like = job.GetJob()
+		v.Like = job
 	case name != "":
 		last, err := d.find(ctx, filter{Namespace: ns, Workflow: name}, "", 1, lastJobTimeout)
 		if err != nil {

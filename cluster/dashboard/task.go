@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ const (
 	maxSaved = 50   // saved sub-steps that are shown
 )
 
+// taskView describes a step or one of its items, on the task page or as the job page's selection.
 type taskView struct {
 	Job      *apiv1.JobStatus
 	Step     *apiv1.StepStatus
@@ -26,56 +28,79 @@ type taskView struct {
 	State    string
 	Reasons  []*apiv1.Reason
 	Progress *apiv1.Progress
+
+	Input, Result value
+	InputChanged  bool // earlier attempts may have had another input
+
 	Attempts []*apiv1.Attempt
 	More     bool // there are more attempts
 	Saved    []*apiv1.Saved
-	Logs     *logTail
+	Logs     *logTail // nil for a step that needs no worker
 }
 
 // task shows one task of a job: a step or, with a shard in the query, one of its items.
 func (d *dashboard) task(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	id, ns, name := strings.TrimSpace(q.Get("id")), q.Get("namespace"), q.Get("step")
-	job, err := d.getJob(ctx, id, ns, false)
+	trace, err := d.rootTrace(ctx, strings.TrimSpace(q.Get("id")), q.Get("namespace"))
 	if err != nil {
 		return nil, err
 	}
-	v := &taskView{Job: job.GetJob(), Shard: strings.TrimSpace(q.Get("shard")), Logs: &state.logs}
-	if v.Step, err = stepOf(v.Job, name); err != nil {
-		return nil, err
-	}
-	v.State = v.Step.GetState()
-	shard, err := shardOf(v.Shard)
+	step, err := stepOf(trace.Job, q.Get("step"))
 	if err != nil {
 		return nil, err
 	}
-	if v.Step.GetKind() == "task" {
+	return d.taskOf(ctx, trace.Job, step, strings.TrimSpace(q.Get("shard")), trace.InputChanged, state)
+}
+
+func (d *dashboard) taskOf(
+	ctx context.Context, j *apiv1.JobStatus, step *apiv1.StepStatus, item string, inputChanged bool, state *pageState,
+) (*taskView, error) {
+	id, ns, name := j.GetId(), j.GetNamespace(), step.GetName()
+	v := &taskView{Job: j, Step: step, Shard: item, InputChanged: inputChanged}
+	shard, err := shardOf(item)
+	if err != nil {
+		return nil, err
+	}
+	if step.GetKind() == "task" {
 		shard, v.Shard = new(uint64), ""
 	}
-	why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: id, Namespace: ns, Step: v.Step.GetName(), Shard: shard})
+	why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: id, Namespace: ns, Step: name, Shard: shard})
 	if err != nil {
 		return nil, err
 	}
-	v.State, v.Reasons = why.GetState(), d.withSuggestion(ctx, v.Job, why)
+	v.State, v.Reasons = why.GetState(), d.withSuggestion(ctx, j, why)
 	for _, r := range v.Reasons {
 		if p := r.GetProgress(); p != nil {
 			v.Progress = p
 		}
 	}
-	attempts, err := call(ctx, d.api.ListAttempts, &apiv1.ListAttemptsRequest{
-		Id: id, Namespace: ns, Step: v.Step.GetName(), Shard: shard, PageSize: maxRows, Consistency: stale,
-	})
+	d.readStepValues(ctx, v, &state.input)
+	if kind := step.GetKind(); kind != "task" && kind != "map" && kind != "fold" {
+		return v, nil
+	}
+	attempts, err := call(ctx, d.api.ListAttempts, &apiv1.ListAttemptsRequest{Id: id, Namespace: ns, Step: name, Shard: shard, PageSize: maxRows, Consistency: stale})
 	if err != nil {
 		return nil, err
 	}
 	v.Attempts, v.More = attempts.GetAttempts(), attempts.GetNextPageToken() != ""
 	if shard != nil {
-		saved, err := call(ctx, d.api.ListSaved, &apiv1.ListSavedRequest{Id: id, Namespace: ns, Step: v.Step.GetName(), Shard: *shard, Stale: true})
+		saved, err := call(ctx, d.api.ListSaved, &apiv1.ListSavedRequest{Id: id, Namespace: ns, Step: name, Shard: *shard, Stale: true})
 		if err != nil {
 			return nil, err
 		}
 		v.Saved = saved.GetSaved()[:min(len(saved.GetSaved()), maxSaved)]
 	}
-	return v, v.Logs.follow(ctx, d, &apiv1.ListLogsRequest{Id: id, Namespace: ns, Step: v.Step.GetName(), Shard: shard})
+	v.Logs = &state.logs
+	return v, v.Logs.follow(ctx, d, &apiv1.ListLogsRequest{Id: id, Namespace: ns, Step: name, Shard: shard})
+}
+
+// Finished reports whether the task will not run again unless its job is retried.
+func (v *taskView) Finished() bool {
+	return slices.Contains([]string{"SUCCESS", "DEAD", "CANCELED", "SKIPPED", "EXPIRED", "UNDONE"}, v.State)
+}
+
+// ManyTasks reports whether the view is of a whole map or fold.
+func (v *taskView) ManyTasks() bool {
+	return v.Shard == "" && (v.Step.GetKind() == "map" || v.Step.GetKind() == "fold")
 }
 
 // withSuggestion returns the reasons of an explanation. If no worker runs the task, it adds a

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/internal/jobtrace"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -83,4 +86,74 @@ func (d *dashboard) read(ctx context.Context, q *apiv1.ReadValueRequest, limit i
 		return value{string(text[:limit]), true}, nil
 	}
 	return value{Text: string(text)}, stream.Err()
+}
+
+// itemInput keeps the input of the item that a live page shows, because finding it can mean scanning
+// the item's whole list.
+type itemInput struct {
+	value
+	when string // the circumstances in which it was read
+}
+
+// jobValues are the input and the result of a job.
+type jobValues struct{ Input, Result value }
+
+func (d *dashboard) jobValues(ctx context.Context, j *apiv1.JobStatus) (v jobValues) {
+	id, ns := j.GetId(), j.GetNamespace()
+	// Both are optional: the job may have been purged.
+	v.Input, _ = d.read(ctx, &apiv1.ReadValueRequest{Id: id, Namespace: ns, What: &apiv1.ReadValueRequest_Input{Input: true}}, maxValueBytes)
+	if j.GetState() == "SUCCESS" {
+		v.Result, _ = d.read(ctx, &apiv1.ReadValueRequest{Id: id, Namespace: ns, What: &apiv1.ReadValueRequest_Result{Result: true}}, maxValueBytes)
+	}
+	return v
+}
+
+// readStepValues reads the input and the result of a step or item, as far as they exist.
+func (d *dashboard) readStepValues(ctx context.Context, v *taskView, cache *itemInput) {
+	of := jobtrace.Value{Namespace: v.Job.GetNamespace(), Job: v.Job.GetId(), Step: v.Step.GetName()}
+	if v.Step.GetKind() != "map" && v.Step.GetKind() != "fold" {
+		v.Shard = ""
+	}
+	of.Shard, _ = shardOf(v.Shard) // the caller has validated it
+	if of.Shard != nil {
+		if now := fmt.Sprint(v.Job.GetRuns(), v.State, v.InputChanged); cache.when != now {
+			cache.when = now
+			cache.value, _ = d.stepValue(ctx, of)
+		}
+		v.Input = cache.value
+	} else if hasInput(v.Job, v.Step) {
+		v.Input, _ = d.stepValue(ctx, of)
+	}
+	if of.Shard != nil || v.State == "SUCCESS" || v.State == "UNDONE" || v.Step.GetKind() == "map" && v.Step.GetSucceeded() > 0 {
+		of.Result = true
+		v.Result, _ = d.stepValue(ctx, of) // there may be none
+	}
+}
+
+// hasInput reports whether a step's input is complete. Before that, the results of an unfinished
+// map would be rendered as if they were all.
+func hasInput(j *apiv1.JobStatus, s *apiv1.StepStatus) bool {
+	if s.GetKind() == "some" || s.GetState() == "SKIPPED" {
+		return false
+	}
+	ran := s.GetKind() != "fold" && (s.GetAttempts() > 0 || s.GetSucceeded() > 0 || s.GetDead() > 0)
+	return ran || !slices.ContainsFunc(j.GetSteps(), func(before *apiv1.StepStatus) bool {
+		return before.GetState() != "SUCCESS" && before.GetState() != "SKIPPED" && slices.Contains(s.GetAfter(), before.GetName())
+	})
+}
+
+func (d *dashboard) stepValue(ctx context.Context, of jobtrace.Value) (value, error) {
+	reader, ok := d.api.(jobtrace.Reader)
+	if !ok {
+		return value{}, errors.ErrUnsupported
+	}
+	w := &limitedRecorder{limit: maxValueBytes}
+	err := reader.CopyStepValue(ctx, of, w)
+	if w.body.Len() > maxValueBytes {
+		return value{string(w.body.Bytes()[:maxValueBytes]), true}, nil
+	}
+	if err != nil {
+		return value{}, err
+	}
+	return value{Text: w.body.String()}, nil
 }

@@ -16,7 +16,6 @@ const stale = apiv1.Consistency_CONSISTENCY_STALE
 const (
 	maxRows     = 50
 	maxLines    = 500 // for lists without pagination
-	maxSteps    = 300 // on the job page
 	maxRedrives = 10
 	// maxFailedTasks limits the tasks whose errors the job page groups. A map's own page has all of
 	// them.

@@ -152,8 +152,9 @@ func scriptDrawn(ts *testscript.TestScript, neg bool, args []string) {
 	})()`, func(got string) bool { return got == "drawn" })
 }
 
-// press TEXT: clicks the first visible link or button with that text. Navigation may lose the
-// script's result, so the click is also recorded in sessionStorage.
+// press TEXT: clicks the first visible link or button with that text or label. A step in a graph
+// is labeled "NAME: STATE". Navigation may lose the script's result, so the click is also recorded
+// in sessionStorage.
 func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	text, err := json.Marshal(args[0])
@@ -162,10 +163,10 @@ func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 		const press = "`+strconv.Itoa(b.calls)+`";
 		if (sessionStorage.getItem("pressed") === press) return "pressed";
 		const found = [...document.querySelectorAll("main a, main button, main summary")]
-			.find((e) => e.checkVisibility() && e.innerText.trim() === `+string(text)+`);
+			.find((e) => e.checkVisibility() && [e.innerText?.trim(), e.ariaLabel, e.querySelector("title")?.textContent].includes(`+string(text)+`));
 		if (found) {
 			sessionStorage.setItem("pressed", press);
-			found.click();
+			found.dispatchEvent(new MouseEvent("click", { bubbles: true, cancelable: true }));
 		}
 		return found ? "pressed" : document.querySelector("main").innerText;
 	})()`, func(got string) bool { return got == "pressed" })

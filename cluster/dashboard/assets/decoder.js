@@ -25,7 +25,7 @@
 	}
 
 	if (address) {
-		new MutationObserver(decode).observe(document.querySelector("main"), { childList: true });
+		new MutationObserver(decode).observe(document.querySelector("main"), { childList: true, subtree: true });
 		decode();
 	}
 }

@@ -14,16 +14,20 @@ function show(html) {
 	// do not disturb a user who is confirming an action or filling in a form
 	const at = document.activeElement;
 	if (paused || fields() !== empty || main.querySelector("details[open]:not(.json *)") || (main.contains(at) && at.matches("input:not([type=checkbox]), select, textarea"))) return;
+	if (!document.dispatchEvent(new CustomEvent("update", { detail: html, cancelable: true }))) { // job.js applies it in place
+		empty = fields();
+		return;
+	}
 	const reachable = () => [...main.querySelectorAll("a, button, summary, input, [tabindex]")];
 	const focus = reachable().indexOf(at);
-	const scrolled = [...main.querySelectorAll(".scroll, .graph, .tabs, .json, pre")].map((e) => [e.scrollLeft, e.scrollTop]);
+	const scrolled = [...main.querySelectorAll(".scroll, .tabs, .json, pre")].map((e) => [e.scrollLeft, e.scrollTop]);
 	const kept = [...main.querySelectorAll("[data-keep]")]; // what a script has drawn
 	const unfolded = [...main.querySelectorAll(".json details")].map((e) => e.open);
 	main.innerHTML = html;
 	main.querySelectorAll(".json details").forEach((e, i) => { e.open = unfolded[i] ?? e.open; });
 	for (const e of kept) main.querySelector(`[data-keep="${e.dataset.keep}"]`)?.replaceWith(e);
 	empty = fields();
-	[...main.querySelectorAll(".scroll, .graph, .tabs, .json, pre")].forEach((e, i) => scrolled[i] && ([e.scrollLeft, e.scrollTop] = scrolled[i]));
+	[...main.querySelectorAll(".scroll, .tabs, .json, pre")].forEach((e, i) => scrolled[i] && ([e.scrollLeft, e.scrollTop] = scrolled[i]));
 	if (focus >= 0) reachable()[focus]?.focus({ preventScroll: true });
 }
 
@@ -60,4 +64,6 @@ button.addEventListener("click", () => {
 	button.setAttribute("aria-pressed", String(paused));
 });
 document.addEventListener("visibilitychange", follow);
+document.addEventListener("leaving", () => { clearTimeout(again); stream?.close(); }); // job.js is changing the page's address
+document.addEventListener("arrived", () => { empty = fields(); follow(); });
 follow();
