@@ -1,6 +1,8 @@
 // Package sdk is the Go client of Fanfold, a durable workflow engine and job queue. Use it to
 // declare tasks and workflows, submit jobs and run workers.
 //
+// # Start here
+//
 // A first program needs ten names:
 //
 //   - [NewTask] declares a task: a name and a Go function.

@@ -31,7 +31,11 @@ var Carry = sdk.NewTask("parcel.carry", func(ctx context.Context, p Parcel) (str
 		if err := Whereabouts.Publish(ctx, Place{City: city, Left: len(p.Way) - i - 1}); err != nil {
 			return "", err
 		}
-		time.Sleep(time.Hour)
+		select {
+		case <-time.After(time.Hour): // on the road
+		case <-ctx.Done():
+			return "", context.Cause(ctx)
+		}
 	}
 	return "delivered to " + p.Customer, nil
 })
