@@ -150,6 +150,11 @@ type Options struct {
 	// JobTimeoutMS is the timeout of each child job of the step, in milliseconds. Default 0: none.
 	// Requires cluster version 5.
 	JobTimeoutMS int64 `json:"job_timeout_ms,omitempty"`
+	// LockScope makes each child job of the step wait for a unique key of this shared scope, and hold
+	// it while it runs. The key is the scalar at the JSON pointer LockBy in the child's input. Both
+	// require cluster version 6.
+	LockScope string `json:"lock_scope,omitempty"`
+	LockBy    string `json:"lock_by,omitempty"`
 	// PlanQueue is the default queue for the steps that an expand step runs. Requires cluster
 	// version 5.
 	PlanQueue string `json:"plan_queue,omitempty"`

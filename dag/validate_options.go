@@ -105,6 +105,9 @@ func (c *checker) childOptions(s *Step) {
 	if o.JobTimeoutMS != 0 && !s.Child() {
 		c.addf("job_timeout_ms applies only to the kinds %s, %s and %s: remove it", StepJob, StepJobs, StepExpand)
 	}
+	if (o.LockScope != "" || o.LockBy != "") && (!s.Child() || !ValidName(o.LockScope) || !ValidPointer(o.LockBy)) {
+		c.addf("lock_scope and lock_by apply only to the kinds %s, %s and %s, and must be a name and a JSON pointer", StepJob, StepJobs, StepExpand)
+	}
 	if o.PlanQueue != "" && s.Kind != StepExpand {
 		c.addf("plan_queue applies only to the kind %s: remove it", StepExpand)
 	}

@@ -56,7 +56,7 @@ func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmp
 		}
 	}
 	if o.Unique != nil { // Last, because it may cancel the job that holds the key.
-		if r := unique.Check(o.Unique, c); r != nil {
+		if r := unique.In(t).Check(c, o); r != nil {
 			return kernel.Answer{Refusal: r}, true
 		}
 		batches.In(t).Joining(o.Batch)
@@ -80,6 +80,9 @@ func (features) JobCreated(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
 		batches.In(t).Inherit(j)
 	}
+	if len(j.Opts.UndoOf) > 0 {
+		unique.In(t).CompensationRuns(j)
+	}
 	t.TallyIn(j)
 	schedules.In(t).JobRuns(j)
 	t.WatchTime(j)
@@ -96,6 +99,9 @@ func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
 	}
 	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
 		unique.In(t).JobEnded(j)
+	}
+	if len(j.Opts.UndoOf) > 0 && t.Notifies(j, "unique key") {
+		unique.In(t).CompensationEnded(j)
 	}
 	if batches.Member(j) && t.Notifies(j, "batch") {
 		batches.In(t).JobEnded(j)
@@ -185,6 +191,11 @@ func (features) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrup
 	signals.In(t).WaitJudged(j, i, race, interrupted)
 }
 
+// Reply is called when a task has answered requests.
+func (features) Reply(t *kernel.Tx, j *kernel.Job, replies []*fsmpb.Reply) {
+	signals.In(t).Reply(j, replies)
+}
+
 // FieldMissing is called when a condition tests a field that the result of a step lacks.
 func (features) FieldMissing(t *kernel.Tx, j *kernel.Job, i uint32, field string) {
 	tasklog.In(t).FieldMissing(j, i, field)
@@ -215,6 +226,9 @@ func (features) TaskDead(t *kernel.Tx, j *kernel.Job, ref record.TaskRef, tk *ke
 func (features) JobReopened(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobReopened(j)
+	}
+	if len(j.Opts.UndoOf) > 0 {
+		unique.In(t).CompensationRuns(j)
 	}
 	if batches.Member(j) {
 		batches.In(t).JobReopened(j)

@@ -232,6 +232,10 @@ const (
 	VersionRemovedNodes = kernel.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.
 	VersionEventPatterns = kernel.VersionEventPatterns
+	// VersionRequests is the version from which requests and their replies may be proposed.
+	VersionRequests = meta.VersionRequests
+	// VersionKeyOrder is the version from which a unique key may have the policy WAIT or a shared scope.
+	VersionKeyOrder = meta.VersionKeyOrder
 	// VersionAnnounce is the version from which workers' announcements may be proposed.
 	VersionAnnounce = kernel.VersionAnnounce
 	// VersionScopedDefaults is the version from which an announcement may name its scope and caller.

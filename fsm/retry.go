@@ -20,7 +20,7 @@ import (
 //
 // The unique key, the batches and the schedule belong to the top-level job, so a member of its
 // family may run exactly if the top-level job may. A family that is at work has been admitted
-// already.
+// already. With the policy WAIT, a job that has a key of its own queues for it instead.
 func admitAgain(a manage.Ancestry, j *job.Job, overlap func(manage.Ancestry, *job.Job) *refusal.Refusal) *refusal.Refusal {
 	if r := job.RefuseDamaged(j); r != nil {
 		return r
@@ -29,8 +29,11 @@ func admitAgain(a manage.Ancestry, j *job.Job, overlap func(manage.Ancestry, *jo
 	if a.Since(meta.VersionFamilyRetry) {
 		top = manage.TopLevel(a, j)
 	}
+	if r := unique.MayRunBelow(a, j, top); r != nil {
+		return r
+	}
 	if top == j || !top.Active(a) {
-		r := cmp.Or(unique.MayRunAgain(a, top), batches.MayReopen(a, top), overlap(a, top))
+		r := cmp.Or(unique.MayRunAgain(a, top, top == j), batches.MayReopen(a, top), overlap(a, top))
 		if r != nil && top != j {
 			return refusal.New(r.Code, "job %s is part of job %s, which cannot run now: %s", j.ID, top.ID, r.Message)
 		}

@@ -83,6 +83,9 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 	record.DutySignals: {"signal delivery timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		signals.In(t).FireSignals(ref.Job)
 	}},
+	record.DutyKeyTurn: {"start timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		unique.In(t).FireTurn(ref.Job)
+	}},
 	record.DutyPurge: {"purge timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		manage.FirePurge(&t.Tx, ref.Job)
 	}},
@@ -110,6 +113,9 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 	}},
 	record.DutySignalKey: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		signals.In(t).FireKey(record.KeyHash(ref.Job))
+	}},
+	record.DutyRequest: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		signals.In(t).FireRequest(record.KeyHash(ref.Job))
 	}},
 
 	// Queues.

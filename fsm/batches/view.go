@@ -13,7 +13,9 @@ import (
 type UniqueView struct {
 	Unique   *fsmpb.Unique
 	Holds    bool         // the job holds the key
-	WaitsFor record.JobID // KEEP_LATEST: the job that has to end first
+	WaitsFor record.JobID // the holder, if the job waits for the key
+	Waiting  uint64       // jobs in the key's queue
+	Ahead    uint64       // at most this many of them come before the job
 }
 
 // BatchView is a batch as users see it.
@@ -42,13 +44,10 @@ func (v View) Unique(j *kernel.Job, workflow string) *UniqueView {
 	if u == nil {
 		return nil
 	}
-	view := &UniqueView{Unique: u}
-	if b := v.Disk.Get(unique.KeyUnique(unique.UniqueHash(j.Namespace, workflow, u))); b != nil {
-		k := unique.DecodeUniqueKey(b)
-		view.Holds = k.Holder == j.ID
-		if k.Next == j.ID {
-			view.WaitsFor = k.Holder
-		}
+	line, waits := unique.LineOf(v.Disk, j, workflow)
+	view := &UniqueView{Unique: u, Holds: line.Holder == j.ID && !waits, Waiting: line.Waiting, Ahead: line.Ahead}
+	if waits {
+		view.WaitsFor = line.Holder
 	}
 	return view
 }

@@ -148,21 +148,38 @@ const planBytesPerCost = 20
 
 // createChild creates the child job of a step or item.
 func (t Tx) createChild(j *kernel.Job, at record.TaskRef, graph, input []byte) error {
+	key, err := lockOf(&j.Plan.Steps[at.Step].Opts, input)
+	if err != nil {
+		return err
+	}
 	id, depth := t.newID(j, at), j.Opts.Depth+1
 	t.Set(record.KeyChild(at), id[:]) // store the link first, because the child may end as soon as it starts
-	err := fmt.Errorf(t.StoredText(
+	err = fmt.Errorf(t.StoredText(
 		"child jobs are nested %d deep, the maximum: make the plans less recursive",
 		"jobs lie %d deep in each other, and at most that deep: have fewer of them plan others"), depthMax)
 	if depth <= depthMax {
 		err = t.Derive(j, id, graph, input, &fsmpb.JobOptions{
 			Parent: j.ID[:], ParentStep: at.Step, ParentItem: at.Shard, Depth: depth,
-			TimeoutMs: j.Plan.Steps[at.Step].Opts.JobTimeoutMS,
+			TimeoutMs: j.Plan.Steps[at.Step].Opts.JobTimeoutMS, Unique: key,
 		})
 	}
 	if err != nil {
 		t.Del(record.KeyChild(at))
 	}
 	return err
+}
+
+// lockOf returns the unique key of a child with the given input, or nil if its step has no lock.
+// Running the child without a key that cannot be read would silently break the exclusion.
+func lockOf(o *dag.Options, input []byte) (*fsmpb.Unique, error) {
+	if o.LockScope == "" {
+		return nil, nil
+	}
+	key := dag.PartitionOf(input, o.LockBy)
+	if key == "" {
+		return nil, fmt.Errorf("the child's input has no string or number at %q to lock in scope %s; a codec hides it too", o.LockBy, o.LockScope)
+	}
+	return &fsmpb.Unique{Key: key, OnConflict: fsmpb.Unique_WAIT, SharedScope: o.LockScope}, nil
 }
 
 // newID returns the ID for a new child.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -130,6 +131,9 @@ func (s *Script) Unique(t *rapid.T) {
 		switch o.Unique.Mode {
 		case fsmpb.Unique_UNIQUE:
 			o.Unique.PeriodMs = rapid.SampledFrom([]int64{0, 0, 150}).Draw(t, "period")
+			if s.H.M.Version() >= meta.VersionKeyOrder && o.Unique.Scope != fsmpb.Unique_UNTIL_START && rapid.Bool().Draw(t, "wait") {
+				o.Unique.OnConflict = fsmpb.Unique_WAIT
+			}
 		case fsmpb.Unique_THROTTLE:
 			o.Unique.PeriodMs, o.Unique.OnConflict = 150, o.Unique.OnConflict&^1
 		case fsmpb.Unique_DEBOUNCE:
@@ -164,11 +168,12 @@ func (s *Script) Signal(t *rapid.T) {
 		t.Skip()
 	}
 	key := rapid.SampledFrom([]string{"", "", "k1", "k2"}).Draw(t, "key")
+	c := Signal(rapid.SampledFrom(s.jobs).Draw(t, "job"), "", key, `2`)
 	if rapid.Bool().Draw(t, "about") {
-		s.Apply(Signal(record.JobID{}, rapid.SampledFrom([]string{"1", "2"}).Draw(t, "subject"), key, `1`))
-		return
+		c = Signal(record.JobID{}, rapid.SampledFrom([]string{"1", "2"}).Draw(t, "subject"), key, `1`)
 	}
-	s.Apply(Signal(rapid.SampledFrom(s.jobs).Draw(t, "job"), "", key, `2`))
+	c.GetSendSignal().Request = key != "" && s.H.M.Version() >= meta.VersionRequests && rapid.Bool().Draw(t, "request")
+	s.Apply(c)
 }
 
 // Link creates or uses an approval link.

@@ -50,6 +50,7 @@ type features interface {
 	StepWaits(t *Tx, j *job.Job, i uint32)
 	WaitOver(t *Tx, j *job.Job, i uint32)
 	WaitJudged(t *Tx, j *job.Job, i, race uint32, interrupted bool)
+	Reply(t *Tx, j *job.Job, replies []*fsmpb.Reply)
 	FieldMissing(t *Tx, j *job.Job, i uint32, field string)
 	RunEnded(t *Tx, j *job.Job) (consumed bool)
 	JobEnded(t *Tx, j *job.Job)
@@ -130,6 +131,10 @@ func (h featureHooks) WaitOver(_ *txn.Tx, j *job.Job, i uint32) {
 
 func (h featureHooks) WaitJudged(_ *txn.Tx, j *job.Job, i, race uint32, interrupted bool) {
 	h.m.features.WaitJudged(h.m.featureTx, j, i, race, interrupted)
+}
+
+func (h featureHooks) Reply(_ *txn.Tx, j *job.Job, replies []*fsmpb.Reply) {
+	h.m.features.Reply(h.m.featureTx, j, replies)
 }
 
 func (h featureHooks) FieldMissing(_ *txn.Tx, j *job.Job, i uint32, field string) {

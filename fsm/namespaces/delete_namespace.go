@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -38,6 +39,7 @@ const (
 	stageUniqueKeys stage = 5
 	stageSignals    stage = 6
 	stageSignalKeys stage = 7
+	stageRequests   stage = 8 // from VersionRequests on
 )
 
 // deletion is the progress of deleting a namespace. The stages for producers, jobs and batches
@@ -197,6 +199,13 @@ func (t Tx) deleteSome(n *namespace) {
 		n.stage = stageSignalKeys
 	}
 	if n.stage == stageSignalKeys && t.removeKeys(n, record.TagSignalKey, signals.In(t.Tx).DropKeyIn) {
+		if !t.Since(meta.VersionRequests) {
+			t.finishDeletion(n)
+			return
+		}
+		n.stage = stageRequests
+	}
+	if n.stage == stageRequests && t.removeKeys(n, record.TagRequest, signals.In(t.Tx).DropRequestIn) {
 		t.finishDeletion(n)
 		return
 	}

@@ -28,6 +28,8 @@ import "encoding/binary"
 //	11 <job> q h                           inbox: the job's queues of buffered signals, one per name
 //	11 <job> q r <step u32>                receipt: where the signal that a step took came from
 //	11 <job> q s                           submission from which an entity's next job would start
+//	11 <job> q u                           first and count of the requests that the run has consumed and not answered
+//	11 <job> q v <seq u64>                 one of those requests
 //	11 <job> r <step u32> <shard u64>      result of a task, written once, unless it is in the job's record
 //	11 <job> s <step u32> <shard u64> <slot u32>   checkpoint or sub-step result of a task
 //	11 <job> t <step u32> <shard u64>      task of a map or fold step, while it is not done
@@ -72,13 +74,14 @@ import "encoding/binary"
 //	42 <hash>                              deduplication key of a signal
 //	43                                     number and size of the signals that are buffered for subjects
 //	43 i                                   sequence number from which subjects have an index
+//	43 r <queue u64> <seq u64>             the buffered signal with this key is a request
 //	44 <queue u64> <seq u64>               signal buffered for a job, in a queue of its inbox
 //	45 <hash>                              index of a subject: first and count of its signals and waiting steps
-//	46 r <hash>                            request, and its outcome
-//	46 b <queue u64> <seq u64>             request among the signals in a queue of an inbox
-//	46 c <job> <hash>                      request that the job's current run has consumed and not answered
+//	46 <hash>                              request, and its outcome
 //	47 q <hash> <place u64>                job that is queued for a unique key
 //	47 j <job>                             the place of such a job
+//	47 n <hash>                            how many compensation jobs of descendants run under a unique key
+//	47 c <job>                             the keys that count a compensation job
 //	50 <version u32>                       worker version that unfinished jobs are pinned to
 //	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source

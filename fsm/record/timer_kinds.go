@@ -53,5 +53,5 @@ const (
 // cannot predict such timers.
 func OfNoRecord(key []byte) bool {
 	return (key[0] == TagTimer || key[0] == TagWall || key[0] == TagHeld) &&
-		slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyRecount}, Duty(key[9]))
+		slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyKeyTurn, DutyRecount}, Duty(key[9]))
 }

@@ -13,13 +13,16 @@ type expected struct {
 	waits    map[string]bool       // keys of the steps that wait for a subject
 	buffered uint64                // number of signals in inboxes
 	due      map[record.JobID]bool // jobs and subjects that have a delivery timer
+
+	requests       map[record.KeyHash]int // how often each request is listed
+	queuedRequests uint64                 // number of requests in inboxes
 }
 
 func (c Checker) expected() *expected {
 	if e, ok := c.Memory[kernel.MemorySignals].(*expected); ok {
 		return e
 	}
-	e := &expected{waits: map[string]bool{}, due: map[record.JobID]bool{}}
+	e := &expected{waits: map[string]bool{}, due: map[record.JobID]bool{}, requests: map[record.KeyHash]int{}}
 	c.Memory[kernel.MemorySignals] = e
 	c.M.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
 		if _, d, ref := record.ParseTimer(k); d == record.DutySignals || d == record.DutySubject {
@@ -38,6 +41,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	}
 	e := c.expected()
 	buffered := c.checkInbox(j)
+	c.checkUnanswered(j)
 	for i := range j.Steps {
 		sp := &j.Plan.Steps[i]
 		s := &j.Steps[i]
@@ -92,6 +96,7 @@ func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
 		if got := c.scanFifo(q.prefix()); got != q.fifo || got.count == 0 {
 			c.Bad("job %s has the signals %+v named %s, and says %+v", j.ID, got, q.name, q.fifo)
 		}
+		c.checkQueuedRequests(j, &q)
 		names[q.name] = true
 		c.expected().buffered += q.count
 	}
@@ -114,10 +119,14 @@ func (c Checker) Check() {
 	var got usage
 	c.M.Stored().Scan([]byte{record.TagLetter}, []byte{record.TagLetter + 1}, func(k, v []byte) bool {
 		l := decodeSignal(bytes.Clone(v))
+		if l.request != (record.KeyHash{}) {
+			e.requests[l.request]++
+		}
 		got.n, got.bytes = got.n+1, got.bytes+uint64(len(v))
 		c.Timers[string(record.KeyTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(k[1:17]), Shard: seqOf(k)}))] = true
 		return true
 	})
+	c.checkRequests()
 	if want := decodeUsage(c.M.Stored().Get(keyUsage())); got != want {
 		c.Bad("%+v signals are kept, and it says %+v", got, want)
 	}

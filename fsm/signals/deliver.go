@@ -133,14 +133,12 @@ func (t Tx) deliverOldest(j *kernel.Job, urgent bool) bool {
 	}
 	var l *bufferedSignal
 	if m.subject == (record.KeyHash{}) {
-		q := in.find(j.Plan.Steps[m.step].Step.Task)
-		_, b := t.pop(&q.fifo, q.prefix())
-		t.saveInbox(j, in)
-		l = decodeSignal(b)
+		l = t.take(j, in, in.find(j.Plan.Steps[m.step].Step.Task))
 	} else {
 		_, l = t.popForSubject(m.subject)
+		t.consumed(j, l)
 	}
-	t.saveReceipt(j, m.step, &receipt{seq: m.seq, subject: m.subject})
+	t.saveReceipt(j, m.step, &receipt{seq: m.seq, subject: m.subject, request: l.request})
 	t.endWait(j, m.step, l.doc())
 	return true
 }

@@ -42,7 +42,7 @@ func marshal(m proto.Message) []byte {
 }
 
 // JobEnded deletes a job's approval links. Its buffered signals stay, unless it is an entity and
-// its next job inherits them.
+// its next job inherits them. Its other requests get their outcome.
 func (t Tx) JobEnded(j *kernel.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
@@ -53,12 +53,14 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 	t.dropAll(j, record.PartLink)
 	consumed := j.State == record.JobSuccess && t.putBackInterrupted(j)
+	t.abandonConsumed(j)
 	in := t.inbox(j)
 	// Start no successor if the job consumed no signal and received none beyond those it started
 	// with: the successor would do the same, forever.
 	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) {
 		t.startNext(j, in)
 	}
+	t.dropBuffered(j)
 }
 
 // dropAll deletes the records in the given parts of a job's data.
@@ -130,8 +132,8 @@ func (t Tx) moveSignals(from, to *inbox) {
 			continue
 		}
 		for q.count > 0 {
-			seq, b := t.pop(&q.fifo, q.prefix())
-			t.buffer(to, q.name, seq, b)
+			seq, l := t.unbuffer(&q)
+			t.buffer(to, q.name, seq, l.encode())
 		}
 	}
 	from.queues = nil

@@ -15,6 +15,10 @@ func TestGolden_Records(t *testing.T) {
 	in := &inbox{queues: []queue{{"yes", 300, fifo{4, 5}}}, inherited: 2, origin: golden.ID, originMS: 6, next: golden.ID}
 	r := &receipt{seq: 300, subject: golden.ID, lostRace: 3, returned: true}
 	x := &subjectIndex{signals: fifo{300, 2}, waits: fifo{400, 3}}
+	asked := &bufferedSignal{name: "yes", value: []byte(`1`), at: 300, request: golden.ID}
+	taken := &receipt{seq: 300, request: golden.ID}
+	q := &Request{Namespace: "ns", State: RequestRejected, Job: golden.ID, Value: []byte(`{}`), ErrorType: "E", Reason: "no", consumed: true, place: 5, until: 300}
+	open := fifo{300, 2}
 	golden.Test(t, []golden.Record{
 		{Name: "signal", Encode: l.encode, Decode: func(b []byte) any { return string(decodeSignal(b).encode()) }, Want: string(l.encode())},
 		{Name: "link", Encode: k.encode, Decode: func(b []byte) any { return decodeLink(b) }, Want: k},
@@ -23,5 +27,9 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "inbox", Encode: in.encode, Decode: func(b []byte) any { return decodeInbox(b) }, Want: in},
 		{Name: "receipt", Encode: r.encode, Decode: func(b []byte) any { return decodeReceipt(b) }, Want: r},
 		{Name: "subject index", Encode: x.encode, Decode: func(b []byte) any { return decodeSubjectIndex(b) }, Want: x},
+		{Name: "buffered request", Encode: asked.encode, Decode: func(b []byte) any { return decodeSignal(b) }, Want: asked},
+		{Name: "receipt of a request", Encode: taken.encode, Decode: func(b []byte) any { return decodeReceipt(b) }, Want: taken},
+		{Name: "request", Encode: q.encode, Decode: func(b []byte) any { return decodeRequest(b) }, Want: q},
+		{Name: "unanswered requests", Encode: func() []byte { return encodeUnanswered(open) }, Decode: func(b []byte) any { return decodeUnanswered(b) }, Want: open},
 	})
 }

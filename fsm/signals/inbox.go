@@ -111,6 +111,28 @@ func (t Tx) buffer(in *inbox, name string, seq uint64, signal []byte) {
 	}
 	q := in.find(name)
 	t.push(&q.fifo, q.prefix(), seq, signal)
+	if id := decodeSignal(signal).request; id != (record.KeyHash{}) {
+		t.Set(keyQueuedRequest(q.id, seq), id[:])
+		t.Spend(kernel.KeyCost)
+	}
+}
+
+// unbuffer removes and returns the oldest signal of a queue, which must not be empty.
+func (t Tx) unbuffer(q *queue) (seq uint64, l *bufferedSignal) {
+	seq, b := t.pop(&q.fifo, q.prefix())
+	if l = decodeSignal(b); l.request != (record.KeyHash{}) {
+		t.Del(keyQueuedRequest(q.id, seq))
+		t.Spend(kernel.KeyCost)
+	}
+	return seq, l
+}
+
+// take consumes the oldest signal in a queue of a job's inbox, and saves the inbox.
+func (t Tx) take(j *kernel.Job, in *inbox, q *queue) *bufferedSignal {
+	_, l := t.unbuffer(q)
+	t.saveInbox(j, in)
+	t.consumed(j, l)
+	return l
 }
 
 // maxPointDeletes is the longest queue whose signals are deleted one by one when its job is purged.

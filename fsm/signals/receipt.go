@@ -19,6 +19,7 @@ type receipt struct {
 	subject  record.KeyHash // zero if it came from the job's inbox
 	lostRace uint32         // 1 + the step index of the race that interrupted it; 0 if none
 	returned bool
+	request  record.KeyHash // zero for a plain signal
 }
 
 func (r *receipt) encode() []byte {
@@ -27,6 +28,9 @@ func (r *receipt) encode() []byte {
 	e.Raw(r.subject[:])
 	e.Uint(uint64(r.lostRace))
 	e.Bool(r.returned)
+	if r.request != (record.KeyHash{}) {
+		e.Raw(r.request[:])
+	}
 	return e
 }
 
@@ -35,6 +39,9 @@ func decodeReceipt(b []byte) *receipt {
 	r := &receipt{seq: d.Uint()}
 	copy(r.subject[:], d.Raw(len(r.subject)))
 	r.lostRace, r.returned = d.U32(), d.Bool()
+	if len(d.B) > 0 {
+		copy(r.request[:], d.Raw(len(r.request)))
+	}
 	d.End()
 	return r
 }
@@ -92,7 +99,7 @@ func (t Tx) putBack(j *kernel.Job, i uint32, r *receipt) {
 		return
 	}
 	r.returned = true
-	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: t.resultOf(j, i), rendered: true}
+	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: t.resultOf(j, i), rendered: true, request: t.returned(j, r.request)}
 	if r.subject != (record.KeyHash{}) {
 		t.bufferForSubject(j.Namespace, r.subject, r.seq, l)
 		t.SetPromptTimer(record.DutySubject, record.TaskRef{Job: record.JobID(r.subject)})
@@ -149,6 +156,7 @@ func (t Tx) RunEnded(j *kernel.Job) (consumed bool) {
 		return false
 	}
 	consumed = t.putBackInterrupted(j)
+	t.abandonConsumed(j)
 	t.dropReceipts(j)
 	return consumed
 }

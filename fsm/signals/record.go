@@ -2,6 +2,7 @@ package signals
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"time"
 
@@ -21,6 +22,7 @@ type bufferedSignal struct {
 	// rendered marks a signal that a step had received and that was put back. In that case value is
 	// the step's whole result.
 	rendered bool
+	request  record.KeyHash // if its sender waits for a reply: the request's ID
 }
 
 func (l *bufferedSignal) encode() []byte {
@@ -32,7 +34,10 @@ func (l *bufferedSignal) encode() []byte {
 	e.Str(l.link)
 	e.Int(l.at)
 	e.Int(l.until)
-	if l.rendered {
+	if l.request != (record.KeyHash{}) {
+		e.Bool(l.rendered)
+		e.Raw(l.request[:])
+	} else if l.rendered {
 		e.Bool(true)
 	}
 	return e
@@ -42,6 +47,9 @@ func decodeSignal(b []byte) *bufferedSignal {
 	d := record.NewDecoder("signal", b)
 	l := &bufferedSignal{name: d.Str(), value: d.Bytes(), by: d.Str(), key: d.Str(), link: d.Str(), at: d.Int(), until: d.Int()}
 	l.rendered = len(d.B) > 0 && d.Bool()
+	if len(d.B) > 0 {
+		copy(l.request[:], d.Raw(len(l.request)))
+	}
 	d.End()
 	return l
 }
@@ -53,6 +61,7 @@ type received struct {
 	By       string          `json:"by,omitempty"`
 	Key      string          `json:"key,omitempty"`
 	Link     string          `json:"link,omitempty"`
+	Request  string          `json:"request,omitempty"`
 	At       string          `json:"at"`
 	TimedOut bool            `json:"timed_out,omitempty"`
 }
@@ -71,6 +80,9 @@ func (l *bufferedSignal) doc() []byte {
 		return l.value
 	}
 	r := received{Value: l.value, By: l.by, Key: l.key, Link: l.link}
+	if l.request != (record.KeyHash{}) {
+		r.Request = hex.EncodeToString(l.request[:])
+	}
 	return r.doc(l.at)
 }
 

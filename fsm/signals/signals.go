@@ -13,6 +13,8 @@
 // (deliver.go). Each goes to one step. If a retry or a lost race discards that step's work, the
 // signal returns to its buffer (receipt.go). A signal with a key is accepted only once within a
 // week (dedup.go).
+//
+// A request is a signal whose sender waits for the reply of a task (request.go).
 package signals
 
 import (

@@ -12,7 +12,7 @@ import (
 // job ended between them.
 
 // signalWithStart submits the signal's job unless it exists, and sends the signal to it.
-func (t Tx) signalWithStart(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.Origin) kernel.Answer {
+func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, from kernel.Origin) kernel.Answer {
 	to, opts, r := t.checkStart(c)
 	if r != nil {
 		return kernel.Answer{Refusal: r}
@@ -23,8 +23,8 @@ func (t Tx) signalWithStart(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.
 			sinceMS = j.CreatedMS
 		}
 	}
-	h := dedupHash(c.Namespace, c.Name, to, c.Key)
-	if o, yes := t.repeated(c.Key, h, sinceMS); yes {
+	h := dedupHash(c.Namespace, c.Name, to, key)
+	if o, yes := t.repeated(key, h, sinceMS); yes {
 		return kernel.Answer{Job: o.job, Existing: true}
 	}
 	a := kernel.SubmitJob(t.Tx, c.Start, from)
@@ -38,17 +38,17 @@ func (t Tx) signalWithStart(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.
 			a.Job, c.Start.Key)
 	}
 	if !t.Since(kernel.VersionSignalBuffers) {
-		r = t.toJobV4(j, l, c.Key, h).Refusal
+		r = t.toJobV4(j, l, key, h).Refusal
 	} else {
 		r = t.acceptWithSubmission(j, l, c.Start, opts, !a.Existing)
 		if r == nil {
-			t.remember(c.Key, h)
+			t.remember(key, h)
 		}
 	}
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	if c.Key != "" {
+	if key != "" {
 		o := dedupRecord{until: t.Now + keptMS, job: j.ID}
 		if t.Since(kernel.VersionSignalBuffers) {
 			o.namespace = c.Namespace

@@ -39,12 +39,12 @@ func (t Tx) addUsage(n, size int) {
 }
 
 // toSubject delivers a signal to the step that has waited longest for its subject, or buffers it.
-func (t Tx) toSubject(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
+func (t Tx) toSubject(c *fsmpb.SendSignal, key string, l *bufferedSignal) kernel.Answer {
 	if !t.Since(kernel.VersionSignalBuffers) {
 		return t.toSubjectV4(c, l)
 	}
-	dedup := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
-	if _, yes := t.repeated(c.Key, dedup, 0); yes {
+	dedup := dedupHash(c.Namespace, c.Name, c.Subject, key)
+	if _, yes := t.repeated(key, dedup, 0); yes {
 		return kernel.Answer{Existing: true}
 	}
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
@@ -54,7 +54,7 @@ func (t Tx) toSubject(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
 			"the signal buffer is full (%d signals %s for subject %q, %d for all subjects): start the jobs that wait for them",
 			n, c.Name, c.Subject, a.n)
 	}
-	t.rememberIn(c.Namespace, c.Key, dedup)
+	t.rememberIn(c.Namespace, key, dedup)
 	t.bufferForSubject(c.Namespace, h, t.NextSeq(), l)
 	t.serveSubject(h)
 	if waiter == nil || t.subject(h).signals.count > 0 {
@@ -74,6 +74,7 @@ func (t Tx) FireLetter(h record.KeyHash, seq uint64) {
 		t.Del(keySubjectSignal(h, seq))
 		return
 	}
+	t.drop(decodeSignal(b).request, record.JobID{}, "a week passed")
 	x := t.subject(h)
 	t.remove(&x.signals, prefixSubjectSignals(h), seq)
 	t.saveSubject(h, x)
@@ -243,6 +244,7 @@ func (t Tx) DropSubjectIn(namespace string, h record.KeyHash, stored []byte) {
 	}
 	for range x.signals.count {
 		t.Spend(2 * kernel.KeyCost)
-		t.popForSubject(h)
+		_, l := t.popForSubject(h)
+		t.drop(l.request, record.JobID{}, "its namespace was deleted")
 	}
 }

@@ -160,7 +160,7 @@ func (t Tx) start(j *kernel.Job, u *kernel.Undoing, lost []bool) {
 	u.Partial = lost != nil
 	u.By = kernel.DerivedID(t.Wall, cause...)
 	if err == nil {
-		err = t.Derive(j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:]})
+		err = t.Derive(j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:], Unique: j.KeyOfCompensation()})
 	}
 	if err != nil {
 		u.State = kernel.UndoStuck

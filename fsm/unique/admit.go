@@ -8,19 +8,49 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Check validates the unique-key options of a submission.
+func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *kernel.Refusal {
+	u := o.Unique
+	if !t.Since(meta.VersionKeyOrder) {
+		return check(u, c, fsmpb.Unique_REJECT)
+	}
+	switch r := check(u, c, fsmpb.Unique_WAIT); {
+	case r != nil:
+		return r
+	case (queues(u) || u.SharedScope != "") && (u.Mode != fsmpb.Unique_UNIQUE || u.Scope == fsmpb.Unique_UNTIL_START):
+		return kernel.Refuse(kernel.CodeInvalid, "the conflict policy wait and shared scopes need the mode unique, and a key that is held until the job is done")
+	case u.SharedScope != "" && !dag.ValidName(u.SharedScope) && len(o.UndoOf) == 0:
+		return kernel.Refuse(kernel.CodeInvalid, "a shared scope must be 1 to 255 letters, digits and ._/-")
+	// The other policies would return or cancel a job of another workflow.
+	case u.SharedScope != "" && !queues(u) && u.OnConflict != fsmpb.Unique_REJECT:
+		return kernel.Refuse(kernel.CodeInvalid, "a shared scope needs the conflict policy wait or reject")
+	case len(o.Parent) > 0:
+		return t.checkChild(c, o)
+	}
+	return nil
+}
+
+// Check is Tx.Check for the options that all cluster versions have.
+//
+// Deprecated: This is internal to the state machine, and has no replacement.
 func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *kernel.Refusal {
+	return check(u, c, fsmpb.Unique_REJECT)
+}
+
+// check validates a key. The argument newest is the last conflict policy that the cluster knows.
+func check(u *fsmpb.Unique, c *fsmpb.SubmitJob, newest fsmpb.Unique_Conflict) *kernel.Refusal {
 	needs := u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE
 	switch {
 	case !kernel.ValidName(u.Key) || u.ByValue != "" && !kernel.ValidName(u.ByValue):
 		return kernel.Refuse(kernel.CodeInvalid, "a unique key has 1 to 255 bytes without control characters: use a hash of a longer one")
 	case u.Mode < fsmpb.Unique_UNIQUE || u.Mode > fsmpb.Unique_KEEP_LATEST ||
 		u.Scope < fsmpb.Unique_UNTIL_DONE || u.Scope > fsmpb.Unique_UNTIL_START ||
-		u.OnConflict < fsmpb.Unique_EXISTING || u.OnConflict > fsmpb.Unique_REJECT:
+		u.OnConflict < fsmpb.Unique_EXISTING || u.OnConflict > newest:
 		return kernel.Refuse(kernel.CodeInvalid, "mode, scope or conflict policy of the unique key are not known here")
 	case u.PeriodMs < 0 || u.MaxMs < 0 || u.PeriodMs > dag.MaxDurationMS || u.MaxMs > dag.MaxDurationMS:
 		return kernel.Refuse(kernel.CodeInvalid, "the periods of a unique key are from 0 to %d ms", int64(dag.MaxDurationMS))
@@ -66,11 +96,17 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 			"the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
 	}
 	switch u.OnConflict {
+	case fsmpb.Unique_WAIT:
+		return kernel.Answer{}, false
 	case fsmpb.Unique_REJECT:
 		return kernel.No(kernel.CodeExists, t.StoredText(
 			"job %s holds the unique key %q: wait for it to finish, or cancel it",
 			"job %s has the unique key %q: wait for its end, or cancel it"), k.Holder, u.Key), true
 	case fsmpb.Unique_REPLACE:
+		if k.queue.count > 0 {
+			return kernel.No(kernel.CodeExists,
+				"%d jobs are waiting for the unique key %q, so its holder cannot be replaced: use the conflict policy wait", k.queue.count, u.Key), true
+		}
 		if !k.Next.IsZero() {
 			t.replace(k.Next, id)
 		}
@@ -125,7 +161,7 @@ func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from kernel.Origin) kern
 	record.Must(err) // it was decoded before
 	_, k := t.findKey(c.Namespace, g.Name, u)
 	switch {
-	case k == nil || from == kernel.OfCluster:
+	case k == nil || from == kernel.OfCluster || queues(u):
 		return from
 	case u.Mode == fsmpb.Unique_DEBOUNCE && !t.sameSubmission(t.Job(k.Holder), c):
 		return kernel.OfMessage

@@ -22,12 +22,13 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 	k := t.key(from)
 	old := j.InputOf(t, j.ID)
 	input := c.Input.GetInline()
-	if k == nil || k.Holder != j.ID && k.Next != j.ID {
+	waits := t.JobHeld(j)
+	if k == nil || k.Holder != j.ID && !waits {
 		return kernel.ChangeInput(t.Tx, c) // the job has already released the key
 	}
 	readable := old.Blob == nil && c.Input.GetBlob() == nil &&
 		(u.Key == inputkey.OfBytes(old.Inline) || u.ByValue != "" && u.ByValue == inputkey.OfValue(old.Inline))
-	if !readable || k.Next == j.ID {
+	if !readable || waits {
 		return kernel.No(kernel.CodeConflict, "job %s has a unique key derived from its input, which cannot follow a large or encrypted input "+
 			"or change while the job waits for it: cancel the job and submit the new input", j.ID)
 	}
@@ -47,7 +48,7 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 	record.Must(err)
 	j.SetUnique(encoded)
 	moved := *k
-	moved.Next = record.JobID{}
+	moved.Next, moved.queue = record.JobID{}, keyQueue{}
 	if moved.until != 0 {
 		t.SetTimer(moved.until, record.DutyUnique, record.TaskRef{Job: record.JobID(to)})
 	}

@@ -1,6 +1,9 @@
 package unique
 
 import (
+	"bytes"
+	"cmp"
+
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -15,6 +18,16 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	}
 	h := UniqueHash(j.Namespace, j.Plan.Graph.Name, u)
 	k := c.key(h)
+	place, queued := placeOf(c.M.Stored(), j)
+	switch {
+	case queued && (j.State.Ended() || place != hasTurn && !bytes.Equal(c.M.Stored().Get(keyQueued(h, place)), j.ID[:])):
+		c.Bad("job %s is %s, and does not have its place %d in the queue of the unique key %q", j.ID, j.State, place, u.Key)
+	case queued && place == hasTurn && !c.hasTurnTimer(j.ID):
+		c.Bad("job %s has got the unique key %q, and nothing will start it", j.ID, u.Key)
+	}
+	if queued && place != hasTurn || k.Holder != j.ID && queues(u) && k.covers(j) {
+		return queued
+	}
 	if j.State.Ended() && !(k.Holder == j.ID && j.Active(c.M.Stored())) {
 		return false
 	}
@@ -23,7 +36,32 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	}
 	active := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
 	active[h] = append(active[h], j)
-	return k.Next == j.ID
+	return k.Next == j.ID || queued
+}
+
+func (c Checker) hasTurnTimer(id record.JobID) (yes bool) {
+	c.M.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(c.M.State.NowMS+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
+		_, kind, ref := record.ParseTimer(k)
+		yes = kind == record.DutyKeyTurn && ref.Job == id
+		return !yes
+	})
+	return yes
+}
+
+// checkQueue verifies the header of a key's queue, and that its jobs know their places.
+func (c Checker) checkQueue(h record.KeyHash, want keyQueue) {
+	disk, got := c.M.Stored(), keyQueue{last: want.last}
+	disk.Scan(keyQueued(h, 0), keyQueued(h, want.last+1), func(k, id []byte) bool {
+		place := record.BigEndian.Uint64(k[len(k)-8:])
+		got.first, got.count = cmp.Or(got.first, place), got.count+1
+		if !bytes.Equal(disk.Get(keyPlace(record.JobID(id))), record.EncodeCount(place)) || disk.Get(record.KeyJob(record.JobID(id))) == nil {
+			c.Bad("place %d in the queue of the unique key %x belongs to job %s, which is not there", place, h, record.JobID(id))
+		}
+		return true
+	})
+	if got != want {
+		c.Bad("the unique key %x has the queue %+v, and says %+v", h, got, want)
+	}
 }
 
 // key reads the record of a key. It returns an empty record for a free key.
@@ -55,8 +93,12 @@ func (c Checker) Check() {
 			c.Bad("job %s lives and its unique key %q is free (law 9)", jobs[0].ID, u.Key)
 		}
 	}
+	c.checkCompensations()
+	queued := uint64(0)
 	c.M.Stored().Scan([]byte{record.TagUnique}, []byte{record.TagUnique + 1}, func(key, b []byte) bool {
 		h, k := record.KeyHash(key[1:]), DecodeUniqueKey(b)
+		c.checkQueue(h, k.queue)
+		queued += k.queue.count
 		holds := false
 		waits := k.Next.IsZero()
 		throttle := false
@@ -73,4 +115,9 @@ func (c Checker) Check() {
 		}
 		return true
 	})
+	prefix := append(record.NewKey(record.TagKeyQueue), 'q')
+	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(_, _ []byte) bool { queued--; return true })
+	if queued != 0 {
+		c.Bad("jobs are queued for unique keys that do not list them")
+	}
 }

@@ -14,6 +14,10 @@ import (
 // Admit has admitted the job.
 func (t Tx) JobCreated(j *kernel.Job) {
 	u := j.Opts.Unique
+	if queues(u) {
+		t.acquireOrQueue(j)
+		return
+	}
 	h := t.hashOf(j)
 	k := t.key(h)
 	if k != nil && t.mayWait(u) {
@@ -51,7 +55,8 @@ func (t Tx) startPeriod(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	u := j.Opts.Unique
 	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
-		return false
+		_, held = placeOf(t, j)
+		return held
 	}
 	h := t.hashOf(j)
 	k := t.key(h)
@@ -71,7 +76,8 @@ func (t Tx) JobHeld(j *kernel.Job) bool {
 		k := t.key(t.hashOf(j))
 		return k != nil && k.Next == j.ID
 	}
-	return false
+	_, held := placeOf(t, j)
+	return held
 }
 
 // JobStarted is called when a task of a job with a key is leased, or a step with child jobs starts.
@@ -92,6 +98,9 @@ func (t Tx) JobStarted(j *kernel.Job) {
 	case k == nil || k.Holder != j.ID:
 	case until:
 		t.dropKey(h, k)
+		if k.queue.count > 0 {
+			t.passToQueue(h, k.queue)
+		}
 	case !k.started:
 		k.started = true
 		t.setKey(h, k)
@@ -106,7 +115,10 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	}
 	// An ended job that still holds the key is either draining or being compensated. In the second
 	// case package undo rejects its retry.
-	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
+	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && (!k.Next.IsZero() || k.queue.count > 0)) {
+		if k.Holder == j.ID && k.Next.IsZero() {
+			return kernel.Refuse(kernel.CodeExists, "%d jobs are waiting for the unique key %q", k.queue.count, u.Key)
+		}
 		return kernel.Refuse(kernel.CodeExists,
 			"job %s has the unique key %q by now: let it end, or cancel it, before this one runs again",
 			k.claimant(), u.Key)
@@ -115,15 +127,16 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 }
 
 // MayRunAgain rejects running the family of top again while another job holds its key or is next in
-// line for it.
-func MayRunAgain(r job.Reader, top *kernel.Job) *kernel.Refusal {
-	if top.Opts.Unique == nil {
-		if len(top.Opts.TopKey) == len(record.KeyHash{}) {
-			if k := readKey(r, record.KeyHash(top.Opts.TopKey)); k != nil {
-				return kernel.Refuse(kernel.CodeExists,
-					"job %s holds the unique key of the purged job that job %s was part of: wait for it or cancel it, then retry", k.claimant(), top.ID)
-			}
+// line for it. whole says that top itself is to run, which with the policy WAIT can queue instead.
+func MayRunAgain(r job.Reader, top *kernel.Job, whole bool) *kernel.Refusal {
+	u := top.Opts.Unique
+	if h := top.Opts.TopKey; len(h) == len(record.KeyHash{}) && (u == nil || record.KeyHash(h) != UniqueHash(top.Namespace, top.Plan.Graph.Name, u)) {
+		if k := readKey(r, record.KeyHash(h)); k != nil {
+			return kernel.Refuse(kernel.CodeExists,
+				"job %s holds the unique key of the purged job that job %s was part of: wait for it or cancel it, then retry", k.claimant(), top.ID)
 		}
+	}
+	if u == nil || whole && queues(u) {
 		return nil
 	}
 	if no := MayReopen(r, top, top.Plan.Graph.Name); no != nil || !top.HasRetriedMembers(r) {
@@ -140,6 +153,10 @@ func MayRunAgain(r job.Reader, top *kernel.Job) *kernel.Refusal {
 // retry.
 func (t Tx) JobReopened(j *kernel.Job) {
 	j.Begun = false
+	if queues(j.Opts.Unique) {
+		t.acquireOrQueue(j)
+		return
+	}
 	t.reacquire(j, false)
 }
 
@@ -157,10 +174,11 @@ func (t Tx) reacquire(j *kernel.Job, started bool) {
 		return
 	}
 	h := t.hashOf(j)
+	k := &uniqueKey{Holder: j.ID, started: started}
 	if old := t.key(h); old != nil && (old.draining || j.HasRetriedMembers(t)) {
 		t.dropKey(h, old)
+		k.queue = old.queue
 	}
-	k := &uniqueKey{Holder: j.ID, started: started}
 	t.startPeriod(h, k, u)
 	t.setKey(h, k)
 }
@@ -171,9 +189,10 @@ func (t Tx) mayWait(u *fsmpb.Unique) bool {
 		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(kernel.VersionSettled)
 }
 
-// JobEnded releases the key of a job that has ended. If the job may need compensation or has
-// retried members, it leaves that to JobSettled.
+// JobEnded releases the key of a job that has ended. If the job may need compensation, has retried
+// members or holds a lock, it leaves that to JobSettled.
 func (t Tx) JobEnded(j *kernel.Job) {
+	t.leaveQueue(j)
 	u := j.Opts.Unique
 	h := t.hashOf(j)
 	switch k := t.key(h); {
@@ -181,7 +200,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	case k.Next == j.ID:
 		k.Next = record.JobID{}
 		t.setKey(h, k)
-	case k.Holder != j.ID || k.draining || j.HasRetriedMembers(t):
+	case k.Holder != j.ID || k.draining || j.HasRetriedMembers(t) || locks(u, k):
 	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(kernel.VersionSettled):
 		t.release(h, k)
 	}
@@ -203,10 +222,13 @@ func (t Tx) JobSettled(j *kernel.Job) {
 func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 	t.dropKey(h, k)
 	if k.Next.IsZero() {
+		if k.queue.count > 0 {
+			t.passToQueue(h, k.queue)
+		}
 		return
 	}
 	next := t.Job(k.Next)
-	k = &uniqueKey{Holder: next.ID}
+	k = &uniqueKey{Holder: next.ID, queue: k.queue}
 	t.startPeriod(h, k, next.Opts.Unique)
 	t.setKey(h, k)
 	t.LimitTime(next) // the wait for the key does not count toward the job's timeout
@@ -218,8 +240,9 @@ func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 // PeriodOver releases a key whose period has ended. Its holder continues without it.
 func (t Tx) PeriodOver(h record.KeyHash) {
 	if k := t.key(h); k != nil {
+		due := k.until
 		k.until = 0 // the timer has just fired, so there is none to clear
-		if t.stillDraining(k) {
+		if t.stillDraining(k) || k.draining && t.busyBelow(h, k, due) {
 			t.recheckDraining(h, k)
 			return
 		}
@@ -242,11 +265,17 @@ const (
 // whether it did.
 func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 	u := j.Opts.Unique
-	if !t.Since(kernel.VersionQueueRules) || !t.mayWait(u) || u.Mode == fsmpb.Unique_KEEP_LATEST && !k.started {
-		return false
+	var stopping []record.JobID
+	busy := false
+	switch g := j.Plan.Graph; {
+	case locks(u, k):
+		stopping = t.stoppingBelow(j)
+		busy = g.Parental() && (j.State != record.JobSuccess || g.Races()) && t.cancelingItems(j.ID, t.Now+1) ||
+			(g.Parental() || j.Derived()) && compensations(t, h) > 0
+	case t.Since(kernel.VersionQueueRules) && t.mayWait(u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
+		stopping = manage.StoppingJobs(&t.Tx.Tx, j.ID)
 	}
-	stopping := manage.StoppingJobs(&t.Tx.Tx, j.ID)
-	if len(stopping) == 0 {
+	if len(stopping) == 0 && !busy {
 		return false
 	}
 	k.merged = stopping[:min(len(stopping), mergedMax)]

@@ -2,8 +2,8 @@
 // fsmpb.Unique: unique, throttle, debounce and keep-latest.
 //
 // Each key in use has one record (uniqueKey), which names the job that holds it and at most one job
-// that waits for it. Tx.Admit decides what happens to a new submission, and lifecycle.go acquires
-// and releases keys as jobs start and end.
+// that is to replace it. Any number of jobs may queue behind those (queue.go). Tx.Admit decides what
+// happens to a new submission, and lifecycle.go acquires and releases keys as jobs start and end.
 //
 // A key's record changes atomically with its job, in the same log entry, so a lock can be neither
 // orphaned nor lost. A lock with a TTL in a separate store fails both ways: a crashed worker leaves
@@ -55,6 +55,8 @@ type uniqueKey struct {
 	// Stored from VersionQueueRules on.
 	namespace string // set if the record can outlive its job
 	draining  bool   // the holder has ended, but a worker still runs it; see beginDraining
+
+	queue keyQueue // the jobs with the policy WAIT that come after Next; from VersionKeyOrder on
 }
 
 func (k *uniqueKey) encode() []byte {
@@ -68,9 +70,14 @@ func (k *uniqueKey) encode() []byte {
 	for _, id := range k.merged {
 		e.Raw(id[:])
 	}
-	if k.namespace != "" {
+	if k.namespace != "" || k.queue.count > 0 {
 		e.Str(k.namespace)
 		e.Bool(k.draining)
+	}
+	if k.queue.count > 0 {
+		e.Uint(k.queue.first)
+		e.Uint(k.queue.last)
+		e.Uint(k.queue.count)
 	}
 	return e
 }
@@ -97,12 +104,15 @@ func DecodeUniqueKey(b []byte) *uniqueKey {
 	if len(d.B) > 0 {
 		k.namespace, k.draining = d.Str(), d.Bool()
 	}
+	if len(d.B) > 0 {
+		k.queue = keyQueue{first: d.Uint(), last: d.Uint(), count: d.Uint()}
+	}
 	d.End()
 	return k
 }
 
 // UniqueHash returns the hash that identifies a key. It includes the namespace, the workflow and
-// the mode, so equal keys of different workflows never conflict.
+// the mode, so equal keys of different workflows conflict only in a shared scope.
 func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
 	return job.UniqueHash(namespace, workflow, u)
 }
@@ -122,7 +132,7 @@ func (t Tx) findKey(namespace, workflow string, u *fsmpb.Unique) (record.KeyHash
 type reader interface{ Get(key []byte) []byte }
 
 func findKeyIn(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
-	if u.ByValue != "" && u.ByValue != u.Key && (u.Mode == fsmpb.Unique_UNIQUE || u.Mode == fsmpb.Unique_THROTTLE) {
+	if u.ByValue != "" && u.ByValue != u.Key && !queues(u) && u.SharedScope == "" && (u.Mode == fsmpb.Unique_UNIQUE || u.Mode == fsmpb.Unique_THROTTLE) {
 		old := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: u.Mode, Derived: u.Derived, Key: u.Key})
 		if k := readKey(r, old); k != nil {
 			return old, k

@@ -204,3 +204,9 @@ func (d *Dispatcher) JobsWithRevokedLeases() []record.JobID {
 	d.work.Visits += len(d.revoked)
 	return slices.SortedFunc(maps.Keys(d.revoked), func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
 }
+
+// HasRevokedLease reports whether JobsWithRevokedLeases lists a job.
+func (d *Dispatcher) HasRevokedLease(id record.JobID) bool {
+	_, ok := d.revoked[id]
+	return ok
+}

@@ -1,7 +1,11 @@
 package job
 
 import (
+	"cmp"
+	"strings"
+
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -92,9 +96,29 @@ func (j *Job) JoinSchedule() {
 	}
 }
 
+// scopeOfWorkflow starts a shared scope that stands for the keys of the workflow named by the rest.
+// Users cannot name such a scope.
+const scopeOfWorkflow = "="
+
+// KeyOfCompensation returns the unique key for the compensation jobs of j, or nil. Only a job with
+// the policy WAIT can be compensated while another holds its key.
+func (j *Job) KeyOfCompensation() *fsmpb.Unique {
+	if j.Opts.Unique.GetOnConflict() != fsmpb.Unique_WAIT {
+		return nil
+	}
+	u := proto.CloneOf(j.Opts.Unique)
+	u.SharedScope = cmp.Or(u.SharedScope, scopeOfWorkflow+j.Plan.Graph.Name)
+	return u
+}
+
 // UniqueHash returns the hash that identifies a unique key. It includes the namespace, the workflow
-// and the mode, so equal keys of different workflows never conflict.
+// and the mode, so equal keys of different workflows conflict only in a shared scope.
 func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
+	if own, ok := strings.CutPrefix(u.SharedScope, scopeOfWorkflow); ok {
+		workflow = own
+	} else if u.SharedScope != "" {
+		workflow = "scope " + u.SharedScope // no workflow has a space in its name
+	}
 	kind, key := string([]byte{byte(u.Mode), 0}), u.Key
 	if u.Derived {
 		kind = string([]byte{byte(u.Mode), 1})

@@ -57,8 +57,8 @@ func attachedParent(a Ancestry, child *job.Job) *job.Job {
 	return workflow.UnlessDetached(workflow.VerifyParent(lookup(a, child.Opts.Parent), child), child)
 }
 
-// above returns the attached parent of j or the job that j compensates, or nil.
-func above(a Ancestry, j *job.Job) *job.Job {
+// Above returns the attached parent of j or the job that j compensates, or nil.
+func Above(a Ancestry, j *job.Job) *job.Job {
 	of := lookup(a, j.Opts.UndoOf)
 	if of == nil {
 		return attachedParent(a, j)
@@ -72,7 +72,7 @@ func above(a Ancestry, j *job.Job) *job.Job {
 // TopLevel returns the top-level job of j's family, which may be j. If an ancestor was purged, the
 // job below it takes that place.
 func TopLevel(a Ancestry, j *job.Job) *job.Job {
-	for next := above(a, j); next != nil; next = above(a, j) {
+	for next := Above(a, j); next != nil; next = Above(a, j) {
 		j = next
 	}
 	return j

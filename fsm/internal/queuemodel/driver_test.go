@@ -26,6 +26,7 @@ var (
 		queuemodel.UntilStart: {Key: "s", Scope: fsmpb.Unique_UNTIL_START},
 		queuemodel.Reject:     {Key: "j", OnConflict: fsmpb.Unique_REJECT},
 		queuemodel.Replace:    {Key: "r", OnConflict: fsmpb.Unique_REPLACE},
+		queuemodel.Wait:       {Key: "w", OnConflict: fsmpb.Unique_WAIT},
 		queuemodel.Throttle:   {Key: "t", Mode: fsmpb.Unique_THROTTLE, PeriodMs: 2.5 * tickMS},
 		queuemodel.Debounce:   {Key: "d", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 1.5 * tickMS},
 		queuemodel.KeepLatest: {Key: "l", Mode: fsmpb.Unique_KEEP_LATEST},

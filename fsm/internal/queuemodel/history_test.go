@@ -30,7 +30,7 @@ type op struct {
 func generate(seed uint64) (ops []op) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	pick := func(from ...string) string { return from[r.IntN(len(from))] }
-	all := []string{"", "unique", "until-start", "reject", "replace", "throttle", "debounce", "keep-latest"}
+	all := []string{"", "unique", "until-start", "reject", "replace", "wait", "throttle", "debounce", "keep-latest"}
 	modes := []string{pick(all...), pick(all...)} // only two, so that submissions collide
 	for range 80 {
 		o := op{N: r.IntN(4), Last: r.IntN(3) > 0, Verb: pick("submit", "submit", "submit", "submit", "submit", "submit",
@@ -69,7 +69,8 @@ func TestHistories(t *testing.T) {
 // Version 4 has faults that the model must notice.
 func TestHistories_DifferAtVersion4(t *testing.T) {
 	for s := range uint64(20) {
-		if run(t, generate(s), kernel.Version4, false) != nil {
+		ops := slices.DeleteFunc(generate(s), func(o op) bool { return o.Mode == queuemodel.Wait }) // which it lacks altogether
+		if run(t, ops, kernel.Version4, false) != nil {
 			return
 		}
 	}

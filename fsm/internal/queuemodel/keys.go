@@ -1,5 +1,7 @@
 package queuemodel
 
+import "slices"
+
 // Mode is how a submission treats a unique key. The empty mode has no key.
 type Mode string
 
@@ -9,6 +11,7 @@ const (
 	UntilStart Mode = "until-start"
 	Reject     Mode = "reject"
 	Replace    Mode = "replace"
+	Wait       Mode = "wait"
 	Throttle   Mode = "throttle"
 	Debounce   Mode = "debounce"
 	KeepLatest Mode = "keep-latest"
@@ -34,6 +37,7 @@ type idempotencyKey struct {
 
 type uniqueKey struct {
 	holder, next *Job
+	queue        []*Job // with Wait: the jobs behind the holder, oldest first
 	until        int
 	started      bool
 	stopping     bool // the holder has ended, but its task still runs on a worker
@@ -56,7 +60,7 @@ func (c *Cluster) Submit(s Submission) Answer {
 	}
 	k := c.unique[s.Mode]
 	replaced := c.replaced(s, k)
-	adds := k == nil || replaced == nil && (s.Mode == KeepLatest || s.Mode == Replace)
+	adds := k == nil || s.Mode == Wait || replaced == nil && (s.Mode == KeepLatest || s.Mode == Replace)
 	if adds && c.atQuota() || c.Batches[s.Batch].finished() {
 		return Answer{}
 	}
@@ -114,6 +118,8 @@ func (c *Cluster) create(s Submission, replaced *Job) Answer {
 	c.remember(s, s.ID)
 	switch k := c.unique[s.Mode]; {
 	case s.Mode == "":
+	case k != nil && s.Mode == Wait:
+		k.queue = append(k.queue, j)
 	case k != nil:
 		k.next = j
 	case s.Mode == Throttle:
@@ -159,10 +165,12 @@ func (c *Cluster) mergedInto(id string, k *uniqueKey) string {
 }
 
 func (c *Cluster) release(mode Mode) {
-	next := c.unique[mode].next
+	k := c.unique[mode]
 	delete(c.unique, mode)
-	if next != nil {
-		c.unique[mode] = &uniqueKey{holder: next}
+	if k.next != nil {
+		c.unique[mode] = &uniqueKey{holder: k.next}
+	} else if len(k.queue) > 0 {
+		c.unique[mode] = &uniqueKey{holder: k.queue[0], queue: k.queue[1:]}
 	}
 }
 
@@ -171,7 +179,11 @@ func (c *Cluster) leaveKey(j *Job) {
 	case k == nil || j.Mode == Throttle:
 	case k.next == j:
 		k.next = nil
+	case slices.Contains(k.queue, j):
+		k.queue = slices.DeleteFunc(k.queue, func(o *Job) bool { return o == j })
 	case k.holder != j:
+	case j.Mode == Wait && c.stillRuns(j.ID):
+		k.stopping = true
 	case j.State != Success && c.stillRuns(j.ID) && (j.Mode == Replace || j.Mode == KeepLatest && k.started):
 		k.stopping = true
 	default:
@@ -181,6 +193,10 @@ func (c *Cluster) leaveKey(j *Job) {
 
 func (c *Cluster) retakeKey(j *Job) bool {
 	if j.Mode == "" || j.Mode == Throttle || j.Mode == Debounce {
+		return true
+	}
+	if k := c.unique[j.Mode]; k != nil && j.Mode == Wait {
+		k.queue = append(k.queue, j)
 		return true
 	}
 	if k := c.unique[j.Mode]; k != nil && (k.holder.ID != j.ID || k.next != nil) {

@@ -75,7 +75,7 @@ func (c *Cluster) Tick() {
 // waiting reports whether a job's task is in the queue.
 func (c *Cluster) waiting(j *Job) bool {
 	k := c.unique[j.Mode]
-	return j.State == Running && j.due <= c.now && (k == nil || k.next != j) && !c.runs(j)
+	return j.State == Running && j.due <= c.now && (k == nil || k.next != j && !slices.Contains(k.queue, j)) && !c.runs(j)
 }
 
 func (c *Cluster) runs(j *Job) bool {

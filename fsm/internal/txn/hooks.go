@@ -56,6 +56,9 @@ type hooks interface {
 	// WaitJudged is called when a race is decided, for each signal wait in its branches that has
 	// succeeded. interrupted means that the wait's branch was still running, and has lost.
 	WaitJudged(t *Tx, j *job.Job, i, race uint32, interrupted bool)
+	// Reply is called with the replies to requests that a task of j has reported, before the report
+	// has any other effect on the job. Precondition: job.CheckReplies has accepted them.
+	Reply(t *Tx, j *job.Job, replies []*fsmpb.Reply)
 	// FieldMissing is called when a condition tests a field that the result of step i lacks, although
 	// the result's type always writes it.
 	FieldMissing(t *Tx, j *job.Job, i uint32, field string)

@@ -24,6 +24,8 @@ type Result struct {
 	Finished []Finished
 	// Touched are the jobs whose status changed, including those in Finished.
 	Touched []record.JobID
+	// Concluded are the IDs of the requests that got their outcome.
+	Concluded []record.JobID
 	// ClosedSessions are the IDs of the sessions that ended.
 	ClosedSessions []uint64
 	// NextDueMS is when the earliest timer is due, in unix milliseconds; 0 = there is none.
@@ -52,6 +54,8 @@ type Answer struct {
 	State     record.JobState // SubmitJob, CancelJob, RetryJob, StartJob, CompleteTask: the job's state afterwards
 	Session   uint64          // OpenSession
 	Again     bool            // not applied because the entry's budget was spent; propose the command again
+
+	Request record.KeyHash // SendSignal: the ID of a request
 
 	Created  bool               // SetWebhook: the name is new
 	Delivery record.DeliveryRef // ChangeWebhook: the test delivery; ReplayDelivery: the single delivery

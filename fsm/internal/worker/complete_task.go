@@ -4,6 +4,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
@@ -12,7 +13,7 @@ import (
 
 // CompleteTask handles a worker's report of success. It stores the result, frees the slot and
 // starts the steps that waited for the task. The same entry can then grant their tasks, and reuse
-// the slot.
+// the slot. The task's replies to requests are stored with its result, or not at all.
 //
 // Refusals: STALE (the lease has ended or timed out), CANCELED (the lease was revoked, usually
 // because the job has ended; its slot is freed), TOO_LARGE, INVALID, NOT_FOUND (the result's blob).
@@ -33,9 +34,16 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	}
 	j := t.Job(ref.Job)
 	v, r := payload.CheckValue(t, c.Result, ref.Job)
+	replies := len(c.Replies) > 0 && t.Since(meta.VersionRequests)
+	if r == nil && replies {
+		r = job.CheckReplies(c.Replies)
+	}
 	if r != nil {
 		// Keep the lease: the worker still has to report an outcome that can be stored.
 		return txn.Answer{Refusal: r}
+	}
+	if replies {
+		t.M.Hooks.Reply(t, j, c.Replies)
 	}
 	lease.Drop(t, s, fence, l)
 	tk := t.Task(j, ref)

@@ -1,0 +1,278 @@
+package signals
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A request is a signal whose sender waits for a reply. It travels like any other signal, and has a
+// record of its own for the outcome. That record is outside the job's data, because an entity's
+// next job may be the one that answers, and the caller may ask after the job is purged.
+//
+// No caller waits for a job that cannot answer. A pending request is always listed in one place,
+// whose end gives it an outcome:
+//
+//   - With the queue of an inbox (keyQueuedRequest). If the job ends and no next job inherits the
+//     queue, the request is dropped. Keeping it for a retry, like a plain signal, would apply it
+//     after its caller was told of the failure and has sent it again.
+//   - In the buffer of a subject. It is dropped when it expires.
+//   - With the run that consumed it (prefixUnanswered). It is unanswered when that run ends.
+
+// outcomeKeptMS is how long the outcome of a request is stored: as long as an idempotency key.
+const outcomeKeptMS = kernel.UserKeyMS
+
+// sendRequest implements SendSignal for a request, whose own record recognizes a repetition.
+// Precondition: check has accepted c.
+func (t Tx) sendRequest(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.Origin) kernel.Answer {
+	id, r := t.requestID(c)
+	if r != nil {
+		return kernel.Answer{Refusal: r}
+	}
+	if q := t.request(id); q != nil {
+		return kernel.Answer{Job: q.Job, Existing: true, Request: id}
+	}
+	t.saveRequest(id, &Request{Namespace: c.Namespace}) // first, because a step may consume it at once
+	l.request = id
+	a := t.route(c, "", l, from)
+	if a.Refusal != nil {
+		t.Del(keyRequest(id))
+		return a
+	}
+	if q := t.request(id); q.Job.IsZero() && !a.Job.IsZero() {
+		q.Job = a.Job
+		t.saveRequest(id, q)
+	}
+	a.Request = id
+	return a
+}
+
+// requestID derives a request's ID from its key and its address as given, so that a repetition is
+// recognized even when the address leads to another job, or to none.
+func (t Tx) requestID(c *fsmpb.SendSignal) (id record.KeyHash, r *kernel.Refusal) {
+	var to string
+	switch {
+	case c.Key == "":
+		r = kernel.Refuse(kernel.CodeInvalid, "a request needs a key")
+	case c.Start != nil:
+		to, _, r = t.checkStart(c)
+	case c.Unique != "":
+		to = "unique " + c.Workflow + " " + c.Unique
+	case c.JobKey != "":
+		to = "key " + c.JobKey
+	case c.Subject != "":
+		to = "subject " + c.Subject
+	default:
+		to = string(c.Job)
+	}
+	return record.KeyHashOf(c.Namespace, c.Name, to, "request", c.Key), r
+}
+
+// request returns the record of a request, or nil.
+func (t Tx) request(id record.KeyHash) *Request {
+	b := t.Get(keyRequest(id))
+	t.Spend(kernel.KeyCost + len(b)/kernel.ReadPerCost)
+	if b == nil {
+		return nil
+	}
+	return decodeRequest(b)
+}
+
+// pending returns the record of a request that has no outcome yet, or nil. id is zero for a plain
+// signal.
+func (t Tx) pending(id record.KeyHash) *Request {
+	if id == (record.KeyHash{}) {
+		return nil
+	}
+	if q := t.request(id); q != nil && q.State == RequestPending {
+		return q
+	}
+	return nil
+}
+
+func (t Tx) saveRequest(id record.KeyHash, q *Request) {
+	b := q.encode()
+	t.Set(keyRequest(id), b)
+	t.Spend(kernel.KeyCost + len(b)/kernel.WritePerCost)
+}
+
+// conclude stores the outcome of a request and wakes its callers.
+func (t Tx) conclude(id record.KeyHash, q *Request, outcome RequestState) {
+	if q.until != 0 {
+		t.ClearTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
+	}
+	q.State, q.place, q.until = outcome, 0, t.Now+outcomeKeptMS
+	t.SetTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
+	t.saveRequest(id, q)
+	t.Result.Concluded = append(t.Result.Concluded, record.JobID(id))
+}
+
+// FireRequest deletes the outcome of a request.
+func (t Tx) FireRequest(id record.KeyHash) { t.Del(keyRequest(id)) }
+
+// DropRequestIn deletes the outcome of a request, if it belongs to the namespace. The argument
+// stored is its record. Precondition: the namespace has no jobs and no buffered signals left.
+func (t Tx) DropRequestIn(namespace string, id record.KeyHash, stored []byte) {
+	if q := decodeRequest(stored); q.Namespace == namespace && q.State != RequestPending {
+		t.ClearTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
+		t.Del(keyRequest(id))
+	}
+}
+
+// unanswered returns the list of the pending requests that a job's current run has consumed.
+func (t Tx) unanswered(job record.JobID) (list fifo) {
+	t.Spend(kernel.KeyCost)
+	if b := t.Get(keyUnanswered(job)); b != nil {
+		list = decodeUnanswered(b)
+	}
+	return list
+}
+
+func (t Tx) saveUnanswered(job record.JobID, list fifo) {
+	if list.count == 0 {
+		t.Del(keyUnanswered(job))
+		return
+	}
+	t.Set(keyUnanswered(job), encodeUnanswered(list))
+}
+
+// consumed is called when a step of j gets a signal.
+func (t Tx) consumed(j *kernel.Job, l *bufferedSignal) {
+	q := t.pending(l.request)
+	if q == nil {
+		return
+	}
+	q.Job, q.consumed, q.place = j.ID, true, t.NextSeq()
+	t.saveRequest(l.request, q)
+	list := t.unanswered(j.ID)
+	t.push(&list, prefixUnanswered(j.ID), q.place, l.request[:])
+	t.saveUnanswered(j.ID, list)
+}
+
+// unlist removes a request from the list of its job's unanswered ones, if it is there.
+func (t Tx) unlist(q *Request) {
+	if q.place == 0 {
+		return
+	}
+	list := t.unanswered(q.Job)
+	t.remove(&list, prefixUnanswered(q.Job), q.place)
+	t.saveUnanswered(q.Job, list)
+	q.place = 0
+}
+
+// returned is called when a consumed signal goes back to its buffer. It returns the request's ID
+// if its caller still waits, and otherwise zero.
+func (t Tx) returned(j *kernel.Job, id record.KeyHash) record.KeyHash {
+	q := t.pending(id)
+	if q == nil || q.place == 0 || q.Job != j.ID { // a later request may have reused the key
+		return record.KeyHash{}
+	}
+	t.unlist(q)
+	t.saveRequest(id, q)
+	return id
+}
+
+// Reply stores the replies that a task of j has reported. It ignores a reply to a request that has
+// one, or that neither j nor an ancestor has consumed. The second is the case in a fork, which
+// copies the request with the results of the original job.
+//
+// Precondition: job.CheckReplies has accepted them.
+func (t Tx) Reply(j *kernel.Job, replies []*fsmpb.Reply) {
+	for _, r := range replies {
+		id := record.KeyHash(r.Request)
+		q := t.request(id)
+		// A retry of the job can answer a request that the failure has left unanswered.
+		if q == nil || q.place == 0 && q.State != RequestUnanswered || !t.descends(j, q.Job) {
+			continue
+		}
+		t.unlist(q)
+		q.Reason = ""
+		if e := r.Rejection; e != nil {
+			q.ErrorType, q.Reason, q.Value = strings.Clone(e.Type), strings.Clone(e.Message), []byte(e.Details)
+			t.conclude(id, q, RequestRejected)
+		} else {
+			q.Value = bytes.Clone(r.Value)
+			t.conclude(id, q, RequestReplied)
+		}
+	}
+}
+
+// descends reports whether j is the job with the given ID, or one of its descendants.
+func (t Tx) descends(j *kernel.Job, ancestor record.JobID) bool {
+	for j != nil && j.ID != ancestor {
+		j = workflow.ParentOf(&t.Tx.Tx, j)
+	}
+	return j != nil
+}
+
+// endOfRun says how a job's run has ended, for the callers that it leaves without a reply.
+func endOfRun(j *kernel.Job) string {
+	if !j.State.Ended() {
+		return "job " + j.ID.String() + " continued as new"
+	}
+	return "job " + j.ID.String() + " ended as " + j.State.String()
+}
+
+// abandonConsumed concludes the requests that a job's ended run has consumed and not answered.
+func (t Tx) abandonConsumed(j *kernel.Job) {
+	if !t.Since(meta.VersionRequests) {
+		return
+	}
+	list := t.unanswered(j.ID)
+	if list.count == 0 {
+		return
+	}
+	for list.count > 0 {
+		_, b := t.pop(&list, prefixUnanswered(j.ID))
+		id := record.KeyHash(b)
+		q := t.request(id)
+		q.Reason = endOfRun(j) + " without replying"
+		t.conclude(id, q, RequestUnanswered)
+	}
+	t.saveUnanswered(j.ID, list)
+}
+
+// dropBuffered removes the requests from the inbox of an ended job. Plain signals stay.
+func (t Tx) dropBuffered(j *kernel.Job) {
+	if !t.Since(meta.VersionRequests) {
+		return
+	}
+	in, changed := t.inbox(j), false
+	for i := range in.queues {
+		q := &in.queues[i]
+		var seqs []uint64
+		var ids []record.KeyHash
+		t.Ascend(keyQueuedRequest(q.id, q.first), record.PrefixEnd(prefixQueuedRequests(q.id)), 0, func(k, v []byte) {
+			seqs, ids = append(seqs, seqOf(k)), append(ids, record.KeyHash(v))
+		})
+		for n, seq := range seqs {
+			t.Del(keyQueuedRequest(q.id, seq))
+			t.remove(&q.fifo, q.prefix(), seq)
+			t.drop(ids[n], j.ID, endOfRun(j))
+			changed = true
+		}
+	}
+	if changed {
+		t.saveInbox(j, in)
+	}
+}
+
+// drop concludes a request that leaves its buffer without a step to consume it. The buffer belongs
+// to the job, which is zero for a subject.
+func (t Tx) drop(id record.KeyHash, job record.JobID, why string) {
+	q := t.pending(id)
+	switch {
+	case q == nil:
+	case q.consumed: // a lost race has returned it, after its handler may have run
+		q.Reason = why + " before a reply"
+		t.conclude(id, q, RequestUnanswered)
+	default:
+		q.Job, q.Reason = job, why+" before a step consumed the request"
+		t.conclude(id, q, RequestDropped)
+	}
+}
