@@ -27,6 +27,7 @@ func (e *Engine) distribute(res *fsm.Result) {
 	}
 	e.watched.finished(res.Finished)
 	e.watched.touched(res.Touched)
+	e.watched.touched(res.Concluded)
 }
 
 // streamOf returns a session's stream, and marks it for a wake-up at the end of the loop iteration.

@@ -118,6 +118,12 @@ func (e *Engine) Signal(ctx context.Context, c *fsmpb.SendSignal) (job fsm.JobID
 	return a.Job, a.Existing, index, err
 }
 
+// Request is Signal for a signal with Request set. A Waiter from Watch that has the ID in the answer
+// is woken when the request gets its outcome.
+func (e *Engine) Request(ctx context.Context, c *fsmpb.SendSignal) (a fsm.Answer, index uint64, err error) {
+	return e.executeNewWork(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SendSignal{SendSignal: c}})
+}
+
 // CreateLink creates an approval link, with which one person can signal a job once.
 func (e *Engine) CreateLink(ctx context.Context, c *fsmpb.CreateLink) (index uint64, err error) {
 	_, index, err = e.executeNewWork(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CreateLink{CreateLink: c}})

@@ -40,6 +40,7 @@ type Received[T any] struct {
 	By       string    `json:"by,omitempty"`        // the sender: an authenticated user or token, or SignalBy
 	Key      string    `json:"key,omitempty"`       // the sender's SignalKey
 	Link     string    `json:"link,omitempty"`      // who created the Link that the signal came through
+	Request  string    `json:"request,omitempty"`   // if the sender waits for a reply: the ID of its Request
 	At       time.Time `json:"at"`                  // when the signal was sent, or the wait timed out
 	TimedOut bool      `json:"timed_out,omitempty"` // no signal arrived in time; Value is zero
 }
@@ -182,7 +183,7 @@ func toSubject(subject any) Recipient {
 	}
 }
 
-// SignalOption configures [Signal.Send] or [WithSignal].
+// SignalOption configures [Signal.Send], [WithSignal] or [Request.Call].
 type SignalOption func(*apiv1.SendSignalRequest)
 
 // SignalKey sets an idempotency key: for a week, further signals with the same name, recipient and

@@ -229,6 +229,10 @@ const (
 	Replace OnConflict = "replace"
 	// Reject fails the submission with [ErrExists].
 	Reject OnConflict = "reject"
+	// Wait creates the job and queues it for the key, so that the jobs of a key run one at a time, in
+	// order of submission. A job that fails releases the key once it is compensated, and its retry
+	// joins the end of the queue. Requires cluster version 6.
+	Wait OnConflict = "wait"
 )
 
 // UniqueConfig configures [Unique]. The zero value of each field selects its default.
@@ -243,13 +247,18 @@ type UniqueConfig struct {
 	TTL time.Duration
 	// OnConflict is what happens while another job holds the key. Default ReturnExisting.
 	OnConflict OnConflict
+	// SharedScope names a set of keys that all tasks and workflows with the same SharedScope have in
+	// common, which makes a key a lock. It requires the policy Wait or Reject, and cluster version 6.
+	SharedScope string
 }
 
 // Unique deduplicates jobs: at most one unfinished job holds a key. Retrying a finished job takes
-// the key again, or fails with [ErrExists] if another job holds it.
+// the key again, or fails with [ErrExists] if another job holds it. With the policy [Wait], it orders
+// jobs instead.
 func Unique(cfg UniqueConfig) SubmitOption {
 	return uniqueOption(&apiv1.Unique{
 		Mode: "unique", Key: cfg.Key, Scope: string(cfg.Scope), OnConflict: string(cfg.OnConflict), PeriodMs: milliseconds(cfg.TTL),
+		SharedScope: cfg.SharedScope,
 	}, cfg.TTL < 0)
 }
 

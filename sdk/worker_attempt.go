@@ -46,6 +46,8 @@ type attempt struct {
 	batch        *itemBatch // the items that it runs; nil for a single task
 	partOf       *itemBatch // the batch that it is an item of, or nil
 
+	replies stagedReplies // to requests; sent with its result
+
 	watchdog *time.Timer // started by its cancellation; marks it as stuck
 	stuck    bool
 	awaits   int32 // calls of Await that are blocked
@@ -153,7 +155,7 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 			if value.Blob != nil {
 				a.session.keepUpload(a, result)
 			}
-			r.Outcome = &apiv1.Report_Result{Result: value}
+			r.Outcome, r.Replies = &apiv1.Report_Result{Result: value}, a.takeReplies()
 			return r
 		case errors.Is(verr, ErrTooLarge):
 			err = Permanent(verr)

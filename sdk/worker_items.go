@@ -140,7 +140,7 @@ func (b *itemBatch) run() {
 // itemOutcome returns the encoded result if it can be reported with others, and otherwise the
 // item's own report, as outcome does.
 func (a *attempt) itemOutcome(result []byte, err error) ([]byte, *apiv1.Report) {
-	if err != nil || len(result) == 0 || len(result) > itemResultBytes {
+	if err != nil || len(result) == 0 || len(result) > itemResultBytes || a.replies.newest.Load() != nil {
 		return nil, a.outcome(result, err)
 	}
 	if !a.msg.Open {

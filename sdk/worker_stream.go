@@ -242,6 +242,9 @@ func (s *session) takeReports(m *apiv1.WorkRequest) {
 		for _, one := range r.Items {
 			size += len(one) + 2
 		}
+		for _, one := range r.Replies {
+			size += one.SizeVT()
+		}
 		if b := s.logs.take(f); b != nil {
 			if s.finalLogs == nil {
 				s.finalLogs = map[fence]*apiv1.TaskLog{}

@@ -199,6 +199,24 @@ func Detached() JobStepOnly {
 	return func(s *settings) { s.options.Detached = true }
 }
 
+// LockBy runs a child job under a lock. pointer is a JSON pointer to a string or number in the
+// child's input, or "" for the whole input. The child queues for that key of the shared scope like a
+// job with the conflict policy [Wait], and holds it until it finishes.
+//
+//	paid := sdk.ThenJob(order, Charge, sdk.LockBy("accounts", "/account"))
+//
+// The step fails if an ancestor of the child has the same key, or if the cluster cannot read the
+// key, as with a [Codec]. Requires cluster version 6.
+func LockBy(scope, pointer string) JobStepOnly {
+	return func(s *settings) {
+		if !validName(scope) || !dag.ValidPointer(pointer) {
+			s.fail("LockBy(%q, %q): it needs the name of a scope and a JSON pointer, such as /account/id", scope, pointer)
+			return
+		}
+		s.options.LockScope, s.options.LockBy = scope, pointer
+	}
+}
+
 // jobStepOption applies the option to the step's child job, overriding the child's workflow.
 func (o JobOption) jobStepOption(s *settings) {
 	var child submitSettings

@@ -24,6 +24,9 @@ func deferResults(eng *engine.Engine, cmds []*fsmpb.Command, fences []fsm.Fence,
 		for _, result := range c.GetCompleteItems().GetResults() {
 			size += len(result)
 		}
+		for _, reply := range c.GetCompleteTask().GetReplies() {
+			size += len(reply.GetValue())
+		}
 		if size > smallResult {
 			deferred.Fences, deferred.Answers = append(deferred.Fences, fences[i]), append(deferred.Answers, fsm.Answer{Refusal: refusal})
 			continue

@@ -30,7 +30,7 @@ func (s *server) SendSignal(
 			}
 			c := &fsmpb.SendSignal{
 				Namespace: namespace, Name: q.GetName(), JobKey: q.GetJobKey(), Unique: q.GetUnique(), Workflow: q.GetWorkflow(),
-				Subject: q.GetSubject(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(),
+				Subject: q.GetSubject(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Request: q.GetRequest(),
 			}
 			fillSignalDefaults(ctx, c)
 			if q.GetId() != "" {
@@ -46,10 +46,10 @@ func (s *server) SendSignal(
 			if err := s.checkSignalValues(c, c.Value); err != nil {
 				return nil, err
 			}
-			job, existing, index, err := eng.Signal(ctx, c)
-			res := &apiv1.SendSignalResponse{Index: index, Existing: existing}
-			if !job.IsZero() {
-				res.Id = job.String()
+			a, request, index, err := s.proposeSignal(ctx, eng, c)
+			res := &apiv1.SendSignalResponse{Index: index, Existing: a.Existing, Request: request}
+			if !a.Job.IsZero() {
+				res.Id = a.Job.String()
 			}
 			return res, err
 		})
@@ -97,6 +97,7 @@ func (s *server) submitWithSignal(
 ) {
 	c := &fsmpb.SendSignal{
 		Namespace: job.Namespace, Name: q.GetName(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Start: job,
+		Request: q.GetRequest(),
 	}
 	fillSignalDefaults(ctx, c)
 	if c.Key == "" {
@@ -104,9 +105,10 @@ func (s *server) submitWithSignal(
 	}
 	err := s.requireSignals()
 	if err == nil {
-		var id fsm.JobID
-		if id, r.Existing, _, err = eng.Signal(ctx, c); err == nil {
-			r.Id = id.String()
+		var a fsm.Answer
+		var request string
+		if a, request, _, err = s.proposeSignal(ctx, eng, c); err == nil {
+			r.Id, r.Existing, r.Request = a.Job.String(), a.Existing, request
 		}
 	}
 	if err != nil {

@@ -27,6 +27,9 @@ const sinceJobFilters = 5
 // sinceTopLevel is the first version whose redrives can retry top-level jobs.
 const sinceTopLevel = 6
 
+// sinceRequests is the first version that knows requests, and shared scopes of unique keys.
+const sinceRequests = 6
+
 // node is the client of one node, with version checks.
 type node struct {
 	apiv1connect.FanfoldClient
@@ -49,6 +52,10 @@ func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Jo
 	switch {
 	case !ok:
 		return nil
+	case job.GetSignal().GetRequest():
+		return n.needVersion(ctx, sinceRequests, true, "requests")
+	case job.GetOptions().GetUnique().GetSharedScope() != "" || job.GetOptions().GetUnique().GetOnConflict() == "wait":
+		return n.needVersion(ctx, sinceRequests, true, "the conflict policy wait and shared scopes")
 	case job.GetSignal() != nil:
 		return n.need(ctx, true, "signals")
 	case job.GetOptions().GetVersion() != "":
@@ -120,6 +127,13 @@ func (n *node) SubmitJobs(ctx context.Context, r *connect.Request[apiv1.SubmitJo
 		Explain(ctx, n, res.Msg.GetResults())
 	}
 	return res, err
+}
+
+func (n *node) SendSignal(ctx context.Context, r *connect.Request[apiv1.SendSignalRequest]) (*connect.Response[apiv1.SendSignalResponse], error) {
+	if err := n.needVersion(ctx, sinceRequests, r.Msg.GetRequest(), "requests"); err != nil {
+		return nil, err
+	}
+	return n.FanfoldClient.SendSignal(ctx, r)
 }
 
 func (n *node) SetSchedule(ctx context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {

@@ -162,7 +162,7 @@ func PropagateTrace(call http.Header, q *apiv1.SubmitJobsRequest) {
 var (
 	uniqueModes  = []string{"unique", "throttle", "debounce", "keep-latest"}
 	uniqueScopes = []string{"until-done", "until-success", "until-start"}
-	uniqueOn     = []string{"existing", "replace", "reject"}
+	uniqueOn     = []string{"existing", "replace", "reject", "wait"}
 )
 
 // ParseUnique converts a job's unique key. A missing key is derived from the input.
@@ -184,7 +184,14 @@ func ParseUnique(u *apiv1.Unique, input *fsmpb.Value, version uint32) (*fsmpb.Un
 	}
 	out := &fsmpb.Unique{
 		Key: u.GetKey(), Derived: u.GetDerived(), Mode: fsmpb.Unique_Mode(mode), Scope: fsmpb.Unique_Scope(scope),
-		OnConflict: fsmpb.Unique_Conflict(on), PeriodMs: u.GetPeriodMs(), MaxMs: u.GetMaxMs(),
+		OnConflict: fsmpb.Unique_Conflict(on), PeriodMs: u.GetPeriodMs(), MaxMs: u.GetMaxMs(), SharedScope: u.GetSharedScope(),
+	}
+	if (out.OnConflict == fsmpb.Unique_WAIT || out.SharedScope != "") && version < fsm.VersionKeyOrder {
+		return nil, Refuse(fsm.CodeConflict,
+			"the conflict policy wait and shared scopes require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
+	}
+	if out.SharedScope != "" && !dag.ValidName(out.SharedScope) {
+		return nil, Invalid("invalid shared scope %.64q: use 1 to 255 letters, digits and ._/-", out.SharedScope)
 	}
 	if len(out.Key) > NameMax || len(u.GetByValue()) > NameMax {
 		return nil, Invalid("the unique key is %d bytes; the maximum is %d: use a hash of it",
@@ -228,11 +235,11 @@ func uniqueStatus(u *fsm.UniqueView) *apiv1.UniqueStatus {
 	if u == nil {
 		return nil
 	}
-	out := &apiv1.UniqueStatus{Holds: u.Holds, Unique: &apiv1.Unique{
+	out := &apiv1.UniqueStatus{Holds: u.Holds, Waiting: u.Waiting, Ahead: u.Ahead, Unique: &apiv1.Unique{
 		Mode: uniqueModes[u.Unique.GetMode()], Key: u.Unique.GetKey(), Derived: u.Unique.GetDerived(),
 		ByValue: u.Unique.GetByValue(),
 		Scope:   uniqueScopes[u.Unique.GetScope()], OnConflict: uniqueOn[u.Unique.GetOnConflict()],
-		PeriodMs: u.Unique.GetPeriodMs(), MaxMs: u.Unique.GetMaxMs(),
+		PeriodMs: u.Unique.GetPeriodMs(), MaxMs: u.Unique.GetMaxMs(), SharedScope: u.Unique.GetSharedScope(),
 	}}
 	if !u.WaitsFor.IsZero() {
 		out.WaitsFor = u.WaitsFor.String()

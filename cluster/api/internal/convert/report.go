@@ -57,6 +57,12 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 		if errors.As(FillValue(&o.value, "the result", out.Result), &refusal) {
 			return refusal
 		}
+		if len(r.GetReplies()) > 0 {
+			var err error
+			if o.complete.Replies, err = Replies(r.GetReplies()); errors.As(err, &refusal) {
+				return refusal
+			}
+		}
 		o.complete.Session = session
 		o.complete.Fence = &o.fence
 		o.complete.Task = &o.task
