@@ -43,8 +43,6 @@ type (
 	Deed = audit.Deed
 	// Deprecated: Use [view.Why].
 	Why = view.Why
-	// Deprecated: Use [view.Explanation].
-	Explanation = view.Explanation
 	// Deprecated: Use [view.LimitView].
 	LimitView = view.LimitView
 	// Deprecated: Use [view.Pulse].

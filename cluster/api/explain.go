@@ -73,10 +73,20 @@ func (s *server) explainTask(
 	if err != nil {
 		return nil, err
 	}
-	if err := addReasonProgress(ctx, eng, res.GetReasons()); err != nil {
+	own := &apiv1.Blocker{Id: res.Id, Step: res.Step, Reasons: res.Reasons}
+	chain, err := s.followAwaits(ctx, eng, q.GetNamespace(), append([]*apiv1.Blocker{own}, res.Chain...))
+	if err != nil {
 		return nil, err
 	}
-	return res, s.explainAwaits(ctx, eng, q.GetNamespace(), res)
+	cause := chain[len(chain)-1]
+	if err := s.explainStarvation(ctx, eng, cause); err != nil {
+		return nil, err
+	}
+	res.Reasons, res.Chain = own.Reasons, chain[1:]
+	if r := cause.Reasons[0]; cause != own && r.GetCode() == string(fsm.WhyDeadlock) { // for clients that read only the reasons
+		res.Reasons = slices.Insert(res.Reasons, 0, r)
+	}
+	return res, nil
 }
 
 func explainTask(v *fsm.View, q *apiv1.ExplainTaskRequest) (*apiv1.ExplainTaskResponse, error) {
@@ -84,44 +94,84 @@ func explainTask(v *fsm.View, q *apiv1.ExplainTaskRequest) (*apiv1.ExplainTaskRe
 	if err != nil {
 		return nil, err
 	}
-	e, err := v.Explain(id, q.GetStep(), q.Shard)
+	chain, err := v.Chain(id, q.GetStep(), q.Shard)
 	if errors.Is(err, fsm.ErrNotFound) {
 		return nil, convert.Refuse(fsm.CodeNotFound, "the job has no such step or item; `fanfold job show` lists its steps")
 	} else if err != nil {
 		return nil, err
 	}
-	res := &apiv1.ExplainTaskResponse{
-		Id: id.String(), JobState: e.JobState.String(), Step: e.Step, Shard: e.Shard, State: e.State.String(),
-		Index: v.Index(), NowMs: v.WallMS(),
-	}
-	for i := range e.Reasons {
-		res.Reasons = append(res.Reasons, convert.Reason(&e.Reasons[i]))
-	}
-	return res, nil
+	all := convert.Blockers(chain)
+	return &apiv1.ExplainTaskResponse{
+		Id: all[0].Id, JobState: all[0].JobState, Step: all[0].Step, Shard: chain[0].Shard, State: all[0].State,
+		Reasons: all[0].Reasons, Chain: all[1:], Index: v.Index(), NowMs: v.WallMS(),
+	}, nil
 }
 
-// explainAwaits adds what only the leader's progress reports show: that a handler is blocked on
-// another job, and that such handlers hold every slot which that job needs.
-func (s *server) explainAwaits(ctx context.Context, eng *engine.Engine, namespace string, res *apiv1.ExplainTaskResponse) error {
-	starved := res
-	if i := slices.IndexFunc(res.Reasons, func(r *apiv1.Reason) bool { return r.GetProgress().GetAwaiting() != "" }); i >= 0 {
-		awaited := res.Reasons[i].Progress.Awaiting
-		res.Reasons = append(res.Reasons, &apiv1.Reason{Code: "AWAITING", Job: awaited,
+// followAwaits adds what only the leader's progress reports show: how far the attempt at the end of
+// a chain is, and that its handler is blocked on another job. The chain then continues with that job.
+func (s *server) followAwaits(ctx context.Context, eng *engine.Engine, namespace string, chain []*apiv1.Blocker) ([]*apiv1.Blocker, error) {
+	for {
+		last := chain[len(chain)-1]
+		if err := addReasonProgress(ctx, eng, last.Reasons); err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(last.Reasons, func(r *apiv1.Reason) bool { return r.GetProgress().GetAwaiting() != "" })
+		if i < 0 {
+			return chain, nil
+		}
+		awaited := last.Reasons[i].Progress.Awaiting
+		last.Reasons = append(last.Reasons, &apiv1.Reason{Code: "AWAITING", Job: awaited,
 			Text: "its handler is waiting for the result of job " + awaited + ", and keeps its slot meanwhile"})
-		// The awaited job may be finished and purged, or in another namespace: then there is no
-		// more to say.
-		starved, _ = withView(s, &apiv1.ExplainTaskRequest{Id: awaited, Namespace: namespace}, explainTask)
+		for _, next := range s.chainOfAwaited(awaited, namespace) {
+			var end fsm.Reason
+			switch {
+			case slices.ContainsFunc(chain, func(b *apiv1.Blocker) bool { return b.Id == next.Id && b.Step == next.Step }):
+				end = fsm.Deadlock(next.Id)
+			case len(chain) >= fsm.MaxChain:
+				end = fsm.ChainCut(next.Id)
+			default:
+				chain = append(chain, next)
+				continue
+			}
+			last = chain[len(chain)-1]
+			last.Reasons = slices.Insert(last.Reasons, 0, convert.Reason(&end))
+			return chain, nil
+		}
+		if chain[len(chain)-1] == last {
+			return chain, nil
+		}
 	}
-	i := slices.IndexFunc(starved.GetReasons(), func(r *apiv1.Reason) bool { return r.GetCode() == string(fsm.WhyNoFreeSlot) })
+}
+
+// chainOfAwaited explains a job that a handler awaits. It returns nil if the job has finished or is
+// in another namespace.
+func (s *server) chainOfAwaited(job, namespace string) []*apiv1.Blocker {
+	v := s.host.Machine().View()
+	defer v.Close()
+	id, err := existingJob(v, job, namespace)
+	if err != nil {
+		return nil
+	}
+	chain, err := v.Chain(id, "", nil)
+	if err != nil || chain[0].JobState.Ended() {
+		return nil
+	}
+	return convert.Blockers(chain)
+}
+
+// explainStarvation adds a deadlock to a task that needs a slot, if every slot is held by a handler
+// that awaits another job.
+func (s *server) explainStarvation(ctx context.Context, eng *engine.Engine, b *apiv1.Blocker) error {
+	i := slices.IndexFunc(b.Reasons, func(r *apiv1.Reason) bool { return r.GetCode() == string(fsm.WhyNoFreeSlot) })
 	if i < 0 {
 		return nil
 	}
-	id, err := convert.ParseJobID(starved.Id)
+	id, err := convert.ParseJobID(b.Id)
 	if err != nil {
 		return err
 	}
 	v := s.host.Machine().View()
-	sessions, fences, err := v.SlotHolders(id, starved.Step)
+	sessions, fences, err := v.SlotHolders(id, b.Step)
 	v.Close()
 	if err != nil || len(fences) == 0 {
 		return nil
@@ -130,9 +180,9 @@ func (s *server) explainAwaits(ctx context.Context, eng *engine.Engine, namespac
 	if err != nil || slices.ContainsFunc(fences, func(f fsm.Fence) bool { return progress[f].Awaiting == "" }) {
 		return err
 	}
-	queue := starved.Reasons[i].Queue
-	res.Reasons = slices.Insert(res.Reasons, 0, &apiv1.Reason{Code: "DEADLOCK", Queue: queue, Job: starved.Id, Text: fmt.Sprintf(
+	queue := b.Reasons[i].Queue
+	b.Reasons = slices.Insert(b.Reasons, 0, &apiv1.Reason{Code: string(fsm.WhyDeadlock), Queue: queue, Job: b.Id, Text: fmt.Sprintf(
 		"likely deadlock: job %s needs a slot in queue %s, and every slot is held by a task that awaits another job; "+
-			"add a worker, give the awaited task a queue of its own, or run it as a child job (ThenJob)", starved.Id, queue)})
+			"add a worker, give the awaited task a queue of its own, or run it as a child job (ThenJob)", b.Id, queue)})
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
@@ -115,34 +114,5 @@ func TestVersions_DoNotAdviseStoppingWorkers(t *testing.T) {
 	_, at := serve(t)
 	if _, body := get(t, at+"versions"); !strings.Contains(body, "no pinned jobs") || strings.Contains(body, "drained") {
 		t.Error(body)
-	}
-}
-
-func TestAlerts(t *testing.T) {
-	queues := []*apiv1.Queue{
-		{Name: "idle"}, {Name: "burst", Pending: 9, Slots: 1, OldestWaitMs: 4000, ThrottledWaitMs: 4000},
-		{Name: "held", Pending: 9, Slots: 1, OldestWaitMs: 5000, ThrottledWaitMs: 5000}, {Name: "long", Pending: 9, Slots: 1, OldestWaitMs: 60_000},
-		{Name: "off", Pending: 1, Paused: true, Slots: 1},
-	}
-	ago := time.Now().Add(-2 * time.Minute).UnixMilli()
-	workers := []*apiv1.Worker{
-		{Name: "a", Kinds: []*apiv1.TaskKind{{Name: "served"}}, Running: []*apiv1.RunningTask{{Task: "lengthy", SinceMs: ago}, {Task: "flaky", SinceMs: ago}}},
-		{Name: "b", Stuck: 1},
-	}
-	pending := map[string]uint64{"PENDING": 1}
-	totals := []*apiv1.HistoryTotal{
-		{Task: "flaky", Total: &apiv1.HistoryPoint{Succeeded: 100, Failed: 9, RunP99Ms: 50}}, {Task: "rare", Total: &apiv1.HistoryPoint{Failed: 4}},
-		{Task: "broken", Total: &apiv1.HistoryPoint{Succeeded: 45, Failed: 5}}, {Task: "lengthy", Total: &apiv1.HistoryPoint{Succeeded: 1, RunP99Ms: 100_000}},
-	}
-	var got []string
-	for _, a := range alertsOf("", nil, queues, workers, []*apiv1.JobCounts{{Name: "served", States: pending}, {Name: "typo", States: pending}}, totals) {
-		got = append(got, a.Title)
-	}
-	want := []string{
-		"No worker runs task typo", "Task broken is failing", "Worker b is stuck",
-		"Queue held is throttled", "Queue long is backed up", "Queue off is paused", "An attempt of flaky is slow",
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"slices"
 
+	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -17,7 +18,7 @@ type overviewView struct {
 	Status            *apiv1.ClusterStatusResponse
 	Reached           int
 	Rates             *glance.Rates // nil: not known yet
-	Alerts            lines[alert]
+	Problems, Ended   []problem
 	Counts            *countsView
 	History           *historyView
 	Queues            []*apiv1.Queue
@@ -53,6 +54,10 @@ func (d *dashboard) overview(ctx context.Context, q url.Values, state *pageState
 	if err != nil {
 		return nil, err
 	}
+	problems, err := call(ctx, d.api.ListProblems, &apiv1.ListProblemsRequest{Namespace: ns})
+	if err != nil {
+		return nil, err
+	}
 	v := &overviewView{
 		Status: s, Reached: glance.Reached(s.GetNodes()), Rates: state.rates.Next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()),
 		Workers: len(workers), NewestFailures: dead.GetJobs(),
@@ -80,7 +85,7 @@ func (d *dashboard) overview(ctx context.Context, q url.Values, state *pageState
 		}
 	}
 	slices.SortStableFunc(v.Running, func(a, b runningTask) int { return cmp.Compare(a.GetSinceMs(), b.GetSinceMs()) })
-	v.Alerts = firstOf(alertsOf(ns, s, v.Queues, workers, v.Counts.Groups, v.History.Totals), maxAlerts)
+	v.Problems, v.Ended = problemsOf(ns, checks.WithProblems(s, problems.GetProblems()))
 	v.Queues, v.Running = firstOf(v.Queues, overviewRows).Rows, firstOf(v.Running, overviewRows).Rows
 	return v, nil
 }
@@ -94,10 +99,20 @@ func (d *dashboard) listWorkers(ctx context.Context, namespace string) ([]*apiv1
 	return res.GetWorkers(), err
 }
 
+type workersView struct {
+	Connected lines[*apiv1.Worker]
+	Lost      []lostWorker
+}
+
 func (d *dashboard) workers(ctx context.Context, q url.Values, state *pageState) (any, error) {
 	defer state.timed()()
-	all, err := d.listWorkers(ctx, q.Get("namespace"))
-	return first(all), err
+	ns := q.Get("namespace")
+	all, err := d.listWorkers(ctx, ns)
+	if err != nil {
+		return nil, err
+	}
+	res, err := call(ctx, d.api.ListProblems, &apiv1.ListProblemsRequest{Namespace: ns, WithLostWorkers: true})
+	return &workersView{first(all), lostWorkersOf(ns, res.GetLostWorkers())}, err
 }
 
 func sumSlots(queues []*apiv1.QueueSlots) (n uint64) {

@@ -103,8 +103,8 @@ func (v *taskView) ManyTasks() bool {
 	return v.Shard == "" && (v.Step.GetKind() == "map" || v.Step.GetKind() == "fold")
 }
 
-// withSuggestion returns the reasons of an explanation. If no worker runs the task, it adds a
-// similar task or queue name, in case of a typo.
+// withSuggestion returns the reasons of an explanation and of its chain. If no worker runs the
+// task, it adds a similar task or queue name, in case of a typo.
 func (d *dashboard) withSuggestion(ctx context.Context, j *apiv1.JobStatus, why *apiv1.ExplainTaskResponse) []*apiv1.Reason {
 	for _, r := range why.GetReasons() {
 		if r.GetCode() != "NO_WORKER" {
@@ -123,7 +123,7 @@ func (d *dashboard) withSuggestion(ctx context.Context, j *apiv1.JobStatus, why 
 		}
 		break
 	}
-	return why.GetReasons()
+	return glance.Reasons(why)
 }
 
 // shardOf parses an item number. It returns nil for "".

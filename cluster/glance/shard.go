@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // Shard formats a task's position in its step: the index of a map item, or the level and index of
@@ -22,4 +23,12 @@ func Task(step string, shard uint64) string {
 		return step
 	}
 	return step + "[" + Shard(shard) + "]"
+}
+
+// LostTask names a task that a lost worker held.
+func LostTask(t *apiv1.LostTask) string {
+	if t.Shard == nil {
+		return t.GetTask()
+	}
+	return t.GetTask() + "[" + Shard(t.GetShard()) + "]"
 }

@@ -29,6 +29,14 @@ type Many struct {
 	compensating []uint64 // live items that are written off and still being compensated
 }
 
+// FirstCompensating returns the shard of the first written-off item that is still being compensated.
+func (m *Many) FirstCompensating() (shard uint64, ok bool) {
+	if len(m.compensating) == 0 {
+		return 0, false
+	}
+	return m.compensating[0], true
+}
+
 func (m *Many) encode() []byte {
 	e := record.NewEncoder(32)
 	e.Uint(m.Total)

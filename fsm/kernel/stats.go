@@ -90,12 +90,13 @@ func (m *Machine) StartSampling(after uint64) {
 	m.Meters.Start(after)
 }
 
-// TakeReading returns the meters' samples since the previous call, the numbers of waiting tasks,
-// and the versioned sessions that were opened after afterSession. It does not read the store.
+// TakeReading returns the meters' samples and the lost workers since the previous call, the numbers
+// of waiting tasks, and the versioned sessions that were opened after afterSession. It does not read
+// the store.
 func (m *Machine) TakeReading(afterSession uint64) txn.MeterReading {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	r := txn.MeterReading{Queues: map[meter.Route]int64{}, Routes: m.Meters.Waiting()}
+	r := txn.MeterReading{Queues: map[meter.Route]int64{}, Routes: m.Meters.Waiting(), Lost: m.Meters.TakeLost()}
 	r.Samples, r.Index = m.Meters.Take(m.State.Index)
 	for _, q := range m.Names.Queues[1:] {
 		if q.Pending > 0 {

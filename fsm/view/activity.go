@@ -107,10 +107,7 @@ func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t
 		}
 	case ActivityThrottled:
 		a.Limit, a.UntilMS = t.Limit, t.UntilMS
-		a.Detail = "a handler of task " + a.Task + " reported a rate limit" + inPartition(a.Partition)
-		if t.Limit != nil {
-			a.Detail = limitText(LimitFull{Limit: t.Limit}, a.Partition)
-		}
+		a.Detail = throttleText(t, a.Task, a.Partition)
 	case ActivityPending:
 		a.Detail = "queued in " + a.Queue
 		if t.QueuePaused {
@@ -130,7 +127,7 @@ func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
 		// Skip Explain's search for the first running child, which is linear in the number of
 		// items.
 		if m := children.ManyOf(v.Disk, j.Ref(i)); m != nil {
-			x.add(Reason{Text: fmt.Sprintf("waiting for %d child jobs; %d of %d items have started", m.Live, m.Next, m.Total)})
+			x.add(Reason{Text: childCounts(m)})
 		}
 	case tk.State == record.TaskWaiting || tk.State == record.TaskScheduled:
 		x.task(j.Ref(i), tk)

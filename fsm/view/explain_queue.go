@@ -16,10 +16,9 @@ import (
 func (x *explainer) pending(ref record.TaskRef) {
 	w, err := x.v.WhyNot(ref)
 	record.Must(err)
+	before := len(x.e.Reasons)
 	x.diskPaused("dispatches no tasks")
-	q, err := x.v.Queue(x.j.Namespace, w.Queue)
-	paused := w.QueuePaused || err == nil && q.Paused
-	if paused {
+	if w.QueuePaused {
 		x.add(Reason{Why: WhyQueuePaused, Queue: w.Queue, Text: "queue " + w.Queue + " is paused; resume it with `fanfold queue resume`"})
 	}
 	position := w.Ahead + 1
@@ -39,6 +38,9 @@ func (x *explainer) pending(ref record.TaskRef) {
 			Why: WhyInLine, Queue: w.Queue, Position: position,
 			Text: fmt.Sprintf("waiting in queue %s at position %s", w.Queue, positionText(&w)),
 		})
+	}
+	for i := before; i < len(x.e.Reasons); i++ {
+		x.e.Reasons[i].SinceMS = cmp.Or(x.e.Reasons[i].SinceMS, w.SinceMS)
 	}
 }
 
@@ -88,16 +90,10 @@ func limitText(l LimitFull, partition string) string {
 // workers adds a reason if no worker can run a task of this kind now. It reports whether one has a
 // free slot.
 func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool) {
-	all, err := x.v.Sessions()
-	record.Must(err)
 	var serving, elsewhere, draining, away, others, stuck, hosts []string
 	version := x.j.Opts.GetVersion()
 	var slots, left uint64
-	for i := range all {
-		s := &all[i]
-		if s.Namespace != x.j.Namespace || !slices.ContainsFunc(s.Kinds, func(k *fsmpb.TaskKind) bool { return k.GetName() == kind }) {
-			continue
-		}
+	for _, s := range x.v.sessionsOffering(x.j.Namespace, kind) {
 		at := slices.IndexFunc(s.Queues, func(q QueueSlots) bool { return q.Queue == w.Queue })
 		switch {
 		case version != "" && s.Version != version:
@@ -132,11 +128,31 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 	case left == 0:
 		text := fmt.Sprintf("all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue",
 			slots, len(serving), kind, w.Queue, positionText(w))
+		text += listed("; the workers are ", serving)
 		text += listed("; workers with handlers that ignore their timeout: ", stuck)
 		text += listed("; workers that are isolating tasks after a crash: ", hosts)
 		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: position, Text: text})
 	}
 	return left > 0
+}
+
+// sessionsOffering lists the sessions that have registered a task. It reads the leases of no others.
+func (v View) sessionsOffering(namespace, task string) (all []SessionView) {
+	var queues map[uint32]*kernel.Queue
+	for k, b := range v.Disk.ScanTag(record.TagSession) {
+		s := kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), slices.Clone(b))
+		if s.Namespace == namespace && offers(s, task) {
+			if queues == nil {
+				queues = v.QueuesByID()
+			}
+			all = append(all, v.session(s, queues))
+		}
+	}
+	return all
+}
+
+func offers(s *kernel.Session, task string) bool {
+	return slices.ContainsFunc(s.Kinds, func(k *fsmpb.TaskKind) bool { return k.GetName() == task })
 }
 
 func noWorkerText(kind, queue string, elsewhere, draining, away []string) string {
@@ -180,109 +196,4 @@ func nameList(names []string) string {
 		return strings.Join(names[:5], ", ") + fmt.Sprintf(" and %d more", n-5)
 	}
 	return strings.Join(names, ", ")
-}
-
-// group explains a map or fold step as a whole.
-func (x *explainer) group() {
-	s := &x.j.Steps[x.step]
-	b := x.v.Disk.Get(record.KeyGroup(x.j.ID, x.step))
-	if b == nil || s.State.Ended() || s.State == record.TaskBlocked || s.State == record.TaskScheduled {
-		x.task(x.j.Ref(x.step), &s.Task)
-		return
-	}
-	g := kernel.DecodeGroup(b)
-	if g.Queued {
-		x.pending(record.TaskRef{Job: x.j.ID, Step: x.step, Shard: kernel.GroupShard})
-	} else if g.Waiting() > 0 && x.j.State != record.JobPaused {
-		x.parallel(g)
-	}
-	x.live(g)
-}
-
-func (x *explainer) parallel(g *kernel.Group) {
-	x.add(Reason{Why: WhyParallel, Text: fmt.Sprintf("%d items of the step are active, which is its MaxParallel limit", g.Live)})
-}
-
-// live explains the tasks of a map or fold that have already been created.
-func (x *explainer) live(g *kernel.Group) {
-	if g.Crash > 0 && g.Live > g.Held+g.Retry && x.j.State != record.JobPaused {
-		x.isolatedItems()
-	}
-	if g.Retry > 0 {
-		x.add(Reason{Why: WhyRetry, Text: fmt.Sprintf("%d of its tasks are waiting to retry", g.Retry)})
-	}
-	if g.Held > 0 {
-		x.add(Reason{Why: WhyRunning, Queue: x.sp.Opts.Queue, Text: fmt.Sprintf("%d of its tasks are running, %d are done", g.Held, g.Ok)})
-	}
-	if waits := g.Live - g.Held - g.Retry; waits > 0 && len(x.e.Reasons) == 0 {
-		x.add(Reason{Why: WhyInLine, Queue: x.sp.Opts.Queue, Text: fmt.Sprintf("%d of its tasks are waiting for a worker slot", waits)})
-	}
-	if len(x.e.Reasons) == 0 {
-		x.add(Reason{Why: WhyChildren, Text: "waiting for the values to reduce"})
-	}
-}
-
-// shard explains one item of a map, or one node of a fold.
-func (x *explainer) shard(n uint64) error {
-	s, ref := &x.j.Steps[x.step], record.TaskRef{Job: x.j.ID, Step: x.step, Shard: n}
-	x.e.Shard, x.item = n, true
-	if b := x.v.Disk.Get(record.KeyTask(ref)); b != nil {
-		tk := kernel.DecodeTask(slices.Clone(b))
-		if !x.v.showRequeued(x.j, ref, tk) {
-			x.task(ref, tk)
-			return nil
-		}
-	}
-	if b := x.j.ResultOf(x.v.Disk, ref); b != nil {
-		if r := kernel.DecodeResult(slices.Clone(b)); r.Dead {
-			if tk := x.v.failedItem(x.j, ref); tk != nil {
-				x.task(ref, tk)
-				return nil
-			}
-			x.e.State = record.TaskDead
-			x.add(Reason{Why: WhyDead, Text: "the task is dead, and its error is recorded as its result: " + string(r.Value.Inline)})
-			return nil
-		}
-		x.e.State = record.TaskSuccess
-		x.add(Reason{Why: WhyDone, Text: "the task succeeded"})
-		return nil
-	}
-	b := x.v.Disk.Get(record.KeyGroup(x.j.ID, x.step))
-	if b == nil {
-		x.task(x.j.Ref(x.step), &s.Task) // the step has not started
-		x.e.Shard = n
-		return nil
-	}
-	g := kernel.DecodeGroup(b)
-	at := n
-	if x.sp.Step.Kind == dag.StepFold {
-		node := dag.NodeOf(n)
-		tree := g.Tree(&x.sp.Opts)
-		if node.Level < 1 || node.Level > tree.Levels() || node.Index >= max(1, tree.Width(node.Level)) {
-			return kernel.ErrNotFound
-		}
-		if node.Level > 1 || g.Limit == 0 {
-			x.e.State = record.TaskBlocked
-			x.add(Reason{Why: WhyChildren, Text: "waiting for the values to reduce"})
-			return nil
-		}
-		at = node.Index
-	} else if n >= g.Total {
-		return kernel.ErrNotFound
-	}
-	x.e.State = record.TaskPending
-	if s.State.Ended() {
-		x.e.State = s.State
-	}
-	if at > g.Next {
-		x.add(Reason{Why: WhyNotMade, Position: at - g.Next + 1, Text: fmt.Sprintf("%d items are ahead of it in the list", at-g.Next)})
-	}
-	switch {
-	case s.State.Ended():
-	case g.Queued:
-		x.pending(record.TaskRef{Job: x.j.ID, Step: x.step, Shard: kernel.GroupShard})
-	case g.Waiting() > 0:
-		x.parallel(g)
-	}
-	return nil
 }

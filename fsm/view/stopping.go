@@ -46,9 +46,11 @@ func (v View) awaitedStop(compensated record.JobID) (r Reason, waits bool) {
 	l := awaited[0]
 	r = Reason{Why: WhyWaiting, Job: l.Ref.Job, Worker: v.worker(l.Session), Session: l.Session, Fence: l.Fence}
 	what := "job " + l.Ref.Job.String()
-	if b := v.Disk.Get(record.KeyJob(l.Ref.Job)); b != nil {
-		if g := v.StoredGraph(kernel.GraphOf(b)); int(l.Ref.Step) < g.Len() {
-			what = "step " + g.Step(dag.StepID(l.Ref.Step)).Name + " of " + what
+	if j := kernel.ReadJob(v.Disk, l.Ref.Job); j != nil && int(l.Ref.Step) < len(j.Steps) {
+		step := v.StoredGraph(j.Graph).Step(dag.StepID(l.Ref.Step))
+		what, r.SinceMS = "step "+step.Name+" of "+what, v.State.Shown(j.FinishedMS)
+		if !step.Single() {
+			what, r.Shard = itemName(step, l.Ref.Shard)+" of "+what, &l.Ref.Shard
 		}
 	}
 	r.Text = fmt.Sprintf("compensation is waiting for %s to stop on worker %s: the handler was canceled and has not returned", what, r.Worker)

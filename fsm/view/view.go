@@ -1,8 +1,8 @@
 // Package view answers read-only queries about jobs, tasks, attempts, workers, queues and limits.
 //
 // All queries are methods of View, which wraps a snapshot of the store. View.Job and View.Jobs
-// return a JobView, View.Explain says why a task is not done, and View.Fork and View.RetryPlan work
-// out what a fork or a retry would run.
+// return a JobView, View.Explain says why a task is not done, View.Chain follows that to its cause,
+// and View.Fork and View.RetryPlan work out what a fork or a retry would run.
 //
 // Nothing here changes the replicated state. Times are stored as elapsed time, and are converted to
 // wall time in Unix milliseconds before they are returned.

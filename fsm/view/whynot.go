@@ -18,6 +18,7 @@ type WhyNot struct {
 	Queue, Kind string
 	Partition   string
 	Priority    uint8       // 0-9; 0 runs first
+	SinceMS     int64       // when it was enqueued, in Unix ms; for an item, when its step started
 	QueuePaused bool        // the queue dispatches no tasks
 	Workers     int         // live sessions that serve the queue and the task kind
 	Slots, Free uint64      // their slots for this queue; a draining session has no free ones
@@ -63,10 +64,10 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	}
 	n := v.limitInputs()
 	q, k := n.find(j.Namespace, w.Queue, w.Kind)
+	w.SinceMS, w.QueuePaused = v.State.Shown(kernel.SinceMS(at.seq)), q != nil && q.Paused
 	if q == nil || k == nil {
 		return w, nil
 	}
-	w.QueuePaused = q.Paused
 	v.workersFor(&w, q, k, j.Opts.GetVersion())
 	kind := v.LaneKind(j, k.ID)
 	v.limitsFor(&w, q, k, n)
@@ -131,8 +132,7 @@ func (v View) workersFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, version str
 	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(key, b []byte) bool {
 		s := kernel.DecodeSession(record.BigEndian.Uint64(key[1:]), bytes.Clone(b))
 		g := s.Group(q.ID)
-		if g == nil || s.Namespace != q.Namespace || version != "" && s.Version != version ||
-			!slices.ContainsFunc(s.Kinds, func(x *fsmpb.TaskKind) bool { return x.Name == k.Name }) {
+		if g == nil || s.Namespace != q.Namespace || version != "" && s.Version != version || !offers(s, k.Name) {
 			return true
 		}
 		w.Workers++

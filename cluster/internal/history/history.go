@@ -1,5 +1,5 @@
 // Package history keeps the throughput, failures, backlog, and wait and run times of the cluster
-// and of each namespace, queue and task for 30 days.
+// and of each namespace, queue and task for 30 days, and lost workers for a day.
 //
 // It is not replicated. Every node applies every log entry, and samples carry the log's time, so
 // all nodes record the same counts and a failover leaves no gap. A node that catches up from a
@@ -33,6 +33,7 @@ type data struct {
 	Index   uint64 // last log entry that is included
 	Term    uint64 // term of the last leader seen
 	Series  map[Key]*series
+	Lost    []fsm.LostWorker // oldest first
 }
 
 // New returns an empty history.
@@ -88,6 +89,7 @@ func (s *Store) add(now Moment, r *fsm.Reading, backlog map[Key]int64) {
 			with(k, func(to *series) { to.setBacklog(now.WallMS, uint64(tasks)) })
 		}
 	}
+	s.addLost(r.Lost, now.WallMS)
 	slices.SortFunc(r.Workers, func(a, b fsm.Arrival) int { return cmp.Compare(a.Session, b.Session) })
 	for _, w := range r.Workers {
 		mark := func(k Key) {

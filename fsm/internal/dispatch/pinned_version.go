@@ -52,6 +52,17 @@ func keyPinnedVersion(id uint32) []byte {
 	return record.BigEndian.AppendUint32(record.NewKey(record.TagBound), id)
 }
 
+// SplitLaneKind returns the parts of a lane kind: the task kind, the name of the pinned version or
+// "", and whether the lane's tasks wait for a trial. r reads the stored state.
+func SplitLaneKind(r interface{ Get(key []byte) []byte }, lane uint32) (kind uint32, version string, trial bool) {
+	if id := (lane &^ laneTrial) >> KindBits; id != 0 {
+		if b := r.Get(keyPinnedVersion(id)); b != nil {
+			version = DecodePinnedVersion(id, b).Name
+		}
+	}
+	return lane & kindMask, version, lane&laneTrial != 0
+}
+
 // kindOfLane returns the task kind of a lane kind.
 func (n *Registry) kindOfLane(lane uint32) *Kind { return n.Kinds[lane&kindMask] }
 

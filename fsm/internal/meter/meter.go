@@ -82,6 +82,7 @@ type Meters struct {
 	samples       []*Sample
 	round         uint64 // advances with each interval and each Take
 	intervalEndMS int64
+	lost          []LostWorker
 }
 
 // Of returns the meter of a route, which it creates if necessary. Beyond maxMeters, new routes

@@ -61,6 +61,7 @@ type MeterReading struct {
 	// kernel.Machine.BacklogView.
 	Routes  map[meter.Route]int64
 	Workers []VersionedWorker
+	Lost    []meter.LostWorker // since the previous reading, oldest first
 }
 
 // VersionedWorker is a live session that has declared a version.

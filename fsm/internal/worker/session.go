@@ -180,6 +180,7 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	held := make(map[uint32]uint32) // leases seen so far, by queue; never iterated
 	fences, isolate := s.Fences(), c.Lost && s.Isolates()
 	var verdict sessionLoss
+	var report lossReport
 	if isolate {
 		verdict = analyzeLoss(t, s, fences)
 	}
@@ -202,11 +203,13 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 		default:
 			requeueReleased(t, j, l.Ref, tk, s, f, l)
 		}
+		report.add(j, l.Ref, tk, t.M.Names.Kinds[l.Kind].Name)
 	}
 	t.Op.Focus, t.Op.LastJob = record.JobID{}, record.JobID{}
 	t.M.RemoveSession(s)
 	if c.Lost {
 		t.M.State.SessionsLost++
+		report.file(t, s)
 	}
 	t.Result.ClosedSessions = append(t.Result.ClosedSessions, s.ID)
 	return txn.Answer{Session: s.ID}

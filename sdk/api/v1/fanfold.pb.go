@@ -8110,7 +8110,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xa9<\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xfc<\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -8121,7 +8121,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tCountJobs\x12\x1c.fanfold.v1.CountJobsRequest\x1a\x1d.fanfold.v1.CountJobsResponse\x12N\n" +
 	"\vListRetries\x12\x1e.fanfold.v1.ListRetriesRequest\x1a\x1f.fanfold.v1.ListRetriesResponse\x12K\n" +
 	"\n" +
-	"GetHistory\x12\x1d.fanfold.v1.GetHistoryRequest\x1a\x1e.fanfold.v1.GetHistoryResponse\x12H\n" +
+	"GetHistory\x12\x1d.fanfold.v1.GetHistoryRequest\x1a\x1e.fanfold.v1.GetHistoryResponse\x12Q\n" +
+	"\fListProblems\x12\x1f.fanfold.v1.ListProblemsRequest\x1a .fanfold.v1.ListProblemsResponse\x12H\n" +
 	"\tListTasks\x12\x1c.fanfold.v1.ListTasksRequest\x1a\x1d.fanfold.v1.ListTasksResponse\x12G\n" +
 	"\bWatchJob\x12\x1b.fanfold.v1.WatchJobRequest\x1a\x1c.fanfold.v1.WatchJobResponse0\x01\x12H\n" +
 	"\tCancelJob\x12\x1c.fanfold.v1.CancelJobRequest\x1a\x1d.fanfold.v1.CancelJobResponse\x12E\n" +
@@ -8349,145 +8350,147 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*CountJobsRequest)(nil),           // 104: fanfold.v1.CountJobsRequest
 	(*ListRetriesRequest)(nil),         // 105: fanfold.v1.ListRetriesRequest
 	(*GetHistoryRequest)(nil),          // 106: fanfold.v1.GetHistoryRequest
-	(*RetryNowRequest)(nil),            // 107: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 108: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 109: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 110: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 111: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 112: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 113: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 114: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 115: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 116: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 117: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 118: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 119: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 120: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 121: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 122: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 123: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 124: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 125: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 126: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 127: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 128: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 129: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 130: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 131: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 132: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 133: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 134: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 135: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 136: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 137: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 138: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 139: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 140: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 141: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 142: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 143: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 144: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 145: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 146: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 147: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 148: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 149: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 150: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 151: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 152: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 153: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 154: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 155: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 156: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 157: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 158: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 159: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 160: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 161: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 162: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 163: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 164: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 165: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 166: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 167: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 168: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 169: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 170: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 171: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 172: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 173: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 174: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 175: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 176: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 177: fanfold.v1.GetHistoryResponse
-	(*RetryNowResponse)(nil),           // 178: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 179: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 180: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 181: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 182: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 183: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 184: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 185: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 186: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 187: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 188: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 189: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 190: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 191: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 192: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 193: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 194: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 195: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 196: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 197: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 198: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 199: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 200: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 201: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 202: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 203: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 204: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 205: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 206: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 207: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 208: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 209: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 210: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 211: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 212: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 213: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 214: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 215: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 216: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 217: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 218: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 219: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 220: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 221: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 222: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 223: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 224: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 225: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 226: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 227: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 228: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 229: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 230: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 231: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 232: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 233: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 234: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 235: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 236: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 237: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 238: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 239: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 240: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 241: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 242: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 243: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 244: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 245: fanfold.v1.DeleteNamespaceResponse
+	(*ListProblemsRequest)(nil),        // 107: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 108: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 109: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 110: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 111: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 112: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 113: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 114: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 115: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 116: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 117: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 118: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 119: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 120: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 121: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 122: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 123: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 124: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 125: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 126: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 127: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 128: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 129: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 130: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 131: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 132: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 133: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 134: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 135: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 136: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 137: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 138: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 139: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 140: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 141: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 142: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 143: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 144: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 145: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 146: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 147: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 148: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 149: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 150: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 151: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 152: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 153: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 154: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 155: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 156: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 157: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 158: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 159: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 160: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 161: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 162: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 163: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 164: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 165: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 166: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 167: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 168: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 169: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 170: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 171: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 172: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 173: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 174: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 175: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 176: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 177: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 178: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 179: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 180: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 181: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 182: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 183: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 184: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 185: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 186: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 187: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 188: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 189: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 190: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 191: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 192: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 193: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 194: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 195: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 196: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 197: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 198: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 199: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 200: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 201: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 202: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 203: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 204: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 205: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 206: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 207: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 208: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 209: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 210: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 211: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 212: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 213: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 214: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 215: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 216: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 217: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 218: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 219: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 220: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 221: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 222: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 223: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 224: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 225: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 226: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 227: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 228: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 229: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 230: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 231: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 232: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 233: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 234: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 235: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 236: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 237: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 238: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 239: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 240: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 241: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 242: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 243: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 244: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 245: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 246: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 247: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	90,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -8601,198 +8604,200 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	104, // 108: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
 	105, // 109: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
 	106, // 110: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	18,  // 111: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	21,  // 112: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	23,  // 113: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	25,  // 114: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	107, // 115: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	27,  // 116: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	108, // 117: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	109, // 118: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	110, // 119: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	111, // 120: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	112, // 121: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	113, // 122: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	114, // 123: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	115, // 124: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	116, // 125: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	117, // 126: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	9,   // 127: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	118, // 128: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 129: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 130: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 131: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 132: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 133: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 134: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 135: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	58,  // 136: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	61,  // 137: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	63,  // 138: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	72,  // 139: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	74,  // 140: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	76,  // 141: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	78,  // 142: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	80,  // 143: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	82,  // 144: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	119, // 145: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	120, // 146: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	121, // 147: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	122, // 148: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	123, // 149: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	124, // 150: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	125, // 151: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	126, // 152: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	127, // 153: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	128, // 154: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	129, // 155: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	130, // 156: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	131, // 157: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	132, // 158: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	133, // 159: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	134, // 160: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	135, // 161: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	136, // 162: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	137, // 163: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	138, // 164: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	139, // 165: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	140, // 166: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	141, // 167: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	142, // 168: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	143, // 169: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	144, // 170: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	145, // 171: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	146, // 172: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	147, // 173: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	148, // 174: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	149, // 175: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	150, // 176: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	151, // 177: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	152, // 178: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	153, // 179: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	154, // 180: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	155, // 181: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	156, // 182: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	157, // 183: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	158, // 184: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	159, // 185: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	160, // 186: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	161, // 187: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	162, // 188: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	163, // 189: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	164, // 190: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	56,  // 191: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	165, // 192: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	166, // 193: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	167, // 194: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	168, // 195: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	169, // 196: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	170, // 197: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	171, // 198: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	172, // 199: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	173, // 200: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	174, // 201: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 202: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 203: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 204: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	12,  // 205: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 206: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	175, // 207: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	176, // 208: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	177, // 209: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	19,  // 210: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 211: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 212: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 213: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	178, // 214: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 215: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	179, // 216: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	180, // 217: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	181, // 218: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	182, // 219: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	183, // 220: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	184, // 221: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	185, // 222: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	186, // 223: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	187, // 224: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	188, // 225: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	10,  // 226: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	189, // 227: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 228: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 229: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 230: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 231: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 232: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 233: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 234: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	59,  // 235: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	62,  // 236: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	66,  // 237: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	73,  // 238: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	75,  // 239: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	77,  // 240: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	79,  // 241: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	81,  // 242: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	83,  // 243: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	190, // 244: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	191, // 245: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	192, // 246: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	193, // 247: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	194, // 248: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	195, // 249: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	196, // 250: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	197, // 251: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	198, // 252: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	199, // 253: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	200, // 254: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	201, // 255: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	202, // 256: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	203, // 257: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	204, // 258: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	205, // 259: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	206, // 260: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	207, // 261: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	208, // 262: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	209, // 263: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	210, // 264: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	211, // 265: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	212, // 266: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	213, // 267: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	214, // 268: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	215, // 269: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	216, // 270: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	217, // 271: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	218, // 272: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	219, // 273: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	220, // 274: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	221, // 275: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	222, // 276: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	223, // 277: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	224, // 278: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	225, // 279: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	226, // 280: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	227, // 281: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	228, // 282: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	229, // 283: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	230, // 284: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	231, // 285: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	232, // 286: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	233, // 287: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	234, // 288: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	235, // 289: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	57,  // 290: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	236, // 291: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	237, // 292: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	238, // 293: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	239, // 294: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	240, // 295: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	241, // 296: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	242, // 297: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	243, // 298: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	244, // 299: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	245, // 300: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	202, // [202:301] is the sub-list for method output_type
-	103, // [103:202] is the sub-list for method input_type
+	107, // 111: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	18,  // 112: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	21,  // 113: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	23,  // 114: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	25,  // 115: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	108, // 116: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	27,  // 117: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	109, // 118: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	110, // 119: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	111, // 120: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	112, // 121: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	113, // 122: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	114, // 123: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	115, // 124: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	116, // 125: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	117, // 126: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	118, // 127: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	9,   // 128: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	119, // 129: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 130: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 131: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 132: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 133: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 134: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 135: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 136: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	58,  // 137: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	61,  // 138: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	63,  // 139: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	72,  // 140: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	74,  // 141: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	76,  // 142: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	78,  // 143: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	80,  // 144: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	82,  // 145: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	120, // 146: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	121, // 147: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	122, // 148: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	123, // 149: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	124, // 150: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	125, // 151: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	126, // 152: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	127, // 153: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	128, // 154: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	129, // 155: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	130, // 156: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	131, // 157: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	132, // 158: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	133, // 159: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	134, // 160: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	135, // 161: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	136, // 162: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	137, // 163: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	138, // 164: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	139, // 165: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	140, // 166: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	141, // 167: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	142, // 168: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	143, // 169: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	144, // 170: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	145, // 171: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	146, // 172: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	147, // 173: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	148, // 174: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	149, // 175: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	150, // 176: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	151, // 177: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	152, // 178: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	153, // 179: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	154, // 180: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	155, // 181: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	156, // 182: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	157, // 183: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	158, // 184: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	159, // 185: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	160, // 186: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	161, // 187: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	162, // 188: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	163, // 189: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	164, // 190: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	165, // 191: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	56,  // 192: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	166, // 193: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	167, // 194: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	168, // 195: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	169, // 196: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	170, // 197: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	171, // 198: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	172, // 199: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	173, // 200: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	174, // 201: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	175, // 202: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 203: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 204: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 205: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	12,  // 206: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 207: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	176, // 208: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	177, // 209: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	178, // 210: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	179, // 211: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	19,  // 212: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 213: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 214: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 215: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	180, // 216: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 217: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	181, // 218: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	182, // 219: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	183, // 220: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	184, // 221: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	185, // 222: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	186, // 223: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	187, // 224: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	188, // 225: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	189, // 226: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	190, // 227: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	10,  // 228: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	191, // 229: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 230: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 231: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 232: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 233: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 234: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 235: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 236: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	59,  // 237: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	62,  // 238: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	66,  // 239: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	73,  // 240: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	75,  // 241: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	77,  // 242: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	79,  // 243: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	81,  // 244: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	83,  // 245: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	192, // 246: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	193, // 247: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	194, // 248: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	195, // 249: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	196, // 250: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	197, // 251: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	198, // 252: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	199, // 253: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	200, // 254: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	201, // 255: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	202, // 256: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	203, // 257: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	204, // 258: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	205, // 259: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	206, // 260: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	207, // 261: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	208, // 262: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	209, // 263: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	210, // 264: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	211, // 265: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	212, // 266: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	213, // 267: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	214, // 268: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	215, // 269: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	216, // 270: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	217, // 271: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	218, // 272: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	219, // 273: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	220, // 274: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	221, // 275: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	222, // 276: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	223, // 277: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	224, // 278: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	225, // 279: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	226, // 280: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	227, // 281: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	228, // 282: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	229, // 283: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	230, // 284: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	231, // 285: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	232, // 286: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	233, // 287: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	234, // 288: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	235, // 289: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	236, // 290: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	237, // 291: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	57,  // 292: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	238, // 293: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	239, // 294: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	240, // 295: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	241, // 296: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	242, // 297: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	243, // 298: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	244, // 299: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	245, // 300: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	246, // 301: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	247, // 302: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	203, // [203:303] is the sub-list for method output_type
+	103, // [103:203] is the sub-list for method input_type
 	103, // [103:103] is the sub-list for extension type_name
 	103, // [103:103] is the sub-list for extension extendee
 	0,   // [0:103] is the sub-list for field type_name

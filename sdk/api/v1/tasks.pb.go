@@ -903,16 +903,18 @@ func (x *ExplainTaskRequest) GetShard() uint64 {
 }
 
 type ExplainTaskResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	JobState      string                 `protobuf:"bytes,2,opt,name=job_state,json=jobState,proto3" json:"job_state,omitempty"`
-	Step          string                 `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
-	Shard         uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
-	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`               // the task's state, or the step's if it has no such task now
-	Reasons       []*Reason              `protobuf:"bytes,6,rep,name=reasons,proto3" json:"reasons,omitempty"`           // most relevant first; never empty
-	Index         uint64                 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`              // log index of the state that was read
-	Stale         bool                   `protobuf:"varint,8,opt,name=stale,proto3" json:"stale,omitempty"`              // there was no leader: the node's own state, which may be old
-	NowMs         int64                  `protobuf:"varint,9,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"` // the time of that state, for comparison with the times in reasons
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	JobState string                 `protobuf:"bytes,2,opt,name=job_state,json=jobState,proto3" json:"job_state,omitempty"`
+	Step     string                 `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
+	Shard    uint64                 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
+	State    string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`               // the task's state, or the step's if it has no such task now
+	Reasons  []*Reason              `protobuf:"bytes,6,rep,name=reasons,proto3" json:"reasons,omitempty"`           // most relevant first; never empty
+	Index    uint64                 `protobuf:"varint,7,opt,name=index,proto3" json:"index,omitempty"`              // log index of the state that was read
+	Stale    bool                   `protobuf:"varint,8,opt,name=stale,proto3" json:"stale,omitempty"`              // there was no leader: the node's own state, which may be old
+	NowMs    int64                  `protobuf:"varint,9,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"` // the time of that state, for comparison with the times in reasons
+	// What the task waits for, what that waits for, and so on. The last one has the cause.
+	Chain         []*Blocker `protobuf:"bytes,10,rep,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1010,32 +1012,126 @@ func (x *ExplainTaskResponse) GetNowMs() int64 {
 	return 0
 }
 
+func (x *ExplainTaskResponse) GetChain() []*Blocker {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+// Blocker is a child job, a compensation job, the holder of a key, a job that a handler awaits, or an
+// earlier step. The fields are those of ExplainTaskResponse.
+type Blocker struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Workflow      string                 `protobuf:"bytes,2,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	JobState      string                 `protobuf:"bytes,3,opt,name=job_state,json=jobState,proto3" json:"job_state,omitempty"`
+	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	Reasons       []*Reason              `protobuf:"bytes,6,rep,name=reasons,proto3" json:"reasons,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Blocker) Reset() {
+	*x = Blocker{}
+	mi := &file_v1_tasks_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Blocker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Blocker) ProtoMessage() {}
+
+func (x *Blocker) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_tasks_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Blocker.ProtoReflect.Descriptor instead.
+func (*Blocker) Descriptor() ([]byte, []int) {
+	return file_v1_tasks_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Blocker) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Blocker) GetWorkflow() string {
+	if x != nil {
+		return x.Workflow
+	}
+	return ""
+}
+
+func (x *Blocker) GetJobState() string {
+	if x != nil {
+		return x.JobState
+	}
+	return ""
+}
+
+func (x *Blocker) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *Blocker) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Blocker) GetReasons() []*Reason {
+	if x != nil {
+		return x.Reasons
+	}
+	return nil
+}
+
 // Reason is one thing that a task is waiting for, or its outcome.
 type Reason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// code is stable: NO_QUORUM, JOB_ENDED, DONE, DEAD, CANCELED, SKIPPED, EXPIRED, JOB_PAUSED, SCHEDULED, BLOCKED, RETRY, QUEUE_PAUSED,
 	// RATE_LIMITED, LIMIT_FULL, NO_WORKER, NO_FREE_SLOT, IN_LINE, PARALLEL, NOT_MADE, CHILDREN, RUNNING, KEEP_LATEST, DEBOUNCE,
-	// ISOLATION, AWAITING, DISK_FULL, DEADLOCK.
+	// ISOLATION, AWAITING, DISK_FULL, DEADLOCK, WAITING, UNDONE, UNKNOWN.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"` // a sentence
 	// when the wait ends, unix ms; 0 = unknown. RUNNING: when the attempt times out
 	UntilMs       int64     `protobuf:"varint,3,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
-	SinceMs       int64     `protobuf:"varint,4,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // RUNNING, JOB_ENDED: since when
+	SinceMs       int64     `protobuf:"varint,4,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"` // when the attempt or the wait began, unix ms; 0 = unknown
 	Queue         string    `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
-	Position      uint64    `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"` // the task's position in the queue, from 1; 0 = unknown
-	Worker        string    `protobuf:"bytes,7,opt,name=worker,proto3" json:"worker,omitempty"`      // RUNNING
-	Session       uint64    `protobuf:"varint,8,opt,name=session,proto3" json:"session,omitempty"`   // RUNNING
-	Steps         []string  `protobuf:"bytes,9,rep,name=steps,proto3" json:"steps,omitempty"`        // BLOCKED: the unfinished dependencies
-	Fence         *Fence    `protobuf:"bytes,10,opt,name=fence,proto3" json:"fence,omitempty"`       // RUNNING
-	Progress      *Progress `protobuf:"bytes,11,opt,name=progress,proto3" json:"progress,omitempty"` // RUNNING: the worker's latest report
-	Job           string    `protobuf:"bytes,40,opt,name=job,proto3" json:"job,omitempty"`           // KEEP_LATEST, AWAITING: the job that must finish first
+	Position      uint64    `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"`  // the task's position in the queue, from 1; 0 = unknown
+	Worker        string    `protobuf:"bytes,7,opt,name=worker,proto3" json:"worker,omitempty"`       // the worker that runs the task, ran it last, or has yet to stop it
+	Session       uint64    `protobuf:"varint,8,opt,name=session,proto3" json:"session,omitempty"`    // RUNNING
+	Steps         []string  `protobuf:"bytes,9,rep,name=steps,proto3" json:"steps,omitempty"`         // BLOCKED: the unfinished dependencies
+	Fence         *Fence    `protobuf:"bytes,10,opt,name=fence,proto3" json:"fence,omitempty"`        // RUNNING
+	Progress      *Progress `protobuf:"bytes,11,opt,name=progress,proto3" json:"progress,omitempty"`  // RUNNING: the worker's latest report
+	Shard         *uint64   `protobuf:"varint,12,opt,name=shard,proto3,oneof" json:"shard,omitempty"` // the item that a reason of a whole step names
+	Job           string    `protobuf:"bytes,40,opt,name=job,proto3" json:"job,omitempty"`            // the job that must finish first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reason) Reset() {
 	*x = Reason{}
-	mi := &file_v1_tasks_proto_msgTypes[13]
+	mi := &file_v1_tasks_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1047,7 +1143,7 @@ func (x *Reason) String() string {
 func (*Reason) ProtoMessage() {}
 
 func (x *Reason) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[13]
+	mi := &file_v1_tasks_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1156,7 @@ func (x *Reason) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reason.ProtoReflect.Descriptor instead.
 func (*Reason) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{13}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Reason) GetCode() string {
@@ -1140,6 +1236,13 @@ func (x *Reason) GetProgress() *Progress {
 	return nil
 }
 
+func (x *Reason) GetShard() uint64 {
+	if x != nil && x.Shard != nil {
+		return *x.Shard
+	}
+	return 0
+}
+
 func (x *Reason) GetJob() string {
 	if x != nil {
 		return x.Job
@@ -1164,7 +1267,7 @@ type TellJobRequest struct {
 
 func (x *TellJobRequest) Reset() {
 	*x = TellJobRequest{}
-	mi := &file_v1_tasks_proto_msgTypes[14]
+	mi := &file_v1_tasks_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1279,7 @@ func (x *TellJobRequest) String() string {
 func (*TellJobRequest) ProtoMessage() {}
 
 func (x *TellJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[14]
+	mi := &file_v1_tasks_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1292,7 @@ func (x *TellJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellJobRequest.ProtoReflect.Descriptor instead.
 func (*TellJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{14}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TellJobRequest) GetSession() uint64 {
@@ -1257,7 +1360,7 @@ type TellJobResponse struct {
 
 func (x *TellJobResponse) Reset() {
 	*x = TellJobResponse{}
-	mi := &file_v1_tasks_proto_msgTypes[15]
+	mi := &file_v1_tasks_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1372,7 @@ func (x *TellJobResponse) String() string {
 func (*TellJobResponse) ProtoMessage() {}
 
 func (x *TellJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[15]
+	mi := &file_v1_tasks_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1385,7 @@ func (x *TellJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TellJobResponse.ProtoReflect.Descriptor instead.
 func (*TellJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{15}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TellJobResponse) GetIndex() uint64 {
@@ -1304,7 +1407,7 @@ type ListShownRequest struct {
 
 func (x *ListShownRequest) Reset() {
 	*x = ListShownRequest{}
-	mi := &file_v1_tasks_proto_msgTypes[16]
+	mi := &file_v1_tasks_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1419,7 @@ func (x *ListShownRequest) String() string {
 func (*ListShownRequest) ProtoMessage() {}
 
 func (x *ListShownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[16]
+	mi := &file_v1_tasks_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1432,7 @@ func (x *ListShownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShownRequest.ProtoReflect.Descriptor instead.
 func (*ListShownRequest) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{16}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListShownRequest) GetId() string {
@@ -1370,7 +1473,7 @@ type ListShownResponse struct {
 
 func (x *ListShownResponse) Reset() {
 	*x = ListShownResponse{}
-	mi := &file_v1_tasks_proto_msgTypes[17]
+	mi := &file_v1_tasks_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1382,7 +1485,7 @@ func (x *ListShownResponse) String() string {
 func (*ListShownResponse) ProtoMessage() {}
 
 func (x *ListShownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[17]
+	mi := &file_v1_tasks_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1395,7 +1498,7 @@ func (x *ListShownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShownResponse.ProtoReflect.Descriptor instead.
 func (*ListShownResponse) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{17}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListShownResponse) GetShown() []*Shown {
@@ -1423,7 +1526,7 @@ type Shown struct {
 
 func (x *Shown) Reset() {
 	*x = Shown{}
-	mi := &file_v1_tasks_proto_msgTypes[18]
+	mi := &file_v1_tasks_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1538,7 @@ func (x *Shown) String() string {
 func (*Shown) ProtoMessage() {}
 
 func (x *Shown) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[18]
+	mi := &file_v1_tasks_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1551,7 @@ func (x *Shown) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shown.ProtoReflect.Descriptor instead.
 func (*Shown) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{18}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Shown) GetName() string {
@@ -1482,7 +1585,7 @@ type KnownJobsRequest struct {
 
 func (x *KnownJobsRequest) Reset() {
 	*x = KnownJobsRequest{}
-	mi := &file_v1_tasks_proto_msgTypes[19]
+	mi := &file_v1_tasks_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1597,7 @@ func (x *KnownJobsRequest) String() string {
 func (*KnownJobsRequest) ProtoMessage() {}
 
 func (x *KnownJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[19]
+	mi := &file_v1_tasks_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1610,7 @@ func (x *KnownJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownJobsRequest.ProtoReflect.Descriptor instead.
 func (*KnownJobsRequest) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{19}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *KnownJobsRequest) GetNamespace() string {
@@ -1535,7 +1638,7 @@ type KnownJobsResponse struct {
 
 func (x *KnownJobsResponse) Reset() {
 	*x = KnownJobsResponse{}
-	mi := &file_v1_tasks_proto_msgTypes[20]
+	mi := &file_v1_tasks_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1650,7 @@ func (x *KnownJobsResponse) String() string {
 func (*KnownJobsResponse) ProtoMessage() {}
 
 func (x *KnownJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[20]
+	mi := &file_v1_tasks_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1663,7 @@ func (x *KnownJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownJobsResponse.ProtoReflect.Descriptor instead.
 func (*KnownJobsResponse) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{20}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *KnownJobsResponse) GetClusterId() string {
@@ -1594,7 +1697,7 @@ type KnownJob struct {
 
 func (x *KnownJob) Reset() {
 	*x = KnownJob{}
-	mi := &file_v1_tasks_proto_msgTypes[21]
+	mi := &file_v1_tasks_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1709,7 @@ func (x *KnownJob) String() string {
 func (*KnownJob) ProtoMessage() {}
 
 func (x *KnownJob) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_tasks_proto_msgTypes[21]
+	mi := &file_v1_tasks_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1722,7 @@ func (x *KnownJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownJob.ProtoReflect.Descriptor instead.
 func (*KnownJob) Descriptor() ([]byte, []int) {
-	return file_v1_tasks_proto_rawDescGZIP(), []int{21}
+	return file_v1_tasks_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *KnownJob) GetId() string {
@@ -1715,7 +1818,7 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04step\x18\x03 \x01(\tR\x04step\x12\x19\n" +
 	"\x05shard\x18\x04 \x01(\x04H\x00R\x05shard\x88\x01\x01B\b\n" +
-	"\x06_shard\"\xf3\x01\n" +
+	"\x06_shard\"\x9e\x02\n" +
 	"\x13ExplainTaskResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1b\n" +
 	"\tjob_state\x18\x02 \x01(\tR\bjobState\x12\x12\n" +
@@ -1725,7 +1828,16 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\areasons\x18\x06 \x03(\v2\x12.fanfold.v1.ReasonR\areasons\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x14\n" +
 	"\x05stale\x18\b \x01(\bR\x05stale\x12\x15\n" +
-	"\x06now_ms\x18\t \x01(\x03R\x05nowMs\"\xcd\x02\n" +
+	"\x06now_ms\x18\t \x01(\x03R\x05nowMs\x12)\n" +
+	"\x05chain\x18\n" +
+	" \x03(\v2\x13.fanfold.v1.BlockerR\x05chain\"\xaa\x01\n" +
+	"\aBlocker\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\bworkflow\x18\x02 \x01(\tR\bworkflow\x12\x1b\n" +
+	"\tjob_state\x18\x03 \x01(\tR\bjobState\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12\x14\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12,\n" +
+	"\areasons\x18\x06 \x03(\v2\x12.fanfold.v1.ReasonR\areasons\"\xf2\x02\n" +
 	"\x06Reason\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x19\n" +
@@ -1738,8 +1850,10 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\x05steps\x18\t \x03(\tR\x05steps\x12'\n" +
 	"\x05fence\x18\n" +
 	" \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x120\n" +
-	"\bprogress\x18\v \x01(\v2\x14.fanfold.v1.ProgressR\bprogress\x12\x10\n" +
-	"\x03job\x18( \x01(\tR\x03job\"\xc4\x02\n" +
+	"\bprogress\x18\v \x01(\v2\x14.fanfold.v1.ProgressR\bprogress\x12\x19\n" +
+	"\x05shard\x18\f \x01(\x04H\x00R\x05shard\x88\x01\x01\x12\x10\n" +
+	"\x03job\x18( \x01(\tR\x03jobB\b\n" +
+	"\x06_shard\"\xc4\x02\n" +
 	"\x0eTellJobRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12'\n" +
 	"\x05fence\x18\x02 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x10\n" +
@@ -1792,7 +1906,7 @@ func file_v1_tasks_proto_rawDescGZIP() []byte {
 	return file_v1_tasks_proto_rawDescData
 }
 
-var file_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_v1_tasks_proto_goTypes = []any{
 	(*Fence)(nil),               // 0: fanfold.v1.Fence
 	(*Progress)(nil),            // 1: fanfold.v1.Progress
@@ -1807,36 +1921,39 @@ var file_v1_tasks_proto_goTypes = []any{
 	(*TaskLogEntry)(nil),        // 10: fanfold.v1.TaskLogEntry
 	(*ExplainTaskRequest)(nil),  // 11: fanfold.v1.ExplainTaskRequest
 	(*ExplainTaskResponse)(nil), // 12: fanfold.v1.ExplainTaskResponse
-	(*Reason)(nil),              // 13: fanfold.v1.Reason
-	(*TellJobRequest)(nil),      // 14: fanfold.v1.TellJobRequest
-	(*TellJobResponse)(nil),     // 15: fanfold.v1.TellJobResponse
-	(*ListShownRequest)(nil),    // 16: fanfold.v1.ListShownRequest
-	(*ListShownResponse)(nil),   // 17: fanfold.v1.ListShownResponse
-	(*Shown)(nil),               // 18: fanfold.v1.Shown
-	(*KnownJobsRequest)(nil),    // 19: fanfold.v1.KnownJobsRequest
-	(*KnownJobsResponse)(nil),   // 20: fanfold.v1.KnownJobsResponse
-	(*KnownJob)(nil),            // 21: fanfold.v1.KnownJob
-	nil,                         // 22: fanfold.v1.TellJobRequest.AttributesEntry
-	(Consistency)(0),            // 23: fanfold.v1.Consistency
+	(*Blocker)(nil),             // 13: fanfold.v1.Blocker
+	(*Reason)(nil),              // 14: fanfold.v1.Reason
+	(*TellJobRequest)(nil),      // 15: fanfold.v1.TellJobRequest
+	(*TellJobResponse)(nil),     // 16: fanfold.v1.TellJobResponse
+	(*ListShownRequest)(nil),    // 17: fanfold.v1.ListShownRequest
+	(*ListShownResponse)(nil),   // 18: fanfold.v1.ListShownResponse
+	(*Shown)(nil),               // 19: fanfold.v1.Shown
+	(*KnownJobsRequest)(nil),    // 20: fanfold.v1.KnownJobsRequest
+	(*KnownJobsResponse)(nil),   // 21: fanfold.v1.KnownJobsResponse
+	(*KnownJob)(nil),            // 22: fanfold.v1.KnownJob
+	nil,                         // 23: fanfold.v1.TellJobRequest.AttributesEntry
+	(Consistency)(0),            // 24: fanfold.v1.Consistency
 }
 var file_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: fanfold.v1.Progress.fence:type_name -> fanfold.v1.Fence
 	6,  // 1: fanfold.v1.ListSavedResponse.saved:type_name -> fanfold.v1.Saved
 	10, // 2: fanfold.v1.ListLogsResponse.entries:type_name -> fanfold.v1.TaskLogEntry
 	7,  // 3: fanfold.v1.TaskLogEntry.line:type_name -> fanfold.v1.LogLine
-	13, // 4: fanfold.v1.ExplainTaskResponse.reasons:type_name -> fanfold.v1.Reason
-	0,  // 5: fanfold.v1.Reason.fence:type_name -> fanfold.v1.Fence
-	1,  // 6: fanfold.v1.Reason.progress:type_name -> fanfold.v1.Progress
-	0,  // 7: fanfold.v1.TellJobRequest.fence:type_name -> fanfold.v1.Fence
-	22, // 8: fanfold.v1.TellJobRequest.attributes:type_name -> fanfold.v1.TellJobRequest.AttributesEntry
-	23, // 9: fanfold.v1.ListShownRequest.consistency:type_name -> fanfold.v1.Consistency
-	18, // 10: fanfold.v1.ListShownResponse.shown:type_name -> fanfold.v1.Shown
-	21, // 11: fanfold.v1.KnownJobsResponse.jobs:type_name -> fanfold.v1.KnownJob
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	14, // 4: fanfold.v1.ExplainTaskResponse.reasons:type_name -> fanfold.v1.Reason
+	13, // 5: fanfold.v1.ExplainTaskResponse.chain:type_name -> fanfold.v1.Blocker
+	14, // 6: fanfold.v1.Blocker.reasons:type_name -> fanfold.v1.Reason
+	0,  // 7: fanfold.v1.Reason.fence:type_name -> fanfold.v1.Fence
+	1,  // 8: fanfold.v1.Reason.progress:type_name -> fanfold.v1.Progress
+	0,  // 9: fanfold.v1.TellJobRequest.fence:type_name -> fanfold.v1.Fence
+	23, // 10: fanfold.v1.TellJobRequest.attributes:type_name -> fanfold.v1.TellJobRequest.AttributesEntry
+	24, // 11: fanfold.v1.ListShownRequest.consistency:type_name -> fanfold.v1.Consistency
+	19, // 12: fanfold.v1.ListShownResponse.shown:type_name -> fanfold.v1.Shown
+	22, // 13: fanfold.v1.KnownJobsResponse.jobs:type_name -> fanfold.v1.KnownJob
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_v1_tasks_proto_init() }
@@ -1847,13 +1964,14 @@ func file_v1_tasks_proto_init() {
 	file_v1_job_proto_init()
 	file_v1_tasks_proto_msgTypes[8].OneofWrappers = []any{}
 	file_v1_tasks_proto_msgTypes[11].OneofWrappers = []any{}
+	file_v1_tasks_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_tasks_proto_rawDesc), len(file_v1_tasks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

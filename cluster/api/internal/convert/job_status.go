@@ -135,7 +135,7 @@ func Attempt(a *fsm.AttemptView) *apiv1.Attempt {
 func Reason(r *fsm.Reason) *apiv1.Reason {
 	out := &apiv1.Reason{
 		Code: string(r.Why), Text: r.Text, UntilMs: r.UntilMS, SinceMs: r.SinceMS, Queue: r.Queue, Position: r.Position,
-		Worker: r.Worker, Session: r.Session, Steps: r.Steps,
+		Worker: r.Worker, Session: r.Session, Steps: r.Steps, Shard: r.Shard,
 	}
 	if !r.Job.IsZero() {
 		out.Job = r.Job.String()
@@ -144,6 +144,18 @@ func Reason(r *fsm.Reason) *apiv1.Reason {
 		out.Fence = fenceTo(r.Fence)
 	}
 	return out
+}
+
+// Blockers converts a chain of explanations.
+func Blockers(chain []fsm.Explanation) []*apiv1.Blocker {
+	all := make([]*apiv1.Blocker, len(chain))
+	for i, e := range chain {
+		all[i] = &apiv1.Blocker{Id: e.Job.String(), Workflow: e.Workflow, JobState: e.JobState.String(), Step: e.Step, State: e.State.String()}
+		for _, r := range e.Reasons {
+			all[i].Reasons = append(all[i].Reasons, Reason(&r))
+		}
+	}
+	return all
 }
 
 func RerunSteps(plan []fsm.RerunStep) []*apiv1.RerunStep {

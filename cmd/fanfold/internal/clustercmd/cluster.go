@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -62,8 +62,8 @@ func StatusTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 		rows.Add("upgrade", line)
 	}
 	for _, node := range s.GetNodes() {
-		if ahead := node.GetClockAheadMs(); ahead > clockToleranceMS || ahead < -clockToleranceMS {
-			rows.Add("clock", node.GetId()+" is "+aheadOrBehind(ahead)+
+		if skew := checks.ClockSkew(node); skew != "" {
+			rows.Add("clock", node.GetId()+" is "+skew+
 				": synchronize it with NTP (cluster time follows the majority of the nodes)")
 		}
 	}
@@ -75,16 +75,6 @@ func StatusTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	}
 	rows.Add()
 	countersTable(rows, s.GetCounters())
-}
-
-// clockToleranceMS is the clock skew above which a node is reported.
-const clockToleranceMS = 1000
-
-func aheadOrBehind(ms int64) string {
-	if ms < 0 {
-		return (time.Duration(-ms) * time.Millisecond).Round(100*time.Millisecond).String() + " behind"
-	}
-	return (time.Duration(ms) * time.Millisecond).Round(100*time.Millisecond).String() + " ahead"
 }
 
 // countersTable prints every counter, grouped by topic.

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
@@ -28,9 +29,9 @@ type Finding struct {
 
 // The results of a check.
 const (
-	Pass = "ok"
-	Warn = "warn"
-	Fail = "bad"
+	Pass = checks.Pass
+	Warn = checks.Warn
+	Fail = checks.Fail
 )
 
 const (
@@ -50,16 +51,13 @@ func doctorCmd(a *cli.App) *cobra.Command {
 		Example: cli.Examples("fanfold doctor --data /var/lib/fanfold"),
 		Args:    cli.Args(cobra.NoArgs),
 		Long: `Checks the cluster from this machine: name resolution, ports, certificates, clock skew, versions
-and replication lag. Also checks this machine's fsync latency, free disk space and open file limit;
---data selects the disk. Changes nothing. Exits with 1 if a check fails.`,
+and replication lag. Lists the problems of queues, tasks and workers in every namespace, as the
+dashboard's overview does. Also checks this machine's fsync latency, free disk space and open file
+limit; --data selects the disk. Changes nothing. Exits with 1 if a check fails. Problems of queues,
+tasks and workers are only warnings.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all := append(checkCluster(cmd.Context(), a), checkMachine(data)...)
-			err := a.Printer().Value(all, func(rows *output.Rows) {
-				rows.Add("", "CHECK", "RESULT", "NEXT")
-				for _, f := range all {
-					rows.Add(f.Result, f.About, f.Says, output.Dash(f.Next))
-				}
-			})
+			err := a.Printer().Value(all, func(rows *output.Rows) { doctorTable(rows, all) })
 			if failed := slices.ContainsFunc(all, func(f Finding) bool { return f.Result == Fail }); err == nil && failed {
 				return exit.With(exit.Failure, "", errors.New("one or more checks failed"))
 			}
@@ -68,6 +66,27 @@ and replication lag. Also checks this machine's fsync latency, free disk space a
 	}
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node on this machine (default: the temporary directory)")
 	return cmd
+}
+
+// doctorTable prints the checks, and then the problems of the namespaces. The texts of those are
+// long, so they would make the columns of the checks too wide.
+func doctorTable(rows *output.Rows, all []Finding) {
+	var problems []Finding
+	rows.Add("", "CHECK", "RESULT", "NEXT")
+	for _, f := range all {
+		if slices.Contains([]string{"queues", "tasks", "workers", "isolation"}, f.About) {
+			problems = append(problems, f)
+		} else {
+			rows.Add(f.Result, f.About, f.Says, output.Dash(f.Next))
+		}
+	}
+	if len(problems) > 0 {
+		rows.Add()
+	}
+	for _, f := range problems {
+		rows.Add(f.Result, f.About, f.Says)
+		rows.Add("", "", "next: "+f.Next)
+	}
 }
 
 func checkMachine(data string) []Finding {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/sdk/api/v1"
@@ -36,8 +36,7 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 		if i >= len(survey.Given) && found.Result == Fail { // unreachable only from this machine
 			found.Result = Warn
 		}
-		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status), checkStateHashes(p.Status),
-			CheckNodeDisk(p.Status), CheckNodeSync(p.Status), CheckStreams(p.Status))
+		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status), findings(checks.Node(p.Status)))
 		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
 		}
@@ -52,11 +51,11 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 		return all
 	}
 	identities, foreign := checkIdentities(survey)
-	all = slices.Concat(all, identities, checkStatus(newest, foreign), CheckQuorum(newest), CheckIncidents(newest), CheckSharedLimits(newest))
+	all = slices.Concat(all, identities, findings(checks.Cluster(newest, foreign)), []Finding{checkVersions(newest)})
 	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
 		return all
 	}
-	return append(all, checkQueues(ctx, client)...)
+	return append(all, checkNamespaces(ctx, client)...)
 }
 
 // nodeProbes returns the probes of the given addresses, followed by those of the other running
@@ -169,42 +168,16 @@ func checkNodeCertificate(ctx context.Context, dir, address string) Finding {
 	return checkCertificate(about, secured.ConnectionState().PeerCertificates[0])
 }
 
-// checkStatus checks the leader, members and versions. It skips the members in foreign, which
-// belong to another cluster.
-func checkStatus(s *apiv1.ClusterStatusResponse, foreign []string) (all []Finding) {
-	all = CheckIntake(s)
-	if s.GetLeaderId() == "" {
-		all = append(all, Finding{"leader", Fail, "no leader",
-			"a majority of the nodes must be running and connected: check the members below"})
-	} else {
-		all = append(all, Finding{"leader", Pass, fmt.Sprintf("%s, term %d", s.GetLeaderId(), s.GetTerm()), ""})
-	}
-	for _, n := range s.GetNodes() {
-		about := "member " + n.GetId()
-		switch {
-		case slices.Contains(foreign, n.GetId()):
-			continue
-		case n.GetId() != s.GetNodeId() && !n.GetReachable():
-			all = append(all,
-				Finding{about, Fail, "is unreachable from " + s.GetNodeId(),
-					"start the node, or check its --api and --raft ports; replace it only if its disk is lost; " +
-						"if it was scaled away, run fanfold cluster remove " + n.GetId()})
-			continue
-		case n.GetBehind() > glance.BehindMax:
-			all = append(all,
-				Finding{about, Warn, fmt.Sprintf("%d log entries behind", n.GetBehind()),
-					"it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
-		}
-		if ahead := n.GetClockAheadMs(); ahead > clockToleranceMS || ahead < -clockToleranceMS {
-			all = append(all,
-				Finding{about, Warn, "its clock is " + aheadOrBehind(ahead), "synchronize the clock with NTP"})
-		}
-	}
+func checkVersions(s *apiv1.ClusterStatusResponse) Finding {
 	if line := upgradeLine(s); line != "" {
-		all = append(all, Finding{"versions", Warn, line, "see docs/upgrade.md"})
-	} else {
-		all = append(all, Finding{"versions", Pass,
-			fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""})
+		return Finding{"versions", Warn, line, "see docs/upgrade.md"}
+	}
+	return Finding{"versions", Pass, fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""}
+}
+
+func findings(results []checks.Check) (all []Finding) {
+	for _, c := range results {
+		all = append(all, Finding{c.About, c.Result, c.Says, c.Next})
 	}
 	return all
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
@@ -22,12 +23,13 @@ const topRows = 15
 
 // topView is one sample of `fanfold top`.
 type topView struct {
-	Leader  string          `json:"leader"`
-	Nodes   int             `json:"nodes"`
-	Reached int             `json:"reached"`
-	Rates   *glance.Rates   `json:"per_second"`
-	Queues  []*apiv1.Queue  `json:"queues"`
-	Workers []*apiv1.Worker `json:"workers"`
+	Leader   string           `json:"leader"`
+	Nodes    int              `json:"nodes"`
+	Reached  int              `json:"reached"`
+	Rates    *glance.Rates    `json:"per_second"`
+	Queues   []*apiv1.Queue   `json:"queues"`
+	Workers  []*apiv1.Worker  `json:"workers"`
+	Problems []*apiv1.Problem `json:"problems"`
 }
 
 func topCmd(a *cli.App) *cobra.Command {
@@ -35,7 +37,7 @@ func topCmd(a *cli.App) *cobra.Command {
 	var meter glance.Meter
 	cmd := &cobra.Command{
 		Use:     "top",
-		Short:   "Show throughput, the longest queues and the busiest workers",
+		Short:   "Show problems, throughput, the longest queues and the busiest workers",
 		Example: cli.Examples("fanfold top --watch"),
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -85,6 +87,11 @@ func sampleTop(ctx context.Context, client *apiclient.Client, namespace string) 
 	if err != nil {
 		return nil, nil, err
 	}
+	problems, err := listProblems(ctx, client, namespace)
+	if err != nil && err != errNodeTooOld {
+		return nil, nil, err
+	}
+	v.Problems = checks.WithProblems(s, problems)
 	v.Queues, v.Workers = glance.Fullest(queues.GetQueues()), workers.GetWorkers()
 	slices.SortStableFunc(v.Workers, func(a, b *apiv1.Worker) int { return cmp.Compare(usedSlots(b), usedSlots(a)) })
 	return v, s.GetCounters(), nil
@@ -103,6 +110,17 @@ func topTable(rows *output.Rows, v *topView) {
 	rows.Add(fmt.Sprintf("per second: %.1f jobs submitted, %.1f jobs finished, %.1f tasks completed, %.1f attempts failed",
 		v.Rates.Submitted, v.Rates.Ended, v.Rates.Tasks, v.Rates.Failures))
 	rows.Add()
+	for _, p := range v.Problems {
+		mark := "warn "
+		if p.GetEndedMs() != 0 {
+			mark = "ended"
+		}
+		rows.Add(mark + "  " + p.GetTitle() + ". " + p.GetEvidence())
+		rows.Add("       next: " + nextStep(p))
+	}
+	if len(v.Problems) > 0 {
+		rows.Add()
+	}
 	rows.Add("QUEUE", "PENDING", "STARTED", "SLOTS", "FREE", "STATE", "LONGEST WAIT")
 	for _, q := range v.Queues[:min(len(v.Queues), topRows)] {
 		rows.Add(q.GetName(), q.GetPending(), q.GetStarted(), q.GetSlots(), q.GetFree(),

@@ -28,6 +28,8 @@ func explainCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) { explainTable(rows, answer) })
 		})
+	cmd.Long = `Says what a job or task is waiting for. If that is a child job, a compensation, the holder of a
+key or an earlier step, the answer follows it, and the last rows have the cause.`
 	cmd.Example = cli.Examples(
 		"fanfold explain 01M84AC5",
 		"fanfold explain 01M84AC5 --step resize --shard 17",
@@ -53,13 +55,27 @@ func explainTable(rows *output.Rows, answer *apiv1.ExplainTaskResponse) {
 	for _, r := range answer.GetReasons() {
 		rows.Add(r.GetCode(), output.Until(r.GetUntilMs(), now), reasonText(r, now))
 	}
+	if len(answer.GetChain()) == 0 {
+		return
+	}
+	rows.Add()
+	rows.Add("WAITS FOR", "JOB", "REASON", "UNTIL", "DETAILS")
+	for _, b := range answer.GetChain() {
+		name, id := glance.BlockerName(answer, b), b.GetId()
+		for _, r := range glance.ChainReasons(answer, b) {
+			rows.Add(name, id, r.GetCode(), output.Until(r.GetUntilMs(), now), reasonText(r, now))
+			name, id = "", ""
+		}
+	}
 }
 
 // reasonText returns the text of a reason, with the details that have no column.
 func reasonText(r *apiv1.Reason, now time.Time) string {
 	text := r.GetText()
-	if r.GetSinceMs() > 0 {
-		text += " (since " + output.Duration(now.Sub(time.UnixMilli(r.GetSinceMs()))) + " ago)"
+	// Every task spends a moment in its queue, so a short wait there is not worth a mention.
+	queued := r.GetQueue() != "" && r.GetCode() != "RUNNING"
+	if age := now.Sub(time.UnixMilli(r.GetSinceMs())); r.GetSinceMs() > 0 && (!queued || age >= 10*time.Second) {
+		text += " (since " + output.Duration(age) + " ago)"
 	}
 	if p := r.GetProgress(); p != nil {
 		text += ", at " + progressText(p)

@@ -35,16 +35,20 @@ func workerCmd(a *cli.App) *cobra.Command {
 
 func workerListCmd(a *cli.App) *cobra.Command {
 	var namespace string
+	var lost bool
 	cmd := &cobra.Command{
 		Use:         "list",
 		Short:       "List connected workers and their slots",
-		Example:     cli.Examples("fanfold worker list"),
+		Example:     cli.Examples("fanfold worker list", "fanfold worker list --lost"),
 		Annotations: cli.DashboardControl("page workers"),
 		Args:        cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
+			}
+			if lost {
+				return listLostWorkers(cmd.Context(), a, client, namespace)
 			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWorkers,
 				&apiv1.ListWorkersRequest{Namespace: namespace})
@@ -62,6 +66,7 @@ func workerListCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	cli.NamespaceFlag(cmd, &namespace)
+	cmd.Flags().BoolVar(&lost, "lost", false, "list the workers that were lost in the last 24 hours, and the tasks that they held")
 	return cmd
 }
 

@@ -55,6 +55,8 @@ const (
 	FanfoldListRetriesProcedure = "/fanfold.v1.Fanfold/ListRetries"
 	// FanfoldGetHistoryProcedure is the fully-qualified name of the Fanfold's GetHistory RPC.
 	FanfoldGetHistoryProcedure = "/fanfold.v1.Fanfold/GetHistory"
+	// FanfoldListProblemsProcedure is the fully-qualified name of the Fanfold's ListProblems RPC.
+	FanfoldListProblemsProcedure = "/fanfold.v1.Fanfold/ListProblems"
 	// FanfoldListTasksProcedure is the fully-qualified name of the Fanfold's ListTasks RPC.
 	FanfoldListTasksProcedure = "/fanfold.v1.Fanfold/ListTasks"
 	// FanfoldWatchJobProcedure is the fully-qualified name of the Fanfold's WatchJob RPC.
@@ -262,6 +264,8 @@ type FanfoldClient interface {
 	// GetHistory returns throughput, failures, backlog, and wait and run times, as the responding
 	// node has recorded them.
 	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
+	// ListProblems lists what needs attention in a namespace, as the responding node sees it.
+	ListProblems(context.Context, *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error)
 	// ListTasks lists a job's active, dead and canceled tasks, or the items of one map step, a page
 	// at a time.
 	ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error)
@@ -503,6 +507,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldGetHistoryProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("GetHistory")),
+			connect.WithClientOptions(opts...),
+		),
+		listProblems: connect.NewClient[v1.ListProblemsRequest, v1.ListProblemsResponse](
+			httpClient,
+			baseURL+FanfoldListProblemsProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("ListProblems")),
 			connect.WithClientOptions(opts...),
 		),
 		listTasks: connect.NewClient[v1.ListTasksRequest, v1.ListTasksResponse](
@@ -1064,6 +1074,7 @@ type fanfoldClient struct {
 	countJobs          *connect.Client[v1.CountJobsRequest, v1.CountJobsResponse]
 	listRetries        *connect.Client[v1.ListRetriesRequest, v1.ListRetriesResponse]
 	getHistory         *connect.Client[v1.GetHistoryRequest, v1.GetHistoryResponse]
+	listProblems       *connect.Client[v1.ListProblemsRequest, v1.ListProblemsResponse]
 	listTasks          *connect.Client[v1.ListTasksRequest, v1.ListTasksResponse]
 	watchJob           *connect.Client[v1.WatchJobRequest, v1.WatchJobResponse]
 	cancelJob          *connect.Client[v1.CancelJobRequest, v1.CancelJobResponse]
@@ -1195,6 +1206,11 @@ func (c *fanfoldClient) ListRetries(ctx context.Context, req *connect.Request[v1
 // GetHistory calls fanfold.v1.Fanfold.GetHistory.
 func (c *fanfoldClient) GetHistory(ctx context.Context, req *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error) {
 	return c.getHistory.CallUnary(ctx, req)
+}
+
+// ListProblems calls fanfold.v1.Fanfold.ListProblems.
+func (c *fanfoldClient) ListProblems(ctx context.Context, req *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error) {
+	return c.listProblems.CallUnary(ctx, req)
 }
 
 // ListTasks calls fanfold.v1.Fanfold.ListTasks.
@@ -1673,6 +1689,8 @@ type FanfoldHandler interface {
 	// GetHistory returns throughput, failures, backlog, and wait and run times, as the responding
 	// node has recorded them.
 	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
+	// ListProblems lists what needs attention in a namespace, as the responding node sees it.
+	ListProblems(context.Context, *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error)
 	// ListTasks lists a job's active, dead and canceled tasks, or the items of one map step, a page
 	// at a time.
 	ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error)
@@ -1910,6 +1928,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldGetHistoryProcedure,
 		svc.GetHistory,
 		connect.WithSchema(fanfoldMethods.ByName("GetHistory")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldListProblemsHandler := connect.NewUnaryHandler(
+		FanfoldListProblemsProcedure,
+		svc.ListProblems,
+		connect.WithSchema(fanfoldMethods.ByName("ListProblems")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldListTasksHandler := connect.NewUnaryHandler(
@@ -2476,6 +2500,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldListRetriesHandler.ServeHTTP(w, r)
 		case FanfoldGetHistoryProcedure:
 			fanfoldGetHistoryHandler.ServeHTTP(w, r)
+		case FanfoldListProblemsProcedure:
+			fanfoldListProblemsHandler.ServeHTTP(w, r)
 		case FanfoldListTasksProcedure:
 			fanfoldListTasksHandler.ServeHTTP(w, r)
 		case FanfoldWatchJobProcedure:
@@ -2697,6 +2723,10 @@ func (UnimplementedFanfoldHandler) ListRetries(context.Context, *connect.Request
 
 func (UnimplementedFanfoldHandler) GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetHistory is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) ListProblems(context.Context, *connect.Request[v1.ListProblemsRequest]) (*connect.Response[v1.ListProblemsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListProblems is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error) {

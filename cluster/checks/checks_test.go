@@ -1,4 +1,4 @@
-package main
+package checks
 
 import (
 	"strings"
@@ -7,11 +7,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/clustercmd"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-func TestDoctor_ComparesDiskUseWithStoredJobs(t *testing.T) {
+func TestChecks_ComparesDiskUseWithStoredJobs(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		status *apiv1.ClusterStatusResponse
@@ -21,17 +20,17 @@ func TestDoctor_ComparesDiskUseWithStoredJobs(t *testing.T) {
 		{"an older binary", &apiv1.ClusterStatusResponse{}, ""},
 		{"within the limit", &apiv1.ClusterStatusResponse{
 			Disk: &apiv1.NodeDisk{StateBytes: 812 << 20, KeptBytes: 100 << 20},
-		}, clustercmd.Pass},
+		}, Pass},
 		{"above it", &apiv1.ClusterStatusResponse{
 			Disk: &apiv1.NodeDisk{StateBytes: 813 << 20, KeptBytes: 100 << 20},
-		}, clustercmd.Warn},
-		{"one full disk", &apiv1.ClusterStatusResponse{DiskFull: true, Disk: &apiv1.NodeDisk{}}, clustercmd.Warn},
+		}, Warn},
+		{"one full disk", &apiv1.ClusterStatusResponse{DiskFull: true, Disk: &apiv1.NodeDisk{}}, Warn},
 		{"rejected jobs",
 			&apiv1.ClusterStatusResponse{DiskFull: true, Disk: &apiv1.NodeDisk{Rejecting: "low on disk space"}},
-			clustercmd.Warn + clustercmd.Fail},
+			Warn + Fail},
 	} {
 		got := ""
-		for _, f := range append(clustercmd.CheckNodeDisk(c.status), clustercmd.CheckIntake(c.status)...) {
+		for _, f := range append(nodeDisk(c.status), intake(c.status)...) {
 			got += f.Result
 		}
 		if got != c.want {
@@ -40,22 +39,11 @@ func TestDoctor_ComparesDiskUseWithStoredJobs(t *testing.T) {
 	}
 }
 
-func TestDoctor_NamesQueuesThatIsolateTasks(t *testing.T) {
-	queues := []*apiv1.Queue{{Name: "mail", Namespace: "default", Pending: 9}, {Name: "video", Namespace: "media", Pending: 9, Isolated: 4}}
-	if found := clustercmd.CheckIsolation(queues[:1]); len(found) > 0 {
-		t.Errorf("without isolated tasks: %v", found)
-	}
-	found := clustercmd.CheckIsolation(queues)
-	if len(found) != 1 || found[0].Result != clustercmd.Warn || !strings.HasSuffix(found[0].Says, "in queue video in namespace media (4 waiting)") {
-		t.Errorf("with isolated tasks: %v", found)
-	}
-}
-
-func TestDoctor_ReportsRecentIncidents(t *testing.T) {
+func TestChecks_ReportsRecentIncidents(t *testing.T) {
 	now := time.Date(2026, 3, 9, 12, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) int64 { return now.Add(-d).UnixMilli() }
 	var got []string
-	for _, f := range clustercmd.CheckIncidents(&apiv1.ClusterStatusResponse{
+	for _, f := range incidents(&apiv1.ClusterStatusResponse{
 		WallMs: now.UnixMilli(),
 		InternalErrors: []*apiv1.InternalError{
 			{Index: 3, AtMs: ago(8 * 24 * time.Hour), Action: "quarantined", Operation: "dispatch", Subject: "job OLD"},
@@ -77,7 +65,7 @@ func TestDoctor_ReportsRecentIncidents(t *testing.T) {
 	}
 }
 
-func TestDoctor_NamesTheNodeWithASlowDisk(t *testing.T) {
+func TestChecks_NamesTheNodeWithASlowDisk(t *testing.T) {
 	for _, c := range []struct {
 		leader string
 		disk   *apiv1.NodeDisk
@@ -89,7 +77,7 @@ func TestDoctor_NamesTheNodeWithASlowDisk(t *testing.T) {
 		{"n2", &apiv1.NodeDisk{SyncMicros: 500_000, Slow: true}, "warn fsync of n1 median 500ms this slow disk"},
 	} {
 		got := ""
-		for _, f := range clustercmd.CheckNodeSync(&apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: c.leader, Disk: c.disk}) {
+		for _, f := range nodeSync(&apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: c.leader, Disk: c.disk}) {
 			got += strings.Join([]string{f.Result, f.About, f.Says, f.Next}, " ")
 		}
 		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
@@ -98,15 +86,37 @@ func TestDoctor_NamesTheNodeWithASlowDisk(t *testing.T) {
 	}
 }
 
-func TestDoctor_WarnsWhenOneMoreFailureLosesTheQuorum(t *testing.T) {
+func TestChecks_WarnsWhenOneMoreFailureLosesTheQuorum(t *testing.T) {
 	// V is a reachable voter, v an unreachable one, and n an unreachable non-voter.
 	for members, warns := range map[string]bool{"V": false, "VVV": false, "VVv": true, "Vvv": false, "VVVVv": false, "VVVvv": true, "VVVn": false} {
 		s := new(apiv1.ClusterStatusResponse)
 		for _, m := range members {
 			s.Nodes = append(s.Nodes, &apiv1.Node{Voter: m != 'n', Reachable: m == 'V'})
 		}
-		if got := clustercmd.CheckQuorum(s); (len(got) > 0) != warns {
+		if got := quorum(s); (len(got) > 0) != warns {
 			t.Errorf("%s: %v", members, got)
 		}
+	}
+}
+
+func TestChecks_WarnsBeforeASharedLimitIsReached(t *testing.T) {
+	all := sharedLimits(&apiv1.ClusterStatusResponse{SharedLimits: []*apiv1.SharedLimit{
+		{Name: "queues", Used: 79, Limit: 100}, {Name: "task names", Used: 80, Limit: 100, Namespace: "eu"},
+	}})
+	if len(all) != 1 || all[0].Result != Warn || all[0].Says != "the cluster has 80, and the limit is 100; namespace eu has the most" {
+		t.Errorf("%+v", all)
+	}
+}
+
+func TestWithProblems_KeepsTheSevereOnesFirst(t *testing.T) {
+	s := &apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: "n1", Nodes: []*apiv1.Node{
+		{Id: "n1", Reachable: true}, {Id: "n2", Reachable: true, ClockAheadMs: -2000}, {Id: "n3"},
+	}}
+	var got []string
+	for _, p := range WithProblems(s, []*apiv1.Problem{{Title: "severe", Severe: true}, {Title: "mild"}}) {
+		got = append(got, p.GetTitle())
+	}
+	if diff := cmp.Diff([]string{"Node n3 is unreachable", "severe", "The clock of node n2 is off", "mild"}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -1,0 +1,145 @@
+package checks
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/glance"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// intake reports a cluster that rejects new jobs, or is paused, for lack of disk space.
+func intake(s *apiv1.ClusterStatusResponse) (all []Check) {
+	if why := s.GetDisk().GetRejecting(); why != "" {
+		all = append(all, Check{"submissions", Fail, "The cluster rejects new jobs", why,
+			"enlarge the disks, or purge jobs: submissions then resume automatically"})
+	}
+	if ms := s.GetDisk().GetPausedMs(); ms != 0 {
+		all = append(all, Check{"dispatch", Fail, "The cluster is paused",
+			"tasks, child jobs and scheduled runs are paused for lack of disk space, since " + time.UnixMilli(ms).UTC().Format(time.RFC3339),
+			"enlarge the disks, or delete finished jobs with fanfold queue set QUEUE --keep success:count=N: work then resumes automatically"})
+	}
+	return all
+}
+
+// members checks the leader and the other nodes.
+func members(s *apiv1.ClusterStatusResponse, foreign []string) []Check {
+	all := []Check{{About: "leader", Result: Pass, Says: fmt.Sprintf("%s, term %d", s.GetLeaderId(), s.GetTerm())}}
+	if s.GetLeaderId() == "" {
+		all[0] = Check{"leader", Fail, "The cluster has no leader", "no leader", "a majority of the nodes must be running and connected: check the members"}
+	}
+	for _, n := range s.GetNodes() {
+		about, node := "member "+n.GetId(), "Node "+n.GetId()
+		switch {
+		case slices.Contains(foreign, n.GetId()):
+			continue
+		case n.GetId() != s.GetNodeId() && !n.GetReachable():
+			all = append(all, Check{about, Fail, node + " is unreachable", "is unreachable from " + s.GetNodeId(),
+				"start the node, or check its --api and --raft ports; replace it only if its disk is lost; " +
+					"if it was scaled away, run fanfold cluster remove " + n.GetId()})
+			continue
+		case n.GetBehind() > glance.BehindMax:
+			all = append(all, Check{about, Warn, node + " is lagging", fmt.Sprintf("%d log entries behind", n.GetBehind()),
+				"it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
+		}
+		if skew := ClockSkew(n); skew != "" {
+			all = append(all, Check{about, Warn, "The clock of node " + n.GetId() + " is off", "its clock is " + skew, "synchronize the clock with NTP"})
+		}
+	}
+	return all
+}
+
+// clockTolerance is the clock skew above which a node is reported.
+const clockTolerance = time.Second
+
+// ClockSkew says how far a node's clock is ahead or behind, or returns "" if that is tolerable.
+func ClockSkew(n *apiv1.Node) string {
+	switch ahead := time.Duration(n.GetClockAheadMs()) * time.Millisecond; {
+	case ahead > clockTolerance:
+		return ahead.Round(100*time.Millisecond).String() + " ahead"
+	case -ahead > clockTolerance:
+		return (-ahead).Round(100*time.Millisecond).String() + " behind"
+	}
+	return ""
+}
+
+// quorum reports a cluster that has lost as many voters as it can.
+func quorum(s *apiv1.ClusterStatusResponse) []Check {
+	reached, voters := 0, 0
+	for _, n := range s.GetNodes() {
+		if n.GetVoter() {
+			voters++
+		}
+		if n.GetVoter() && n.GetReachable() {
+			reached++
+		}
+	}
+	if reached == voters || reached != voters/2+1 {
+		return nil
+	}
+	return []Check{{"quorum", Warn, "The cluster has no voter to spare",
+		fmt.Sprintf("%d of %d voters are reachable, and one more failure stops the cluster", reached, voters),
+		"restart or evict no node until the others are back or removed"}}
+}
+
+const (
+	// An internal error is reported for as long as a failed job is kept by default.
+	internalErrorsAge = 7 * 24 * time.Hour
+	// A release loop repeats many times a second, so an older report means that it has ended.
+	releasesAge = 10 * time.Minute
+)
+
+// incidentTexts describes, for each action, what happened to the subject of an internal error.
+var incidentTexts = map[string]string{
+	"quarantined": "%s was quarantined",
+	"rejected":    "a command for %s was rejected",
+	"dropped":     "a timer or queue entry of %s was dropped",
+	"disabled":    "the timer of %s was disabled",
+	"paused":      "%s was paused",
+	"recounted":   "the jobs of %s were recounted",
+}
+
+// incidents reports recent internal errors, and tasks that are released repeatedly.
+func incidents(s *apiv1.ClusterStatusResponse) (all []Check) {
+	now := time.UnixMilli(cmp.Or(s.GetWallMs(), s.GetNowMs()))
+	for _, e := range s.GetInternalErrors() {
+		at := time.UnixMilli(e.GetAtMs())
+		if now.Sub(at) > internalErrorsAge {
+			continue
+		}
+		what := fmt.Sprintf(cmp.Or(incidentTexts[e.GetAction()], "%s was affected"), cmp.Or(e.GetSubject(), "the cluster"))
+		all = append(all, Check{"internal error", Warn, "Fanfold had an internal error",
+			fmt.Sprintf("%s at %s (%s, log entry %d)", what, at.UTC().Format(time.RFC3339), e.GetOperation(), e.GetIndex()),
+			"report the bug with the node's log; see docs/alerts.md#fanfoldinternalerror"})
+	}
+	for _, r := range s.GetReleasedTasks() {
+		if now.Sub(time.UnixMilli(r.GetAtMs())) > releasesAge {
+			continue
+		}
+		all = append(all, Check{"repeated releases", Warn, "A task is released repeatedly",
+			fmt.Sprintf("workers keep releasing step %s of job %s without running it to the end", r.GetStep(), r.GetJob()),
+			"fanfold job attempts " + r.GetJob() + " names the workers; check their logs"})
+	}
+	return all
+}
+
+// limitWarningPercent is the use of a cluster-wide limit from which it is reported.
+const limitWarningPercent = 80
+
+// sharedLimits reports the cluster-wide limits that are reached or close.
+func sharedLimits(s *apiv1.ClusterStatusResponse) (all []Check) {
+	for _, l := range s.GetSharedLimits() {
+		if l.GetUsed()*100 < l.GetLimit()*limitWarningPercent {
+			continue
+		}
+		says := fmt.Sprintf("the cluster has %d, and the limit is %d", l.GetUsed(), l.GetLimit())
+		if l.GetNamespace() != "" {
+			says += "; namespace " + l.GetNamespace() + " has the most"
+		}
+		all = append(all, Check{l.GetName(), Warn, "The cluster is near its limit on " + l.GetName(), says,
+			"find what creates them; see docs/reference/limits.md#shared-limits"})
+	}
+	return all
+}

@@ -1,0 +1,196 @@
+package problems
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// A total over the last ten minutes would say that a task is failing long after its repair, and
+// could not tell which deploy came before the failures. So the timeline is divided into episodes.
+// One begins with an interval in which over a tenth of the attempts fail. It ends when so many
+// attempts succeed that failures at its rate would have shown.
+
+const (
+	// minExcess is the excess of an episode from which it is reported: 5 failures in 5 attempts, 10
+	// in 50, or 15 in 100. Chance rarely takes a task with a few percent of failures that far.
+	minExcess = 45
+	// expectedFailures is how many failures must have stayed away for an episode to end. The chance
+	// of that is under 1%.
+	expectedFailures = 5
+	// minCalm is the shortest time that can end an episode, and maxCalm ends it without successes.
+	minCalm = 10 * time.Second
+	maxCalm = 10 * time.Minute
+	// deployLead is how long before a change a deploy can have caused it.
+	deployLead = 10 * time.Minute
+	// deployPrecision is the longest interval from which the order of a deploy and a change is judged.
+	deployPrecision = 30 * time.Second
+	// drainTime is how long the previous version may keep failing after its repair has arrived.
+	drainTime = time.Minute
+)
+
+// attempts counts finished attempts.
+type attempts struct{ failed, succeeded uint64 }
+
+func attemptsIn(intervals ...history.Interval) (a attempts) {
+	for _, in := range intervals {
+		a = a.plus(attempts{in.Failed, in.Succeeded})
+	}
+	return a
+}
+
+func (a attempts) plus(b attempts) attempts {
+	return attempts{a.failed + b.failed, a.succeeded + b.succeeded}
+}
+
+func (a attempts) total() uint64 { return a.failed + a.succeeded }
+
+// excess is ten times the number of failures beyond a tenth of the attempts.
+func (a attempts) excess() int64 { return 9*int64(a.failed) - int64(a.succeeded) }
+
+func (a attempts) rate() float64 { return float64(a.failed) / float64(max(a.total(), 1)) }
+
+// refutedBy reports whether a number of successes shows that the failure rate of a no longer holds.
+func (a attempts) refutedBy(successes uint64) bool {
+	return float64(successes)*a.rate() >= expectedFailures
+}
+
+// episode is a run of failures in a timeline.
+type episode struct {
+	first, last int      // its first and last interval with too many failures
+	within      attempts // from first to last
+	after       attempts // since then
+}
+
+// endedBy reports whether the episode was over at a time.
+func (e *episode) endedBy(line *history.Timeline, ms int64) bool {
+	calm := ms - line.Intervals[e.last].EndMS
+	return calm >= maxCalm.Milliseconds() || calm >= minCalm.Milliseconds() && e.within.refutedBy(e.after.succeeded)
+}
+
+// lastEpisode returns the latest episode that is worth reporting, or nil.
+func lastEpisode(line *history.Timeline) (reported *episode) {
+	var e *episode
+	for i, in := range line.Intervals {
+		a := attemptsIn(in)
+		switch {
+		case a.excess() <= 0 && e != nil:
+			e.after = e.after.plus(a)
+		case a.excess() <= 0:
+		case e == nil || e.endedBy(line, in.StartMS) || e != reported && e.within.plus(e.after).excess() <= 0:
+			e = &episode{first: i, last: i, within: a}
+		default:
+			e.last, e.within, e.after = i, e.within.plus(e.after).plus(a), attempts{}
+		}
+		if e != nil && e.within.excess() >= minExcess {
+			reported = e
+		}
+	}
+	return reported
+}
+
+// strong returns the first and last interval in which the failure rate is at least half that of the
+// episode. The usual few failures just before or after it do not move those.
+func (e *episode) strong(line *history.Timeline) (first, last int) {
+	weak := func(i int) bool { return attemptsIn(line.Intervals[i]).rate() < e.within.rate()/2 }
+	for first = e.first; first < e.last && weak(first); {
+		first++
+	}
+	for last = e.last; last > first && weak(last); {
+		last--
+	}
+	return first, last
+}
+
+// culprit returns the worker version with which the episode began, if there is one.
+func (e *episode) culprit(line *history.Timeline) (history.Mark, bool) {
+	first, _ := e.strong(line)
+	onset := line.Intervals[first]
+	v, ok := lastVersionBefore(line, onset.EndMS)
+	if !ok || onset.EndMS-onset.StartMS > deployPrecision.Milliseconds() || onset.StartMS-v.AtMS > deployLead.Milliseconds() {
+		return v, false
+	}
+	var healthy uint64 // successes after the deploy, and before the episode
+	for _, in := range line.Intervals[:e.first] {
+		if in.StartMS >= v.AtMS {
+			healthy += in.Succeeded
+		}
+	}
+	return v, !e.within.refutedBy(healthy)
+}
+
+// repair returns the worker version with which the episode ended, if there is one.
+func (e *episode) repair(line *history.Timeline) (history.Mark, bool) {
+	first, last := e.strong(line)
+	i := slices.IndexFunc(line.Intervals[e.last+1:], func(in history.Interval) bool { return in.Succeeded > 0 })
+	if i < 0 {
+		return history.Mark{}, false
+	}
+	success := line.Intervals[e.last+1+i]
+	v, ok := lastVersionBefore(line, success.EndMS)
+	return v, ok && success.EndMS-success.StartMS <= deployPrecision.Milliseconds() &&
+		v.AtMS >= line.Intervals[first].EndMS && v.AtMS >= line.Intervals[last].StartMS-drainTime.Milliseconds()
+}
+
+func lastVersionBefore(line *history.Timeline, ms int64) (history.Mark, bool) {
+	for _, v := range slices.Backward(line.Versions) {
+		if v.AtMS < ms {
+			return v, true
+		}
+	}
+	return history.Mark{}, false
+}
+
+func (f *Facts) failingTasks() (all []found) {
+	failed := map[string]uint64{}
+	for i := range f.Timelines {
+		line := &f.Timelines[i]
+		if e := lastEpisode(line); line.Task != "" && e != nil && !f.lasts(line.Intervals[e.last].EndMS, endedFor) {
+			all, failed[line.Task] = append(all, found{f.failing(line, e), line.Task}), e.within.failed
+		}
+	}
+	slices.SortStableFunc(all, func(a, b found) int {
+		return cmp.Or(byUrgency(a.Problem, b.Problem), cmp.Compare(failed[b.name], failed[a.name]))
+	})
+	for _, p := range all[:min(len(all), maxOfCode)] {
+		if p.EndedMs != 0 || f.CommonError == nil {
+			break
+		}
+		if text := f.CommonError(p.Task); text != "" {
+			p.Evidence += " Most retries follow this error: " + text
+			p.Command = f.command("job", "list", "--task", p.Task, "--state", "RETRY")
+		}
+	}
+	return all
+}
+
+func (f *Facts) failing(line *history.Timeline, e *episode) *apiv1.Problem {
+	p := &apiv1.Problem{Task: line.Task, SinceMs: line.Intervals[e.first].StartMS, Command: f.command("job", "list", "--task", line.Task, "--state", "FAILURE")}
+	began, advice := "", "Read the errors, and fix their cause."
+	if v, ok := e.culprit(line); ok {
+		p.SinceMs = max(p.SinceMs, v.AtMS)
+		began, advice = " It began when worker version "+v.Name+" arrived.", "Read the errors, and consider rolling back version "+v.Name+"."
+	}
+	counts := func(a attempts) string {
+		return humanize.Count(a.failed) + " of " + humanize.Plural(a.total(), "attempt")
+	}
+	if !e.endedBy(line, f.NowMS) {
+		p.Severe, p.Title, p.Advice = true, "Task "+line.Task+" is failing", advice
+		p.Evidence = fmt.Sprintf("%s failed in the last %s.%s", counts(e.within.plus(e.after)), f.age(p.SinceMs), began)
+		return p
+	}
+	p.Title, p.EndedMs = "Task "+line.Task+" was failing", line.Intervals[e.last].EndMS
+	p.Evidence = fmt.Sprintf("%s failed within %s.%s It ended %s ago", counts(e.within), humanize.Millis(p.EndedMs-p.SinceMs), began, f.age(p.EndedMs))
+	if v, ok := e.repair(line); ok {
+		p.Evidence += ", when worker version " + v.Name + " arrived"
+	} else if e.after.succeeded == 0 {
+		p.Evidence += ", but no attempt has succeeded since"
+	}
+	p.Evidence += "."
+	return p
+}

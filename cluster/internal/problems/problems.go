@@ -1,0 +1,199 @@
+// Package problems decides what needs attention in a namespace. The dashboard's overview, `fanfold
+// doctor` and `fanfold top` all show its list, which docs/reference/monitoring.md describes.
+//
+// Find is a pure function of its Facts. Each check looks at its own evidence only, so that one
+// problem never hides another.
+package problems
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/humanize"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Facts is what a node knows about a namespace.
+type Facts struct {
+	Namespace string
+	NowMS     int64 // wall time
+	Queues    []*apiv1.Queue
+	Waiting   []fsm.WaitingRoute
+	Attempts  []fsm.LongAttempt // those that have run for LongAttempt
+	Timelines []history.Timeline
+	Lost      []fsm.LostWorker // newest first
+	// CommonError returns the error that most retrying tasks of a name have, or "". It is called
+	// only for a few failing tasks, and may be nil.
+	CommonError func(task string) string
+}
+
+const (
+	// endedFor is how long a problem is listed after its end.
+	endedFor = time.Hour
+	// maxOfCode limits the problems of one code that are listed singly. One more names the others.
+	maxOfCode = 5
+	maxNamed  = 50
+)
+
+// found is a problem with the name by which a summary refers to it.
+type found struct {
+	*apiv1.Problem
+	name string
+}
+
+// A check finds the problems of one code, the most urgent first.
+type check struct {
+	code    string
+	find    func(*Facts) []found
+	summary string   // the title for those beyond maxOfCode, after their number
+	list    []string // the command that lists them all
+}
+
+var checks = []check{
+	{"NO_WORKERS", (*Facts).queuesWithoutWorkers, "more queues have no workers", []string{"queue", "list"}},
+	{"NO_WORKER_FOR_TASK", (*Facts).tasksWithoutWorkers, "more tasks have no worker", []string{"worker", "list"}},
+	{"FAILING", (*Facts).failingTasks, "more tasks have had many failures", []string{"job", "list", "--state", "RETRY"}},
+	{"WORKER_STUCK", (*Facts).stuckWorkers, "more workers are stuck", []string{"worker", "list"}},
+	{"WORKER_LOST", (*Facts).lostWorkers, "more workers were lost", []string{"worker", "list", "--lost"}},
+	{"NOT_STOPPING", (*Facts).attemptsNotStopping, "more canceled tasks have not stopped", []string{"worker", "list"}},
+	{"ISOLATION", (*Facts).isolatingQueues, "more queues are isolating tasks", []string{"worker", "list", "--lost"}},
+	{"QUEUE_PAUSED", (*Facts).pausedQueues, "more queues are paused", []string{"queue", "list"}},
+	{"BACKED_UP", (*Facts).backedUpQueues, "more queues are backed up", []string{"queue", "list"}},
+	{"THROTTLED", (*Facts).throttledQueues, "more queues are throttled", []string{"limit", "list"}},
+	{"SLOW_ATTEMPT", (*Facts).slowAttempts, "more attempts are slow", []string{"job", "list", "--state", "STARTED"}},
+	{"LONG_WAITS", (*Facts).pastWaits, "more queues had long waits", []string{"queue", "list"}},
+}
+
+// Find lists the problems of a namespace: the severe ones first, and those that have ended last.
+func Find(f *Facts) (all []*apiv1.Problem) {
+	for _, c := range checks {
+		list := c.find(f)
+		slices.SortStableFunc(list, func(a, b found) int { return byUrgency(a.Problem, b.Problem) })
+		if len(list) > maxOfCode+1 {
+			list = append(list[:maxOfCode], f.summarize(c, list[maxOfCode:]))
+		}
+		for _, p := range list {
+			p.Code = c.code
+			p.Title, p.Evidence = strings.ToValidUTF8(p.Title, "\uFFFD"), strings.ToValidUTF8(p.Evidence, "\uFFFD")
+			all = append(all, p.Problem)
+		}
+	}
+	slices.SortStableFunc(all, byUrgency)
+	return all
+}
+
+func byUrgency(a, b *apiv1.Problem) int {
+	rank := func(p *apiv1.Problem) int {
+		switch {
+		case p.GetEndedMs() != 0:
+			return 2
+		case p.GetSevere():
+			return 0
+		}
+		return 1
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.GetEndedMs(), a.GetEndedMs()))
+}
+
+// summarize makes one problem of several, which is as urgent as the first of them.
+func (f *Facts) summarize(c check, rest []found) found {
+	var names []string
+	for _, p := range rest[:min(len(rest), maxNamed)] {
+		names = append(names, p.name)
+	}
+	evidence := strings.Join(names, ", ")
+	if n := len(rest) - maxNamed; n > 0 {
+		evidence += fmt.Sprintf(" and %d more", n)
+	}
+	return found{Problem: &apiv1.Problem{
+		Title: fmt.Sprint(len(rest), " ", c.summary), Evidence: evidence + ".", Severe: rest[0].Severe, EndedMs: rest[0].EndedMs,
+		Command: f.command(c.list...),
+	}}
+}
+
+// about sets the job that a problem affects.
+func about(p *apiv1.Problem, s fsm.Subject) *apiv1.Problem {
+	if s.Step != "" {
+		p.Job, p.Step, p.Shard = s.Job.String(), s.Step, s.Shard
+	}
+	return p
+}
+
+// describe names a task by its item, step and job, and by the top-level job of a child job.
+func describe(s fsm.Subject) string {
+	text := "job " + s.Job.String()
+	if s.Step != s.Workflow {
+		text = "step " + s.Step + " of " + s.Workflow + " " + text
+	}
+	if s.Item != "" {
+		text = s.Item + " of " + text
+	}
+	if s.Top != s.Job {
+		text += ", which is part of " + s.TopWorkflow + " job " + s.Top.String()
+	}
+	return text
+}
+
+func (f *Facts) age(ms int64) string { return humanize.Millis(f.NowMS - ms) }
+
+func (f *Facts) lasts(sinceMS int64, d time.Duration) bool {
+	return sinceMS != 0 && f.NowMS-sinceMS >= d.Milliseconds()
+}
+
+func sentence(text string) string {
+	first, n := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + text[n:] + "."
+}
+
+// command returns a fanfold command for the namespace.
+func (f *Facts) command(words ...string) string {
+	if f.Namespace != "default" {
+		words = append(slices.Clip(words), "--namespace", f.Namespace)
+	}
+	return shellWords(words)
+}
+
+// commandOn returns a command whose argument is a name, which may look like a flag.
+func (f *Facts) commandOn(name string, words ...string) string {
+	if strings.HasPrefix(name, "-") {
+		return f.command(words...) + " -- " + quote(name)
+	}
+	return f.command(append(slices.Clip(words), name)...)
+}
+
+// explain returns the command that explains a task.
+func (f *Facts) explain(s fsm.Subject) string {
+	words := []string{"explain", s.Job.String()}
+	if s.Step != s.Workflow || s.Shard != nil {
+		words = append(words, "--step", s.Step)
+	}
+	if s.Shard != nil {
+		words = append(words, "--shard", fmt.Sprint(*s.Shard))
+	}
+	return f.command(words...)
+}
+
+func shellWords(words []string) string {
+	text := "fanfold"
+	for _, w := range words {
+		text += " " + quote(w)
+	}
+	return text
+}
+
+var plainWord = regexp.MustCompile(`^[\w.,:/@+-]+$`)
+
+func quote(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

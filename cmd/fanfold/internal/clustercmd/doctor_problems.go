@@ -1,0 +1,72 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// problemSubjects gives the name of the check for a problem's code. The default is "queues".
+var problemSubjects = map[string]string{
+	"FAILING": "tasks", "SLOW_ATTEMPT": "tasks", "NO_WORKER_FOR_TASK": "tasks", "ISOLATION": "isolation",
+	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "NOT_STOPPING": "workers",
+}
+
+// checkNamespaces reports the problems of every namespace. It does not wait for a leader.
+func checkNamespaces(ctx context.Context, client *apiclient.Client) (all []Finding) {
+	listing, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	namespaces, err := apiclient.Call(listing, client, apiv1connect.FanfoldClient.ListNamespaces,
+		&apiv1.ListNamespacesRequest{Consistency: apiv1.Consistency_CONSISTENCY_STALE})
+	if err != nil {
+		return nil // the node checks report the cause, or the token has no read access
+	}
+	for _, namespace := range namespaces.GetNamespaces() {
+		problems, err := listProblems(ctx, client, namespace.GetName())
+		if err != nil {
+			return append(all, Finding{"queues", Warn, fmt.Sprintf("cannot check namespace %s: %v", namespace.GetName(), err), "see fanfold queue list"})
+		}
+		for _, p := range problems {
+			all = append(all, problemFinding(namespace.GetName(), p))
+		}
+	}
+	return all
+}
+
+// errNodeTooOld is the error of listProblems for a node of release 0.3 or earlier.
+var errNodeTooOld = errors.New("the node's release is too old to list problems")
+
+func listProblems(ctx context.Context, client *apiclient.Client, namespace string) ([]*apiv1.Problem, error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	res, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListProblems, &apiv1.ListProblemsRequest{Namespace: namespace})
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return nil, errNodeTooOld
+	}
+	return res.GetProblems(), err
+}
+
+// problemFinding never fails a check: the exit code is about the cluster, not its workload.
+func problemFinding(namespace string, p *apiv1.Problem) Finding {
+	f := Finding{About: cmp.Or(problemSubjects[p.GetCode()], "queues"), Result: Warn, Says: p.GetTitle(), Next: nextStep(p)}
+	if namespace != "default" {
+		f.Says += " in namespace " + namespace
+	}
+	f.Says += ". " + p.GetEvidence()
+	if p.GetEndedMs() != 0 {
+		f.Result = Pass
+	}
+	return f
+}
+
+func nextStep(p *apiv1.Problem) string {
+	return strings.TrimSpace(p.GetAdvice() + " Run: " + p.GetCommand())
+}

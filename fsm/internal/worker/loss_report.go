@@ -1,0 +1,38 @@
+package worker
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// lossReport collects what the node's history keeps of a lost session. It is not replicated.
+type lossReport struct{ meter.LostWorker }
+
+// add counts a task of the session, after the loss has been applied to it.
+func (r *lossReport) add(j *job.Job, ref record.TaskRef, tk *job.Task, task string) {
+	switch tk.State {
+	case record.TaskDead:
+		r.Dead++
+	case record.TaskPending, record.TaskRetry:
+		r.Requeued++
+	default: // it continues with its speculative attempt, or its job has ended
+		return
+	}
+	if sp := &j.Plan.Steps[ref.Step]; len(r.Tasks) < meter.MaxLostTasks {
+		r.Tasks = append(r.Tasks, meter.LostTask{
+			Job: j.ID.String(), Step: sp.Step.Name, Task: task, Shard: ref.Shard, Item: !sp.Plain(), Dead: tk.State == record.TaskDead,
+		})
+	}
+}
+
+// file hands the report to the meters.
+func (r *lossReport) file(t *txn.Tx, s *dispatch.Session) {
+	if t.M.Meters.Counts(t.Index) {
+		r.Session, r.Namespace, r.Name, r.Version = s.ID, s.Namespace, s.Worker, s.Version
+		r.WallMS, r.SilentMS, r.TTLMS = t.Wall, s.SilenceMS(t.Now), s.TtlMS
+		t.M.Meters.AddLost(r.LostWorker)
+	}
+}

@@ -1,0 +1,185 @@
+package view
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Subject is a task, with the top-level job that it is part of.
+type Subject struct {
+	Job            record.JobID // zero: there is no such task
+	Workflow, Step string       // "" if the job has been purged
+	Shard          *uint64      // of a map or fold
+	Item           string       // names Shard, as in "item 3"
+	Top            record.JobID // Job itself, unless that is a child job or a compensation job
+	TopWorkflow    string
+}
+
+func (v View) subject(ref record.TaskRef) Subject {
+	s := Subject{Job: ref.Job, Top: ref.Job}
+	for id, depth := ref.Job, 0; depth < MaxChain; depth++ {
+		b := v.Disk.Get(record.KeyJob(id))
+		if b == nil {
+			break
+		}
+		j := kernel.DecodeJob(id, b)
+		g := v.StoredGraph(j.Graph)
+		s.Top, s.TopWorkflow = id, g.Name
+		if depth == 0 && int(ref.Step) < g.Len() {
+			step := g.Step(dag.StepID(ref.Step))
+			s.Workflow, s.Step = g.Name, step.Name
+			if !step.Single() && ref.Shard != kernel.GroupShard {
+				s.Shard, s.Item = &ref.Shard, itemName(step, ref.Shard)
+			}
+		}
+		var derived bool
+		if id, derived = record.JobIDOf(j.Opts.UndoOf); !derived {
+			if id, derived = record.JobIDOf(j.Opts.Parent); !derived {
+				break
+			}
+		}
+	}
+	return s
+}
+
+// WaitingRoute describes the waiting tasks of one name in a queue that are pinned to the same
+// version, and that all wait for isolation or all do not.
+type WaitingRoute struct {
+	Queue, Task, Version string
+	Isolated             bool // they may have crashed workers
+	QueueWorkers         int  // workers that take tasks from the queue
+	Workers              int  // those of them that can run these tasks
+	// Tasks counts them if Workers is 0. With More, counting stopped at a limit.
+	Tasks uint64
+	More  bool
+	// Free is the oldest task that no limit holds back, and Throttled the oldest of the others.
+	Free, Throttled WaitingTask
+}
+
+// WaitingTask is the first task of a lane.
+type WaitingTask struct {
+	Subject
+	SinceMS   int64 // 0: there is none
+	Partition string
+	Limit     string // of a throttled task: what holds it back
+
+	ref record.TaskRef
+}
+
+// Limits on what WaitingRoutes reads.
+const (
+	maxLanesOfRoute = 32
+	maxLanesOfQueue = 4096
+	maxCounted      = 1000
+	// awayMS is how long a worker may be disconnected and still count. Every worker is after a
+	// failover.
+	awayMS = 5000
+)
+
+// WaitingRoutes describes the waiting tasks of a namespace. It reads only the first task of each
+// lane, and of a route with many fairness keys only the first lanes, so its cost does not grow with
+// the backlog.
+func (v View) WaitingRoutes(namespace string) (all []WaitingRoute, err error) {
+	defer record.Catch(&err)
+	var sessions []*kernel.Session
+	for k, b := range v.Disk.ScanTag(record.TagSession) {
+		s := kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b))
+		if s.Namespace == namespace && !s.Draining && s.SilenceMS(v.NowMS()) < awayMS {
+			sessions = append(sessions, s)
+		}
+	}
+	for k, b := range v.Disk.ScanTag(record.TagQueue) {
+		if q := kernel.DecodeQueue(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); q.Namespace == namespace && q.Pending > 0 {
+			serving := slices.DeleteFunc(slices.Clone(sessions), func(s *kernel.Session) bool { return s.Group(q.ID) == nil })
+			all = append(all, v.waitingIn(q, serving)...)
+		}
+	}
+	return all, nil
+}
+
+func (v View) waitingIn(q *kernel.Queue, sessions []*kernel.Session) (all []WaitingRoute) {
+	low := record.BigEndian.AppendUint32(record.NewKey(record.TagRunnable), q.ID)
+	it := v.Disk.Iter(low, record.PrefixEnd(low))
+	defer func() { record.Must(it.Close()) }()
+	for ok, read := it.First(), 0; ok && read < maxLanesOfQueue; {
+		kind := record.ParseRunnable(it.Key()).Kind
+		prefix := record.BigEndian.AppendUint32(slices.Clip(low), kind)
+		r := v.waitingRoute(q, kind, sessions)
+		for lanes := 0; ok && bytes.HasPrefix(it.Key(), prefix); lanes, read = lanes+1, read+1 {
+			if lanes == maxLanesOfRoute {
+				ok = it.SeekGE(record.PrefixEnd(prefix))
+				break
+			}
+			at := record.ParseRunnable(it.Key())
+			ref, _ := record.ParseRef(it.Value())
+			v.addLane(&r, q, WaitingTask{SinceMS: v.State.Shown(kernel.SinceMS(at.Seq)), Partition: v.partName(at.Part), ref: ref})
+			ok = it.SeekGE(record.PrefixEnd(record.KeyLane(q.ID, kind, at.Part, at.Prio)))
+		}
+		for _, t := range []*WaitingTask{&r.Free, &r.Throttled} {
+			if t.SinceMS != 0 {
+				t.Subject = v.subject(t.ref)
+			}
+		}
+		if r.Workers == 0 {
+			r.Tasks, r.More = v.countWaiting(prefix)
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+func (v View) waitingRoute(q *kernel.Queue, laneKind uint32, sessions []*kernel.Session) WaitingRoute {
+	kind, version, isolated := dispatch.SplitLaneKind(v.Disk, laneKind)
+	r := WaitingRoute{
+		Queue: q.Name, Task: kernel.DecodeKind(kind, v.Disk.MustGet(record.KeyKind(kind))).Name, Version: version,
+		Isolated: isolated, QueueWorkers: len(sessions),
+	}
+	for _, s := range sessions {
+		if offers(s, r.Task) && (version == "" || s.Version == version) {
+			r.Workers++
+		}
+	}
+	return r
+}
+
+// addLane keeps the first task of a lane if it is the route's oldest of its sort.
+func (v View) addLane(r *WaitingRoute, q *kernel.Queue, t WaitingTask) {
+	oldest := &r.Free
+	if held := v.M.ThrottleOf(kernel.Route{Namespace: q.Namespace, Queue: q.Name, Task: r.Task}, t.Partition); held.Held {
+		oldest, t.Limit = &r.Throttled, throttleText(held, r.Task, t.Partition)
+	}
+	if oldest.SinceMS == 0 || t.SinceMS < oldest.SinceMS {
+		*oldest = t
+	}
+}
+
+func throttleText(t kernel.Throttle, task, partition string) string {
+	if t.Limit == nil {
+		return "a handler of task " + task + " reported a rate limit" + inPartition(partition)
+	}
+	return limitText(LimitFull{Limit: t.Limit}, partition)
+}
+
+// countWaiting counts the tasks of the runnable entries with a prefix.
+func (v View) countWaiting(prefix []byte) (tasks uint64, more bool) {
+	read := 0
+	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(_, b []byte) bool {
+		if more = read == maxCounted; more {
+			return false
+		}
+		read++
+		if ref, _ := record.ParseRef(b); ref.Shard == kernel.GroupShard {
+			tasks += job.DecodeGroup(v.Disk.MustGet(record.KeyGroup(ref.Job, ref.Step))).Waiting()
+		} else {
+			tasks++
+		}
+		return true
+	})
+	return tasks, more
+}
