@@ -61,6 +61,7 @@ var calls = map[string]struct {
 	"CountJobs":          {"read submit operate", authz.CodeForbidden, 0},
 	"ListRetries":        {"read submit operate", authz.CodeForbidden, 0},
 	"GetHistory":         {"read submit operate", authz.CodeForbidden, 0},
+	"ListProblems":       {"read submit operate", authz.CodeForbidden, 0},
 	"RetryNow":           {"operate", codeNotFound, audited | noQueueEffect},
 	"ListTasks":          {"read submit operate", codeNotFound, 0},
 	"WatchJob":           {"read submit operate", codeNotFound, 0},

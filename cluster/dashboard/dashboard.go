@@ -15,7 +15,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/dashboard/items"
-	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -47,7 +46,6 @@ type view func(ctx context.Context, q url.Values, state *pageState) (any, error)
 // opened.
 type pageState struct {
 	initial bool // this is the initial load, so slow parts are left to the live stream
-	rates   glance.Meter
 	logs    logTail
 	input   itemInput
 	results map[string]stepResults // of map-reduce steps, by name
@@ -96,6 +94,7 @@ type dashboard struct {
 
 	streams func() apiv1connect.FanfoldClient
 	clocks  clocks
+	rates   sharedRates
 }
 
 // New returns the handler for the URLs under Path. api is the node's own API.

@@ -5,6 +5,8 @@ import (
 	"context"
 	"net/url"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/fanfold/fanfold/cluster/checks"
 	"github.com/fanfold/fanfold/cluster/glance"
@@ -29,6 +31,31 @@ type overviewView struct {
 	Succeeded, Failed uint64
 	Running           []runningTask // the longest-running tasks
 	NewestFailures    []*apiv1.DeadJob
+}
+
+// sharedRates measures the cluster's rates for all pages, so that a page has them when it loads.
+type sharedRates struct {
+	mu    sync.Mutex
+	meter glance.Meter
+	at    time.Time
+	rates *glance.Rates
+}
+
+// next returns nil if there is no recent sample, or if the caller may not see the counters.
+func (r *sharedRates) next(now *apiv1.Counters) *glance.Rates {
+	if now == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	age := time.Since(r.at)
+	if age > time.Minute {
+		r.meter = glance.Meter{}
+	}
+	if age >= minRefreshDelay {
+		r.rates, r.at = r.meter.Next(now), time.Now()
+	}
+	return r.rates
 }
 
 type runningTask struct {
@@ -59,7 +86,7 @@ func (d *dashboard) overview(ctx context.Context, q url.Values, state *pageState
 		return nil, err
 	}
 	v := &overviewView{
-		Status: s, Reached: glance.Reached(s.GetNodes()), Rates: state.rates.Next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()),
+		Status: s, Reached: glance.Reached(s.GetNodes()), Rates: d.rates.next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()),
 		Workers: len(workers), NewestFailures: dead.GetJobs(),
 	}
 	if v.Counts, err = d.counts(ctx, filter{Namespace: ns, State: "none"}, "TASK"); err != nil {

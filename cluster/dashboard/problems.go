@@ -26,7 +26,7 @@ type problem struct {
 func problemsOf(ns string, all []*apiv1.Problem) (current, ended []problem) {
 	for _, p := range all {
 		card := problem{Problem: p, Href: problemPage(ns, p)}
-		if job := taskPage(ns, p.GetJob(), p.GetStep(), p.Shard); p.GetJob() != "" && job != card.Href {
+		if job := taskPage(ns, p.GetJob(), "", nil); p.GetJob() != "" && job != card.Href {
 			card.JobHref = job
 		}
 		if p.GetEndedMs() == 0 {

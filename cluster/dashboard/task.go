@@ -68,8 +68,8 @@ func (d *dashboard) taskOf(
 		return nil, err
 	}
 	v.State, v.Reasons = why.GetState(), d.withSuggestion(ctx, j, why)
-	for _, r := range v.Reasons {
-		if p := r.GetProgress(); p != nil {
+	for _, r := range why.GetReasons() {
+		if p := r.GetProgress(); p != nil && r.Shard == nil { // otherwise it is the progress of one item
 			v.Progress = p
 		}
 	}

@@ -41,6 +41,7 @@ const (
 	WhyChildren    Why = "CHILDREN"     // it is a fold node whose inputs are not complete
 	WhyRunning     Why = "RUNNING"      // it is running
 	WhyKeepLatest  Why = "KEEP_LATEST"  // another job with the same unique key has to end first
+	WhyKeyHeld     Why = "KEY_HELD"     // its job is queued for a key that another job holds
 	WhyIsolation   Why = "ISOLATION"    // it may have crashed workers, and waits to run apart from others
 	WhyDebounce    Why = "DEBOUNCE"     // it starts once submissions with its key have paused
 	WhyDiskFull    Why = "DISK_FULL"    // the cluster is paused until its disks have room

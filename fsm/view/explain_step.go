@@ -176,8 +176,7 @@ func (x *explainer) jobHeld() bool {
 		start = x.v.State.Shown(start)
 	}
 	if u != nil && !u.WaitsFor.IsZero() {
-		x.waitFor(Reason{Why: WhyKeepLatest, Job: u.WaitsFor, Text: fmt.Sprintf(
-			"only one job runs at a time for key %q: this job, the latest, starts when job %s finishes", u.Unique.Key, u.WaitsFor)})
+		x.waitFor(x.keyReason(u))
 		if waits {
 			x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: start})
 		}
@@ -193,4 +192,22 @@ func (x *explainer) jobHeld() bool {
 		x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: start})
 	}
 	return true
+}
+
+// keyReason explains a job that waits for the holder of its key.
+func (x *explainer) keyReason(u *batches.UniqueView) Reason {
+	r := Reason{Why: WhyKeepLatest, Job: u.WaitsFor, Text: fmt.Sprintf(
+		"only one job runs at a time for key %q: this job, the latest, starts when job %s finishes", u.Unique.Key, u.WaitsFor)}
+	if u.Unique.OnConflict != fsmpb.Unique_WAIT {
+		return r
+	}
+	r.Why, r.Position = WhyKeyHeld, u.Ahead+1
+	r.Text = fmt.Sprintf("waiting for key %q, which job %s holds; this job is next", u.Unique.Key, u.WaitsFor)
+	if u.Ahead > 0 {
+		r.Text = fmt.Sprintf("waiting for key %q, which job %s holds; up to %d of the %d waiting jobs come first", u.Unique.Key, u.WaitsFor, u.Ahead, u.Waiting)
+	}
+	if x.j.Round == 0 { // a retry joins the queue later
+		r.SinceMS = x.v.State.Shown(x.j.CreatedMS)
+	}
+	return r
 }

@@ -162,7 +162,7 @@ func (f *Facts) failingTasks() (all []found) {
 			break
 		}
 		if text := f.CommonError(p.Task); text != "" {
-			p.Evidence += " Most retries follow this error: " + text
+			p.Evidence += " The most common error: " + text
 			p.Command = f.command("job", "list", "--task", p.Task, "--state", "RETRY")
 		}
 	}

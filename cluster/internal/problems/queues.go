@@ -88,7 +88,7 @@ func (f *Facts) tasksWithoutWorkers() (all []found) {
 		if r.Workers > 0 || r.QueueWorkers == 0 {
 			continue
 		}
-		t, name, advice := anyTask(&r), r.Task, "Start a worker that registers the task and serves the queue, or check the task's name."
+		t, name, advice := anyTask(&r), r.Task, "Start a worker for it in that queue, or check its name."
 		if r.Version != "" {
 			name, advice = r.Task+" in version "+r.Version, "Start a worker of that version, or move the jobs to another version."
 		}

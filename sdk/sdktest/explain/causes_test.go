@@ -247,4 +247,17 @@ var layers = []layer{
 			return second.Await(ctx)
 		})))
 	}},
+	{"the first in line for a key", func(w *world, inner *flow) *flow {
+		line, key, other := 1+w.IntN(3), sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait, SharedScope: w.name("scope")}), w.pass()
+		return w.flow("queued", then(task(w, "line", func(ctx context.Context, _ int) (int, error) {
+			last, err := inner.Submit(ctx, sdk.ClientOf(ctx), 1, key)
+			for i := 0; i < line && err == nil; i++ {
+				last, err = other.Submit(ctx, sdk.ClientOf(ctx), 1, key)
+			}
+			if err != nil {
+				return 0, err
+			}
+			return last.Await(ctx)
+		})))
+	}},
 }

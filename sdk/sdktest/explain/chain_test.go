@@ -191,25 +191,30 @@ func (w *world) check(e *sdk.Explanation, job string, started time.Time, want tr
 	}
 }
 
+// A handler awaits a job that needs the key of the handler's own job.
 func TestExplain_FindsJobsThatWaitForEachOther(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 0)
-		var again *sdk.Task[int, int]
-		again = task(w, "again", func(ctx context.Context, n int) (int, error) {
-			next, err := again.Submit(ctx, sdk.ClientOf(ctx), n+1, sdk.KeepLatest("k"))
-			if err != nil {
-				return 0, err
+	for code, key := range map[string]sdk.SubmitOption{
+		"KEEP_LATEST": sdk.KeepLatest("k"), "KEY_HELD": sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait}),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 0)
+			var again *sdk.Task[int, int]
+			again = task(w, "again", func(ctx context.Context, n int) (int, error) {
+				next, err := again.Submit(ctx, sdk.ClientOf(ctx), n+1, key)
+				if err != nil {
+					return 0, err
+				}
+				return next.Await(ctx)
+			})
+			w.cluster.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 4}}, w.tasks...)
+			job, err := again.Submit(t.Context(), w.client, 0, key)
+			w.must(err)
+			time.Sleep(10 * time.Second)
+			e, err := w.client.Explain(t.Context(), job.ID())
+			w.must(err)
+			if e.Reasons[0].Code != "DEADLOCK" || len(e.Chain) != 1 || e.Chain[0].Reasons[1].Code != code || e.Chain[0].Reasons[1].Job != job.ID() {
+				t.Errorf("%v", e)
 			}
-			return next.Await(ctx)
 		})
-		w.cluster.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 4}}, w.tasks...)
-		job, err := again.Submit(t.Context(), w.client, 0, sdk.KeepLatest("k"))
-		w.must(err)
-		time.Sleep(10 * time.Second)
-		e, err := w.client.Explain(t.Context(), job.ID())
-		w.must(err)
-		if e.Reasons[0].Code != "DEADLOCK" || len(e.Chain) != 1 || !strings.Contains(e.Reasons[0].Text, job.ID()) {
-			t.Errorf("%v", e)
-		}
-	})
+	}
 }
