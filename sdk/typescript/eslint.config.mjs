@@ -8,5 +8,12 @@ export default [
   ...ts.configs.recommended,
   ...ts.configs.recommendedTypeChecked.map((config) => ({ ...config, files: ["src/**/*.ts"] })),
   { files: ["src/**/*.ts"], languageOptions: { parserOptions: { projectService: true } } },
-  { languageOptions: { globals: globals.node }, rules: { eqeqeq: "error", "prefer-const": "error" } },
+  {
+    languageOptions: { globals: globals.node },
+    rules: {
+      eqeqeq: "error",
+      "prefer-const": "error",
+      "no-unused-private-class-members": "off", // it overlooks the read in ??=; tsc checks this
+    },
+  },
 ];

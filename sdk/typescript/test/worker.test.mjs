@@ -165,6 +165,20 @@ describe("a worker", { concurrency: true }, () => {
     await until(() => streams().filter(({ closed }) => !closed).length === 1);
   });
 
+  test("returns to its proxy when the leader's own address stops responding", async (t) => {
+    const address = await unusedAddress();
+    const [direct, proxy] = [await startRelay(address), await startRelay(address)];
+    const { ff, work } = (await startNode({ address, advertise: direct.address })).client(t, { address: proxy.address, timeout: "90s" });
+    const task = ff.task("t", (n) => n);
+    work([task], { leaseTtl: "6s" });
+    const streams = (relay) => relay.connections.filter(({ method, closed }) => method === "Work" && !closed).length;
+    await until(() => streams(direct) === 1 && streams(proxy) === 0);
+    assert.equal(await (await task.add(1)).result(), 1);
+    for (const connection of direct.connections) connection.frozen = true;
+    direct.onRequest = (connection) => (connection.frozen = true);
+    assert.equal(await (await task.add(2)).result({ timeout: "90s" }), 2);
+  });
+
   test("lets the cluster isolate a task that crashes the process", async (t) => {
     const { ff, namespace } = node.client(t);
     const jobs = await ff.task("t").addBulk(["a", "poison", "b"]);

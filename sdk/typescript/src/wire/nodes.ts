@@ -13,7 +13,7 @@ export const service = "/fanfold.v1.Fanfold/";
 /** The largest request, in bytes. Stock proxies accept 1 MiB. */
 export const maxRequest = 900 << 10;
 
-const retestAfter = 60_000;
+const retestAfter = 10_000;
 const tlsProblem = /CERT|SELF_SIGNED|UNABLE_TO_|UNKNOWN_CA|WRONG_VERSION_NUMBER|^EPROTO$/;
 
 /**
@@ -46,9 +46,9 @@ export class Nodes {
   readonly #target: Target;
   readonly #token: string;
   readonly #agents: { http: http.Agent; https: https.Agent };
-  /** The cluster's ID, for each advertised address that has passed its test. */
-  readonly #clusters = new Map<string, string>();
-  readonly #tested = new Map<string, number>();
+  /** The ID of the cluster behind the given addresses. */
+  #cluster: string | undefined;
+  readonly #nextTest = new Map<string, number>();
   readonly #proxied = new Map<string, boolean>();
   #next: number;
   #nextSurvey = 0;
@@ -85,8 +85,8 @@ export class Nodes {
     headers["Fanfold-Address"] = url.host;
     headers["X-Fanfold-Namespace"] = this.namespace;
     if (this.#token) headers.Authorization = `Bearer ${this.#token}`;
-    const cluster = this.#clusters.get(node);
-    if (cluster) headers["Fanfold-Cluster"] = cluster; // another cluster may take the address over
+    // Another cluster may take an advertised address over.
+    if (this.#cluster && !this.#target.urls.includes(node)) headers["Fanfold-Cluster"] = this.#cluster;
     const method = path.startsWith(service) ? "POST" : "GET";
     const request = url.protocol === "https:"
       ? https.request(url, { method, headers, agent: this.#agents.https })
@@ -195,6 +195,7 @@ export class Nodes {
     try {
       const status = JSON.parse(String(await this.post(node, "ClusterStatus", '{"brief":true}', 2000, background))) as Status;
       this.#proxied.set(node, status.proxied ?? false);
+      if (this.#target.urls.includes(node)) this.#cluster = status.clusterId ?? this.#cluster;
       return status;
     } catch (error) {
       if (asFanfoldError(error).code === "FORBIDDEN") return {}; // the token may permit the call itself
@@ -203,8 +204,8 @@ export class Nodes {
   }
 
   /**
-   * Uses the address that a leader advertises. One that was not given is tested first: it may be
-   * unreachable from here, or belong to another cluster.
+   * Uses the address that a leader advertises, once it has passed a test. It may be unreachable from
+   * here, while a follower or proxy works. If it was not given, it may belong to another cluster.
    */
   async #follow(address: string): Promise<void> {
     const { urls, certificates } = this.#target;
@@ -212,14 +213,14 @@ export class Nodes {
     if (!certificates && urls.some((given) => given.startsWith("https:"))) {
       url = urls.find((given) => given === baseUrl(address, true)) ?? ""; // never send the token unencrypted
     }
-    if (urls.includes(url) || this.#clusters.has(url)) this.leader = url;
-    if (!url || this.leader === url || now() < (this.#tested.get(url) ?? 0)) return;
-    this.#tested.set(url, now() + retestAfter);
+    if (!url || this.leader === url || now() < (this.#nextTest.get(url) ?? 0)) return;
+    this.#nextTest.set(url, now() + retestAfter);
     try {
-      const [known] = this.#clusters.values();
-      const cluster = known ?? (await this.#status(urls[this.#next]!, true)).clusterId;
-      if (!cluster || (await this.#status(url, true)).clusterId !== cluster) return;
-      this.#clusters.set(url, cluster);
+      const given = urls.includes(url);
+      if (!given && !this.#cluster) await this.#status(urls[this.#next]!, true);
+      const { clusterId } = await this.#status(url, true);
+      if (!given && (!clusterId || clusterId !== this.#cluster)) return;
+      this.#nextTest.delete(url);
       this.leader = url;
     } catch {
       // The given addresses remain in use.

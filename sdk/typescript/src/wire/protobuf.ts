@@ -135,9 +135,7 @@ export type Decoded<M extends Message<unknown, never>> = ReturnType<M["decode"]>
 export type Encodable<M extends Message<unknown, never>> = Parameters<M["encode"]>[0];
 
 export function message<F extends Fields>(fields: F): Message<Read<F>, Written<F>> {
-  const all = Object.entries(fields).map(([name, [number, kind]]) => {
-    return { name, tag: number * 8 + kind.wireType, kind: kind as Kind<unknown> };
-  });
+  const all = Object.entries(fields).map(([name, [number, kind]]) => ({ name, tag: number * 8 + kind.wireType, kind }));
   const byTag = new Map(all.map((field) => [field.tag, field]));
   const zero = Object.fromEntries(all.map((field) => [field.name, field.kind.zero]));
 
@@ -160,7 +158,7 @@ export function message<F extends Fields>(fields: F): Message<Read<F>, Written<F
       if (member === undefined || member === kind.zero) continue;
       for (const item of kind.repeated ? (member as unknown[]) : [member]) {
         w.varint(tag);
-        kind.write(w, item);
+        kind.write(w, item as never);
       }
     }
   }

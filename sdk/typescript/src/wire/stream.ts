@@ -1,6 +1,6 @@
 import type { ClientRequest } from "node:http";
 import { envelope, messagesOf } from "./connect";
-import { type Nodes, type Route, service } from "./nodes";
+import { type Nodes, service } from "./nodes";
 
 // Silence is counted in checks rather than in time, so that a process that was suspended or busy
 // does not blame the node.
@@ -17,17 +17,18 @@ export class Stream {
   readonly #watch: NodeJS.Timeout;
   #silentChecks = 0;
 
-  /** `onSilence` is called, perhaps repeatedly, if the node seems dead. The stream stays open. */
-  constructor(nodes: Nodes, { node, proxied }: Route, method: string, onSilence: () => void, headers = {}) {
-    // Behind a load balancer, a ping may reach another node. Without one, keep-alive messages would
-    // make the leader take the worker for proxied, and wait longer after its death.
-    const keepAlive = proxied && { "Fanfold-Keep-Alive": "1" };
-    this.#request = nodes.request(node, service + method, { "Content-Type": "application/connect+proto", ...keepAlive, ...headers });
+  /**
+   * `onSilence` is called, perhaps repeatedly, if the node seems dead. The stream stays open. With
+   * `keepAlive`, the node sends regular messages on it. Otherwise the node is pinged.
+   */
+  constructor(nodes: Nodes, node: string, method: string, keepAlive: boolean, onSilence: () => void, headers = {}) {
+    const own = { "Content-Type": "application/connect+proto", ...(keepAlive && { "Fanfold-Keep-Alive": "1" }) };
+    this.#request = nodes.request(node, service + method, { ...own, ...headers });
     const response = nodes.response(node, this.#request);
     response.catch(() => {}); // the reader of messages gets the error
     this.#watch = setInterval(() => {
       const checks = ++this.#silentChecks;
-      if (proxied) {
+      if (keepAlive) {
         if (checks % keepAliveChecks === 0) onSilence();
       } else if (checks % pingChecks === 3) {
         void nodes.ping(node).then((alive) => alive || this.#silentChecks < checks || onSilence());

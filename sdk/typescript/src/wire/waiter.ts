@@ -2,7 +2,7 @@
 import type { FanfoldError } from "../errors";
 import { asFanfoldError, isTransient } from "./connect";
 import { AwaitJobsRequest, AwaitJobsResponse, type JobResult, PollJobsRequest } from "./messages";
-import { type Nodes, type Route, tryTimeout } from "./nodes";
+import { type Nodes, tryTimeout } from "./nodes";
 import { Stream } from "./stream";
 
 const maxIds = 20_000; // in one request, which a proxy must accept
@@ -62,7 +62,7 @@ export class Waiter {
       try {
         const route = await this.nodes.survey(node, 10);
         node = route.node;
-        await (route.proxied ? this.#poll(node, tries) : this.#read(route));
+        await (route.proxied ? this.#poll(node, tries) : this.#read(node));
       } catch (thrown) {
         if (this.#listeners.size === 0) break;
         const error = asFanfoldError(thrown);
@@ -79,9 +79,9 @@ export class Waiter {
     this.#running = false;
   }
 
-  async #read(route: Route): Promise<void> {
+  async #read(node: string): Promise<void> {
     if (this.#listeners.size === 0) return;
-    const stream: Stream = new Stream(this.nodes, route, "AwaitJobs", () => stream.close());
+    const stream: Stream = new Stream(this.nodes, node, "AwaitJobs", true, () => stream.close());
     this.#stream = stream;
     this.#abandoned = 0;
     this.#idle = setTimeout(() => this.#listeners.size === 0 && stream.close(), idleTimeout).unref();

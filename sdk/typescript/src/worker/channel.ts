@@ -23,8 +23,10 @@ export class StreamChannel implements Channel {
   readonly #stream: Stream;
 
   constructor(nodes: Nodes, route: Route, hello: Hello, onSilence: () => void) {
-    // With this header, a node at its limit of streams still admits the worker.
-    this.#stream = new Stream(nodes, route, "Work", onSilence, hello.session ? { "Fanfold-Resume": "1" } : {});
+    const headers = hello.session ? { "Fanfold-Resume": "1" } : {}; // a node at its limit of streams still admits it
+    // Behind a load balancer, a ping may reach another node. Without one, keep-alive messages would
+    // make the leader take the worker for proxied, and wait longer after its death.
+    this.#stream = new Stream(nodes, route.node, "Work", route.proxied, onSilence, headers);
     void this.send({ hello });
   }
 

@@ -2,6 +2,7 @@
 // suspects its link, or knows a better route, keeps using it until the leader has welcomed another.
 // It also leaves a hello open that got no answer, because the leader may have attached it
 // (docs/internals/sessions.md).
+import { setTimeout as sleep } from "node:timers/promises";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
 import { asFanfoldError, isTransient } from "../wire/connect";
@@ -69,17 +70,18 @@ export class Connection implements Listener {
     for (let tries = 0, warnAt = now() + outageWarning; ; ) {
       const link = this.#link;
       const trusted = link !== undefined && !link.error && !link.doubted;
-      if (trusted && (nodes.leader || link.node) === link.node) {
+      // After the goodbye, a hello would open another session.
+      if (link && (this.session.goodbyeSent || (trusted && (nodes.leader || link.node) === link.node))) {
         await new Promise<void>((resolve) => (this.#changed = resolve));
         [tries, warnAt] = [0, now() + outageWarning];
         if (link.error || link.doubted) nodes.leave(link.node);
         continue;
       }
-      const route = { node: nodes.pick(), proxied: false };
+      let route = { node: nodes.pick(), proxied: false };
       try {
-        Object.assign(route, await nodes.survey(route.node, directWait));
-        await this.#open(route.node, route.proxied, tries);
-        await new Promise((resolve) => setTimeout(resolve, 10)); // a link that ends at once must not cause a busy loop
+        route = await nodes.survey(route.node, directWait);
+        if (!this.session.goodbyeSent) await this.#open(route.node, route.proxied, tries);
+        await sleep(10); // a link that ends at once must not cause a busy loop
       } catch (thrown) {
         const error = asFanfoldError(thrown);
         // STALE: the session has expired, and the next hello opens another. HTTP: a proxy has lost its route.
@@ -168,7 +170,7 @@ export class Connection implements Listener {
       }
       throw new Error("the node has closed the stream");
     } catch (error) {
-      if (!link.closed && session.goodbyeSent && !link.error && !(polls && link.sending)) this.#finish();
+      if (!link.closed && session.goodbyeSent && !polls) this.#finish();
       this.#fail(link, error);
     }
   }

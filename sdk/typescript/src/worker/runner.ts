@@ -120,10 +120,10 @@ export class Runner {
     watch?.cancel();
     cancelHard?.();
     const stopped = Attempt.end(attempt);
-    // The clock counts as well as the timers, which do not fire while the event loop is blocked.
-    if (watch && (watch.stuck || took > timeoutMs + timeoutGrace)) {
+    if (watch?.stuck) {
       outcome = { failure: timeoutFailure((value = timedOut(timeoutMs))) };
     } else if (typeof outcome !== "string") {
+      // The clock counts as well as the timer, which does not fire while the event loop is blocked.
       if (stopped && stopped.kind !== "timeout") outcome = { release: true, leaseLost: stopped.kind === "lost" };
       else if (stopped || (watch && took > timeoutMs)) outcome = { failure: afterTimeout(outcome.failure) };
     }
