@@ -6,6 +6,7 @@ import dataclasses
 import enum
 from collections.abc import Mapping
 from datetime import datetime, time
+from decimal import Decimal
 from typing import Any
 
 
@@ -36,7 +37,7 @@ def same(a: Any, b: Any) -> bool:
             equal = bool(equal.all())
     except (ArithmeticError, AttributeError, TypeError, ValueError):
         equal = False
-    return equal or (type(a) is type(b) and str(a) == str(b) and "nan" in str(a).lower()[:5])
+    return equal or (isinstance(a, Decimal) and a.is_nan() and repr(a) == repr(b))
 
 
 def recreated(a: Any, b: Any) -> bool:

@@ -34,8 +34,7 @@ def model(kind: Any) -> Converter:
                     raise Mismatch("pydantic would round this Decimal: send it as a string")
             else:
                 _check_names(part, members)
-                if is_model(type(part)):
-                    _restore_unset(part, members)
+                _restore_unset(part, members)
         return value
 
     def encode(value: Any) -> Any:
@@ -46,8 +45,7 @@ def model(kind: Any) -> Converter:
         except ValueError as e:
             raise Mismatch(str(e)) from None
         for part, members in list(_pairs(value, doc)):
-            if is_model(type(part)):
-                _mark_unset(part, members)
+            _mark_unset(part, members)
         if not same(decode(doc), value):
             raise Mismatch(
                 f"{kind.__name__} changes in JSON, as with a SecretStr, an Any field, a subclass "
@@ -84,17 +82,11 @@ def _restore_unset(value: Any, members: dict[str, Any]) -> None:
 
 def _check_names(value: Any, members: dict[str, Any]) -> None:
     """Rejects a member that pydantic has dropped in favor of a field's default."""
-    if getattr(value, "model_extra", None):
+    if value.model_extra:
         return
-    names = _member_names(value, members)
-    missing = [
-        name
-        for name, member in names.items()
-        if member not in members and name not in getattr(value, "model_fields_set", ())
-    ]
-    if missing:
-        unknown = members.keys() - names.values() - names.keys()
-        for name, member in misspelled(missing, unknown):
+    if defaulted := type(value).model_fields.keys() - value.model_fields_set:
+        unread = members.keys() - _member_names(value, members).values()
+        for name, member in misspelled(defaulted, unread):
             raise misnamed(member, name)
 
 
@@ -110,7 +102,7 @@ def _member_names(value: Any, members: dict[str, Any]) -> dict[str, str]:
 
 
 def _pairs(value: Any, doc: Any) -> Iterator[tuple[Any, Any]]:
-    """Yields the records within a value with their objects, and what came from Rounded numbers."""
+    """Yields the models within a value with their objects, and what came from Rounded numbers."""
     kind = type(value)
     parts: Any = ()
     if getattr(kind, "__pydantic_root_model__", False):
@@ -122,7 +114,8 @@ def _pairs(value: Any, doc: Any) -> Iterator[tuple[Any, Any]]:
             parts = zip(value, doc, strict=True)
     elif isinstance(doc, dict):
         if is_model(kind) or dataclasses.is_dataclass(kind):
-            yield value, doc
+            if is_model(kind):
+                yield value, doc
             names = _member_names(value, doc).items()
             parts = [(getattr(value, name, None), doc.get(member)) for name, member in names]
         elif isinstance(value, dict) and value.keys() == doc.keys():
