@@ -228,6 +228,8 @@ const (
 	// VersionSilence is the version from which DetachSessions, SetConnected.silent_ms and the reasons
 	// of ReleaseTask may be proposed.
 	VersionSilence = meta.VersionSilence
+	// VersionProcessCrash is the version from which FailTask may report a crash.
+	VersionProcessCrash = meta.VersionProcessCrash
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = kernel.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.

@@ -261,6 +261,9 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		if f := c.GetFailTask(); f.GetStuck() && !w.s.supportsAnnounce() {
 			f.Stuck = false
 		}
+		if f := c.GetFailTask(); f.GetCrash() && w.s.host.Machine().Version() < fsm.VersionProcessCrash {
+			f.Crash = false
+		}
 		if e := c.GetFailTask().GetError(); e.GetDetails() != "" && w.s.host.Machine().Version() < fsm.VersionErrorDetails {
 			e.Details = ""
 		}

@@ -206,6 +206,7 @@ func (r *Runner) report(t *testing.T, d *datadriven.TestData, task string) *fsmp
 	c := Failure(g, strings.TrimSpace(d.Input), arg(d, "permanent") != "")
 	c.GetFailTask().RetryAfterMs = number(d, "after")
 	c.GetFailTask().Snooze = arg(d, "snooze") != ""
+	c.GetFailTask().Crash = arg(d, "crash") != ""
 	c.GetFailTask().RateLimitedMs = number(d, "limited")
 	c.GetFailTask().Discard, c.GetFailTask().Timeout = arg(d, "discard") != "", arg(d, "timeout") != ""
 	return c

@@ -192,4 +192,5 @@ var Table = []Row{
 	{Golden: &fsmpb.StartRedrive{Id: id, Namespace: "ns", TopLevel: true}},
 	{NotModeled: dispatchOnly, Golden: &fsmpb.Announce{Session: 1, Scoped: true, Scope: []string{"q"}, By: &fsmpb.Deed{Who: "w"}}},
 	{Golden: &fsmpb.FailTask{Session: 1, Error: &fsmpb.Error{Type: "test", Details: "{}", Cause: "ignored"}}},
+	{Golden: &fsmpb.FailTask{Session: 1, Crash: true}},
 }

@@ -75,6 +75,7 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			Session: session, Fence: &o.fence, Task: &o.task, Error: errorOf(f.GetError()),
 			Permanent: f.GetPermanent(), Snooze: f.GetSnooze(), Discard: f.GetDiscard(), Timeout: f.GetTimeout(),
 			Stuck:         f.GetStuck(),
+			Crash:         f.GetCrash(),
 			RetryAfterMs:  min(max(0, f.GetRetryAfterMs()), DurationMaxMS),
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),
 		}}
