@@ -60,8 +60,8 @@ func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (an
 	if steps := j.GetSteps(); len(steps) == 1 && at.Step == "" && at.Of == "" {
 		at.Step = steps[0].GetName()
 	}
-	read := func(id string) (*jobtrace.Trace, error) { return d.traceJob(ctx, id, at.Namespace) }
-	v := &jobView{Job: j, Steps: firstOf(j.GetSteps(), maxFormSteps).Rows, Tree: jobtree.Load(trace, at, read, time.Now().UnixMilli())}
+	source := treeSource{d, ctx, at.Namespace}
+	v := &jobView{Job: j, Steps: firstOf(j.GetSteps(), maxFormSteps).Rows, Tree: jobtree.Load(trace, at, source, time.Now().UnixMilli())}
 	if j.GetFinishedMs() == 0 || j.GetActivity() != nil {
 		why, err := call(ctx, d.api.ExplainTask, &apiv1.ExplainTaskRequest{Id: j.GetId(), Namespace: at.Namespace})
 		if err == nil { // optional: the job may have finished, or there may be no leader
@@ -71,6 +71,9 @@ func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (an
 			v.Reasons = slices.DeleteFunc(v.Reasons, func(r *apiv1.Reason) bool { return r.GetJob() == "" })
 		}
 		v.Waits = d.waits(ctx, j)
+		v.Tree.AwaitedSignals(func(name string, wait *apiv1.JournalEntry) {
+			v.Waits = firstOf(append(v.Waits, signalWait{name, wait.GetStartedMs(), wait.GetDueMs()}), maxSignalWaits).Rows
+		})
 	}
 	d.loadTab(ctx, v)
 	v.Values = d.jobValues(ctx, j)
@@ -161,10 +164,10 @@ type selection struct {
 	Node  *jobtree.Node
 	Error string // why the details are missing
 
-	Task     *taskView        // nil if a job is selected
+	Task     *taskView        // nil unless a step or item is selected
 	Failures []items.Group    // of a map or fold
 	Slowest  []*apiv1.Attempt // of a map
-	Values   jobValues        // of a selected job
+	Values   jobValues        // of a job or journal entry
 }
 
 func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState) *selection {
@@ -174,7 +177,9 @@ func (d *dashboard) selection(ctx context.Context, v *jobView, state *pageState)
 	}
 	s := &selection{Node: n}
 	if n.Step == nil {
-		if n.Child != nil {
+		if n.Entry != nil {
+			s.Values = d.entryValues(ctx, n)
+		} else if n.Child != nil {
 			s.Values = d.jobValues(ctx, n.Child)
 		}
 		return s

@@ -71,18 +71,21 @@ func (p painter) card(g group) *Card {
 	n := g.nodes[0]
 	c := &Card{Node: n, Look: n.Look(), Title: n.Name(), What: n.What(), Took: n.Took(), H: plainHeight}
 	reserved := 0
-	if n.Step == nil || slices.Contains([]string{"job", "jobs", "expand"}, n.Step.GetKind()) {
+	if n.Entry != nil { // a call to a task has no progress to show
+		if n.Expandable() {
+			reserved = toggleWidth
+		}
+		if n.Open {
+			c.H = barHeight
+		}
+	} else if n.Step == nil || n.Function() || slices.Contains([]string{"job", "jobs", "expand"}, n.Step.GetKind()) {
 		reserved, c.H = toggleWidth, barHeight // also before the child starts, so that the card keeps its size
 	} else if n.HasItems() {
 		c.H = barHeight
 	}
 	c.W = c.naturalWidth(reserved)
 	if n.Open {
-		if n.ForEach() {
-			c.Inner = p.shelf(n.Inner)
-		} else {
-			c.Inner = p.nested(n.Inner)
-		}
+		c.Inner = p.contents(n)
 	}
 	if c.Inner != nil {
 		c.W = max(c.W, c.Inner.W+2*padding+10)
@@ -91,6 +94,7 @@ func (p painter) card(g group) *Card {
 	}
 	progress := n.Progress()
 	switch attempts := len(n.Trace.Attempts); {
+	case n.Entry != nil && !n.Open:
 	case progress != nil && (progress.Total > 0 || c.Look == jobtree.Succeeded):
 		c.setProgress(progress)
 		if shown := uint64(len(c.innerCards())); n.ForEach() && shown > 0 && shown < n.Trace.ChildCount {
@@ -120,8 +124,8 @@ func (c *Card) innerCards() []*Card {
 func (p painter) groupCard(g group) *Card {
 	first, count := g.nodes[0], uint64(len(g.nodes))
 	c := &Card{Look: jobtree.Tally(g.nodes)[0].Look, Title: format.Plural(count, "step"), What: "in parallel"}
-	if !slices.ContainsFunc(g.nodes, func(n *jobtree.Node) bool { return n.What() != first.What() }) {
-		c.Title = first.What()
+	if !slices.ContainsFunc(g.nodes, func(n *jobtree.Node) bool { return taskOf(n) != taskOf(first) }) {
+		c.Title = taskOf(first)
 	}
 	if g.sequence {
 		c.What, c.Sequence = "in sequence", true

@@ -28,6 +28,7 @@ type Drawing struct {
 
 // Arrow is a dependency.
 type Arrow struct {
+	X, Y  int    // the origin of Path
 	Path  string // in SVG's notation
 	Class string // one of ArrowClasses
 }
@@ -87,9 +88,65 @@ func (p painter) graph(nodes []*jobtree.Node) *Drawing {
 		c.X, c.Y = p.turn(boxes[i].X, boxes[i].Y)
 	}
 	for i, l := range links {
-		d.Arrows = append(d.Arrows, Arrow{p.path(edges[i].Runs), classOf(l, groups[l.to].nodes[0])})
+		d.Arrows = append(d.Arrows, Arrow{Path: p.path(edges[i].Runs), Class: classOf(l, groups[l.to].nodes[0])})
 	}
-	slices.SortStableFunc(d.Arrows, func(a, b Arrow) int { return slices.Index(ArrowClasses, a.Class) - slices.Index(ArrowClasses, b.Class) })
+	sortArrows(d.Arrows)
+	return d
+}
+
+func sortArrows(all []Arrow) {
+	slices.SortStableFunc(all, func(a, b Arrow) int { return slices.Index(ArrowClasses, a.Class) - slices.Index(ArrowClasses, b.Class) })
+}
+
+// contents draws what an expanded node contains.
+func (p painter) contents(n *jobtree.Node) *Drawing {
+	switch {
+	case n.ForEach():
+		return p.shelf(n.Inner)
+	case n.Function() && !p.down && len(n.Inner) <= largeJob:
+		return p.wrapped(n.Inner)
+	}
+	return p.nested(n.Inner)
+}
+
+// wrapped draws the entries of a journal, which mostly follow each other, in lines like a text.
+func (p painter) wrapped(entries []*jobtree.Node) *Drawing {
+	const perLine, lineGap, indent = 4, 34, 18
+	depths := map[*jobtree.Node]int{}
+	var lines [][]*jobtree.Node
+	for _, n := range entries {
+		for _, before := range n.After {
+			depths[n] = max(depths[n], depths[before]+1)
+		}
+		if depths[n]/perLine == len(lines) {
+			lines = append(lines, nil)
+		}
+		lines[depths[n]/perLine] = append(lines[depths[n]/perLine], n)
+	}
+	if len(lines) == 1 {
+		return p.graph(entries)
+	}
+	d, cards := new(Drawing), map[*jobtree.Node]*Card{}
+	for _, nodes := range lines {
+		line := p.graph(nodes)
+		top := d.H + min(d.H, lineGap)
+		for i := range line.Arrows {
+			line.Arrows[i].X, line.Arrows[i].Y = indent, top
+		}
+		for _, c := range line.Cards {
+			c.X, c.Y = c.X+indent, c.Y+top
+			for _, before := range c.Node.After {
+				if from := cards[before]; from != nil && depths[before] == depths[c.Node]-1 && depths[c.Node]%perLine == 0 {
+					path := fmt.Sprintf("M%d %dH%dV%dH0V%dH%d", from.X+from.W, from.Y+from.H/2, d.W, top-lineGap/2, c.Y+c.H/2, c.X-arrowHead)
+					d.Arrows = append(d.Arrows, Arrow{Path: path, Class: classOf(link{reached: true, critical: c.Node.Previous == before}, c.Node)})
+				}
+			}
+			cards[c.Node] = c
+		}
+		d.Cards, d.Arrows = append(d.Cards, line.Cards...), append(d.Arrows, line.Arrows...)
+		d.W, d.H = max(d.W, line.W+2*indent), top+line.H
+	}
+	sortArrows(d.Arrows)
 	return d
 }
 

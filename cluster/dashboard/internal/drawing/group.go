@@ -1,6 +1,7 @@
 package drawing
 
 import (
+	"cmp"
 	"math/big"
 	"slices"
 
@@ -47,7 +48,10 @@ func groupsOf(nodes []*jobtree.Node) []group {
 	return groups
 }
 
-func groupable(n *jobtree.Node) bool { return n.Step != nil && !n.Open }
+func groupable(n *jobtree.Node) bool { return !n.Compensation && !n.Open }
+
+// taskOf names what a step or journal entry runs.
+func taskOf(n *jobtree.Node) string { return cmp.Or(n.Entry.GetName(), n.Step.GetTask(), n.What()) }
 
 func (g *group) claim(of map[*jobtree.Node]*group) {
 	for _, n := range g.nodes {
@@ -71,7 +75,7 @@ func groupParallel(nodes []*jobtree.Node, of map[*jobtree.Node]*group) {
 	for _, layer := range layers {
 		byTask := map[string][]*jobtree.Node{}
 		for _, n := range layer {
-			byTask[n.What()] = append(byTask[n.What()], n)
+			byTask[taskOf(n)] = append(byTask[taskOf(n)], n)
 		}
 		for _, same := range byTask {
 			if len(same) >= minParallel {
@@ -89,7 +93,7 @@ func groupSequences(nodes []*jobtree.Node, of map[*jobtree.Node]*group) {
 	dependents := map[*jobtree.Node]int{}
 	for _, n := range nodes {
 		for _, before := range n.After {
-			if n.Step != nil { // a compensation appears later, and must not split a run
+			if !n.Compensation { // a compensation appears later, and must not split a run
 				dependents[before]++
 			}
 		}
@@ -145,7 +149,7 @@ func eachDependency(nodes []*jobtree.Node, f func(before, n *jobtree.Node)) {
 	for i, n := range nodes {
 		position[n] = i
 		for _, before := range slices.Backward(n.After) { // only a later dependency can imply an earlier one
-			if at := position[before]; len(nodes) <= largeJob || ancestors[i].Bit(at) == 0 {
+			if at, among := position[before]; among && (len(nodes) <= largeJob || ancestors[i].Bit(at) == 0) {
 				ancestors[i].Or(&ancestors[i], &ancestors[at]).SetBit(&ancestors[i], at, 1)
 				f(before, n)
 			}

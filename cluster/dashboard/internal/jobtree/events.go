@@ -83,8 +83,13 @@ func (h *history) addStep(n *Node) {
 		h.addJob(n)
 		return
 	case kind == "task":
+		for _, entry := range n.Inner {
+			h.addEntry(entry)
+		}
 		for _, a := range n.Trace.Attempts {
-			h.add(a.GetBeganMs(), n, Running, fmt.Sprintf("attempt %d started", a.GetNumber()), a.GetWorker())
+			if !n.Function() { // a function starts again after every suspension, and only the last start is kept
+				h.add(a.GetBeganMs(), n, Running, fmt.Sprintf("attempt %d started", a.GetNumber()), a.GetWorker())
+			}
 			h.add(a.GetEndedMs(), n, LookOf(a.GetState()), because(outcome(a), a.GetErrorMessage(), a.GetWarning()), a.GetWorker())
 		}
 		return

@@ -91,6 +91,9 @@ func (l Location) Expanded(all bool) Location {
 
 // Href returns the URL that selects n.
 func (n *Node) Href() string {
+	if n.Entry != nil {
+		return n.Parent.entryHref(n.Entry.GetNumber())
+	}
 	if n.Step == nil {
 		return n.tree.At.Select(n.jobID, "", "").String()
 	}

@@ -63,6 +63,8 @@ func StateOf(j *apiv1.JobStatus) string { return cmp.Or(j.GetActivity().GetState
 // State returns the node's state. A step that waits for its child job has the state of that job.
 func (n *Node) State() string {
 	switch {
+	case n.Entry != nil && (n.Child == nil || n.Entry.GetState() != "WAITING"):
+		return n.Entry.GetState()
 	case n.Child != nil && (n.Step == nil || n.Step.GetState() == "WAITING"):
 		return StateOf(n.Child)
 	case n.Compensation:
@@ -89,6 +91,12 @@ func (n *Node) Look() Look {
 
 // What says what the node runs.
 func (n *Node) What() string {
+	if n.Entry != nil {
+		return entryKind(n.Entry)
+	}
+	if n.Function() {
+		return cmp.Or(n.Journal.GetWaitingFor(), "function "+n.Step.GetTask())
+	}
 	switch kind, task := n.Step.GetKind(), n.Step.GetTask(); kind {
 	case "":
 		return n.Child.GetWorkflow()
@@ -132,6 +140,7 @@ type Progress struct {
 	Parts       []Count // in the order of the bar; the rest of Total has not started
 	Done, Total uint64
 	Unit        string
+	Text        string // if set, replaces the counts in String
 }
 
 // Progress returns the progress of a map, a fold, the jobs of a step, or the steps of a child job.
@@ -147,6 +156,8 @@ func (n *Node) Progress() *Progress {
 		return p
 	case n.ForEach(): // only a step that waits has counts by state
 		return &Progress{Total: n.Trace.ChildCount, Unit: "job"}
+	case n.Journal != nil:
+		return n.journalProgress()
 	case n.Child != nil:
 		p := ProgressOf(n.steps())
 		if n.Child.GetState() == "SUCCESS" { // its skipped steps are done, too
@@ -174,6 +185,8 @@ func ProgressOf(steps []*Node) *Progress {
 // String gives the progress in words.
 func (p *Progress) String() string {
 	switch {
+	case p.Text != "":
+		return p.Text
 	case p.Total == 0:
 		return "no " + p.Unit + "s"
 	case p.Done == p.Total || p.Parts == nil:
@@ -194,5 +207,15 @@ func (p *Progress) Trouble() (Look, string) {
 	return "", ""
 }
 
-// steps returns the steps of the job that n stands for.
-func (n *Node) steps() []*Node { return n.Inner[:len(n.Child.GetSteps())] }
+// steps returns the steps of the job that n stands for, or the entries of its journal.
+func (n *Node) steps() []*Node {
+	if n.Function() {
+		return n.Inner
+	}
+	return n.Inner[:len(n.Child.GetSteps())]
+}
+
+// LastError returns the message of the node's last failure, or "".
+func (n *Node) LastError() string {
+	return cmp.Or(n.Step.GetError(), n.Entry.GetError(), n.Child.GetError()).GetMessage()
+}

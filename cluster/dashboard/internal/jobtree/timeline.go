@@ -90,15 +90,15 @@ func (l *Timeline) Spans(n *Node) (all []Span) {
 		all = append(all, Span{percent(from-l.fromMS, 0), percent(to-from, .4), look})
 	}
 	add(n.ReadyMS, n.EndedMS, "")
+	if n.BeganMS != 0 && (len(n.Trace.Attempts) == 0 || n.Function()) {
+		add(n.BeganMS, n.EndedMS, n.Look())
+	}
 	for _, a := range n.Trace.Attempts {
 		look := LookOf(a.GetState())
 		if look == Succeeded && n.Look() == Compensated {
 			look = Compensated
 		}
 		add(a.GetBeganMs(), cmp.Or(a.GetEndedMs(), n.EndedMS), look)
-	}
-	if len(n.Trace.Attempts) == 0 && n.BeganMS != 0 {
-		add(n.BeganMS, n.EndedMS, n.Look())
 	}
 	return all
 }

@@ -16,7 +16,7 @@ type Times struct {
 	// EndedMS is the present if the node is active, which includes waiting in a queue. It is 0 if
 	// the node is neither active nor has run.
 	EndedMS  int64
-	Inferred bool // EndedMS is the start of what followed
+	Inferred bool // the start or the end is that of a neighbor
 }
 
 // measure sets the times of the nodes in n, and for a job also its own.
@@ -41,6 +41,9 @@ func (n *Node) measure() {
 	}
 	for _, s := range steps { // in topological order
 		s.measureStep(start, end, firstFollower[s])
+		if s.Function() {
+			s.measureFunction()
+		}
 	}
 }
 
@@ -73,7 +76,7 @@ func (n *Node) measureStep(start, end, followed int64) {
 }
 
 func (n *Node) active() bool {
-	return slices.Contains([]string{"SCHEDULED", "PENDING", "STARTED", "RETRY", "WAITING"}, n.Step.GetState())
+	return slices.Contains([]string{"SCHEDULED", "PENDING", "STARTED", "RETRY", "WAITING"}, cmp.Or(n.Step.GetState(), n.Entry.GetState()))
 }
 
 // settledMS returns when n stopped holding up its dependents. A skipped step does so at once.
@@ -82,9 +85,6 @@ func (n *Node) settledMS() int64 { return cmp.Or(n.EndedMS, n.ReadyMS) }
 // markCriticalPath marks the chain of steps that has determined the duration of n's job. It walks
 // back from the step that failed the job or ended last, along the dependencies that ended last.
 func (n *Node) markCriticalPath() {
-	if n.Child == nil {
-		return
-	}
 	var last *Node
 	for _, s := range n.steps() {
 		// Active steps all end at the present. The one that has been active longest is the likely holdup.
@@ -122,8 +122,12 @@ type Path struct {
 
 // CriticalPath returns the critical path, or nil if the job has only one step or none has started.
 func (t *Tree) CriticalPath() *Path {
-	all := slices.DeleteFunc(slices.Clone(t.Root.steps()), func(n *Node) bool { return !n.Critical || n.EndedMS == 0 })
-	if len(all) == 0 || len(t.Root.steps()) < 2 {
+	steps := t.Root.steps()
+	if len(steps) > 0 && steps[0].soleFunction() {
+		steps = steps[0].steps()
+	}
+	all := slices.DeleteFunc(slices.Clone(steps), func(n *Node) bool { return !n.Critical || n.EndedMS == 0 })
+	if len(all) == 0 || len(steps) < 2 {
 		return nil
 	}
 	longest := slices.SortedStableFunc(slices.Values(all), func(a, b *Node) int { return cmp.Compare(b.EndedMS-b.ReadyMS, a.EndedMS-a.ReadyMS) })
@@ -134,7 +138,7 @@ func (t *Tree) CriticalPath() *Path {
 // Took returns how long the node has run, or "" if it has not started.
 func (n *Node) Took() string {
 	switch {
-	case n.BeganMS == 0:
+	case n.BeganMS == 0 || n.Inferred && n.BeganMS == n.EndedMS:
 		return ""
 	case n.Inferred:
 		return "≈ " + Duration(n.EndedMS-n.BeganMS)

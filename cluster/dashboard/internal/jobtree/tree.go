@@ -30,18 +30,21 @@ type Tree struct {
 	open []string // keys of the expanded nodes
 }
 
-// Node is a step or a job. A step that runs one child job also stands for that job.
+// Node is a step, a job, or an entry of a function's journal. A step or entry that runs one child job
+// also stands for that job.
 type Node struct {
 	Key    string
 	Parent *Node
-	Job    *apiv1.JobStatus  // the job that the node is part of; nil for the root
-	Step   *apiv1.StepStatus // nil if the node is only a job
+	Job    *apiv1.JobStatus    // the job that the node is part of; nil for the root
+	Step   *apiv1.StepStatus   // nil if the node is not a step
+	Entry  *apiv1.JournalEntry // nil if the node is not an entry
 	Trace  jobtrace.Step
 	After  []*Node // the siblings that it depends on
 
-	Child *apiv1.JobStatus // the job that the node stands for; nil if there is none, or it was not read
-	// Inner holds the steps of Child followed by its compensation, or else the jobs of a step that
-	// runs one for each item.
+	Child   *apiv1.JobStatus           // the job that the node stands for; nil if there is none, or it was not read
+	Journal *apiv1.ListJournalResponse // of a function; nil if it was not read
+	// Inner holds the steps of Child followed by its compensation, the entries of Journal, or the jobs
+	// of a step that runs one for each item.
 	Inner        []*Node
 	Open         bool
 	Compensation bool // it stands for the compensation of Job
@@ -55,16 +58,24 @@ type Node struct {
 	jobID string // of Child
 }
 
-// Reader reads one job of the page's namespace.
-type Reader func(id string) (*jobtrace.Trace, error)
+// Source reads the jobs of the page's namespace.
+type Source interface {
+	Job(id string) (*jobtrace.Trace, error)
+	// Journal returns the page of a function's journal that has the given entry, or the last page
+	// for 0.
+	Journal(id, step string, entry uint64) (*apiv1.ListJournalResponse, error)
+}
 
 // Load builds the tree of the job root. Jobs that cannot be read, such as purged ones, are left
 // out.
-func Load(root *jobtrace.Trace, at Location, read Reader, nowMS int64) *Tree {
+func Load(root *jobtrace.Trace, at Location, source Source, nowMS int64) *Tree {
 	at.Job = root.Job.GetId()
 	t := &Tree{At: at, NowMS: nowMS}
 	t.Root = &Node{tree: t, jobID: at.Job, Open: true}
-	l := loader{tree: t, read: read, traces: map[string]*jobtrace.Trace{}, onPath: map[string]string{}, placed: map[string]bool{at.Job: true}}
+	l := loader{
+		tree: t, source: source, traces: map[string]*jobtrace.Trace{}, placed: map[string]bool{at.Job: true},
+		onPath: map[string]string{}, entryOnPath: map[string]uint64{},
+	}
 	l.findSelection()
 	l.fill(t.Root, root)
 	for queue := 0; queue < len(l.queues); {
@@ -77,10 +88,10 @@ func Load(root *jobtrace.Trace, at Location, read Reader, nowMS int64) *Tree {
 		l.load(n, queue)
 	}
 	t.Root.each(func(n *Node) {
-		if n.Open = n.Open && len(n.Inner) > 0; n.Open && n != t.Root {
+		if n.Open = n.Open && len(n.Inner) > 0; n.Open && n != t.Root && !n.soleFunction() {
 			t.open = append(t.open, n.Key)
 		}
-		if n != t.Root && n.isSelection() {
+		if n != t.Root && n.isSelection() { // an entry comes after its function, and replaces it
 			t.Selected = n
 		}
 	})
@@ -98,26 +109,31 @@ const (
 )
 
 type loader struct {
-	tree   *Tree
-	read   Reader
-	traces map[string]*jobtrace.Trace
-	steps  int
-	placed map[string]bool // the jobs that are in the tree
-	queues [queueHidden + 1][]*Node
+	tree     *Tree
+	source   Source
+	journals int
+	traces   map[string]*jobtrace.Trace
+	steps    int
+	placed   map[string]bool // the jobs that are in the tree
+	queues   [queueHidden + 1][]*Node
 	// onPath has the keys of the selection's ancestors, each with the ID of the job that the path
 	// continues in.
 	onPath map[string]string
+	// entryOnPath has the journal entry that the path continues in, by the key of its function.
+	entryOnPath map[string]uint64
 }
+
+func (l *loader) exhausted() bool { return len(l.traces)+l.journals >= maxJobs || l.steps >= maxSteps }
 
 func (l *loader) trace(id string) *jobtrace.Trace {
 	trace, known := l.traces[id]
 	if known {
 		return trace
 	}
-	if len(l.traces) >= maxJobs || l.steps >= maxSteps {
+	if l.exhausted() {
 		return nil
 	}
-	trace, err := l.read(id)
+	trace, err := l.source.Job(id)
 	if err != nil {
 		trace = nil
 	} else {
@@ -131,6 +147,7 @@ func (l *loader) trace(id string) *jobtrace.Trace {
 func (l *loader) findSelection() {
 	at := l.tree.At
 	id, open := at.Of, at.Step != ""
+	l.entryOnPath[keyOf(cmp.Or(at.Of, at.Job), at.Step)], _ = strconv.ParseUint(at.Shard, 10, 64) // 0 if it is none
 	for depth := 0; id != "" && id != at.Job && depth < maxDepth; depth++ {
 		trace := l.trace(id)
 		if trace == nil {
@@ -142,6 +159,7 @@ func (l *loader) findSelection() {
 		}
 		if j.GetPartOf() != "" && (open || j.GetPartItem() > 0) {
 			l.onPath[keyOf(j.GetPartOf(), j.GetPartStep())] = id
+			l.entryOnPath[keyOf(j.GetPartOf(), j.GetPartStep())] = j.GetPartItem()
 		}
 		id, open = cmp.Or(j.GetUndoOf(), j.GetPartOf()), true
 	}
@@ -181,6 +199,9 @@ func (l *loader) fill(n *Node, trace *jobtrace.Trace) {
 			step.jobID, children = children[0], nil
 		}
 		l.add(n, step)
+		if step.Function() && (n.Open || l.tree.At.View == "events") {
+			l.addJournal(step)
+		}
 		for _, id := range children {
 			l.add(step, &Node{Key: keyOf(id, ""), Job: j, jobID: id})
 		}
@@ -209,8 +230,9 @@ func (l *loader) add(parent, n *Node) {
 	at := l.tree.At
 	n.tree, n.Parent = l.tree, parent
 	parent.Inner = append(parent.Inner, n)
-	all := at.OpenAll && !parent.ForEach() // the jobs of a list are alike, and would bury the rest
-	n.Open = parent.Open && (all || l.onPath[n.Key] != "" || slices.Contains(at.Open, n.Key))
+	all := at.OpenAll && !parent.ForEach() && !parent.Function() // their jobs are many, and would bury the rest
+	n.Open = parent.Open && (all || l.onPath[n.Key] != "" || slices.Contains(at.Open, n.Key) ||
+		n.soleFunction() || n.Function() && l.entryOnPath[n.Key] != 0)
 	switch {
 	case n.jobID == "":
 	case n.Open:
@@ -228,6 +250,9 @@ func (n *Node) isSelection() bool {
 	at := n.tree.At
 	if at.Step == "" {
 		return at.Of != "" && n.jobID == at.Of
+	}
+	if n.Entry != nil {
+		return n.Parent.isSelection() && strconv.FormatUint(n.Entry.GetNumber(), 10) == at.Shard
 	}
 	return n.Step.GetName() == at.Step && n.Job.GetId() == cmp.Or(at.Of, at.Job)
 }
@@ -262,7 +287,7 @@ func (t *Tree) Nested() bool { return slices.ContainsFunc(t.Root.Inner, (*Node).
 func (t *Tree) AnyOpen() bool { return len(t.open) > 0 }
 
 // Expandable reports whether the node has jobs or steps in it.
-func (n *Node) Expandable() bool { return n.jobID != "" || len(n.Inner) > 0 }
+func (n *Node) Expandable() bool { return n.jobID != "" || len(n.Inner) > 0 && !n.soleFunction() }
 
 // ForEach reports whether the node is a step that runs a child job for each item.
 func (n *Node) ForEach() bool { return n.Step.GetKind() == "jobs" }
@@ -296,6 +321,8 @@ func (n *Node) Name() string {
 	switch {
 	case n.Step != nil:
 		return n.Step.GetName()
+	case n.Entry != nil:
+		return entryName(n.Entry)
 	case n.Compensation && n.Job.GetUndo().GetFinallyOnly():
 		return "Finally"
 	case n.Compensation:
@@ -308,7 +335,7 @@ func (n *Node) Name() string {
 
 // Path returns the node's name after those of its ancestors.
 func (n *Node) Path() string {
-	if n.Depth() <= 0 {
+	if n.Depth() <= 0 || n.Depth() == 1 && n.Parent.soleFunction() {
 		return n.Name()
 	}
 	return n.Parent.Path() + " › " + n.Name()

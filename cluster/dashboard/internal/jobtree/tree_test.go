@@ -22,8 +22,9 @@ const (
 
 // cluster holds jobs by ID, and counts the reads.
 type cluster struct {
-	jobs  map[string]*jobtrace.Trace
-	reads int
+	jobs    map[string]*jobtrace.Trace
+	journal []*apiv1.JournalEntry // of every function
+	reads   int
 }
 
 type job struct{ *jobtrace.Trace }
@@ -62,12 +63,14 @@ func (c *cluster) open(t *testing.T, address string) *Tree {
 		t.Fatal(err)
 	}
 	at := ParseLocation(u.Query())
-	return Load(c.jobs[at.Job], at, func(id string) (*jobtrace.Trace, error) {
-		if c.reads++; c.jobs[id] == nil {
-			return nil, errors.New("purged")
-		}
-		return c.jobs[id], nil
-	}, now)
+	return Load(c.jobs[at.Job], at, c, now)
+}
+
+func (c *cluster) Job(id string) (*jobtrace.Trace, error) {
+	if c.reads++; c.jobs[id] == nil {
+		return nil, errors.New("purged")
+	}
+	return c.jobs[id], nil
 }
 
 // saga is an order whose payment is a child job with a child of its own. Shipping fails, and the
