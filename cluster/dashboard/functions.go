@@ -20,16 +20,10 @@ import (
 
 // functions are the functions available to templates.
 var functions = template.FuncMap{
-	"age":    func(ms int64) string { return format.Duration(time.Since(time.UnixMilli(ms))) },
-	"in":     func(ms int64) string { return format.Duration(time.Until(time.UnixMilli(ms))) },
-	"moment": func(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 MST") },
-	"took":   took,
-	"between": func(from, to int64) string {
-		if to == 0 {
-			return format.Duration(time.Since(time.UnixMilli(from)))
-		}
-		return format.Millis(to - from)
-	},
+	"age":       func(ms int64) string { return format.Duration(time.Since(time.UnixMilli(ms))) },
+	"in":        func(ms int64) string { return format.Duration(time.Until(time.UnixMilli(ms))) },
+	"moment":    func(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05 MST") },
+	"took":      took,
 	"millis":    format.Millis,
 	"count":     format.Count,
 	"json":      jsontree.Render,
@@ -48,7 +42,6 @@ var functions = template.FuncMap{
 	// section builds the argument of a partial template: the frame, for links and forms, and the
 	// data to show.
 	"section": func(f *frame, v any) map[string]any { return map[string]any{"Frame": f, "View": v} },
-	"add":     func(a, b int64) int64 { return a + b },
 	"num":     func(n *int64) int64 { return *n },
 	"every": func(ms int64) string {
 		if ms == 0 {

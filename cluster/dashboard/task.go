@@ -40,6 +40,7 @@ type taskView struct {
 
 // task shows one task of a job: a step or, with a shard in the query, one of its items.
 func (d *dashboard) task(ctx context.Context, q url.Values, state *pageState) (any, error) {
+	defer state.timed()()
 	trace, err := d.rootTrace(ctx, strings.TrimSpace(q.Get("id")), q.Get("namespace"))
 	if err != nil {
 		return nil, err

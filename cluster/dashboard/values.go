@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -88,6 +89,10 @@ func (d *dashboard) read(ctx context.Context, q *apiv1.ReadValueRequest, limit i
 	return value{Text: string(text)}, stream.Err()
 }
 
+// itemSearchTimeout limits the search for the input of a finished item, so that the rest of the page
+// still loads.
+const itemSearchTimeout = 2 * time.Second
+
 // itemInput keeps the input of the item that a live page shows, because finding it can mean scanning
 // the item's whole list.
 type itemInput struct {
@@ -118,7 +123,9 @@ func (d *dashboard) readStepValues(ctx context.Context, v *taskView, cache *item
 	if of.Shard != nil {
 		if now := fmt.Sprint(v.Job.GetRuns(), v.State, v.InputChanged); cache.when != now {
 			cache.when = now
-			cache.value, _ = d.stepValue(ctx, of)
+			search, cancel := context.WithTimeout(ctx, itemSearchTimeout)
+			cache.value, _ = d.stepValue(search, of)
+			cancel()
 		}
 		v.Input = cache.value
 	} else if hasInput(v.Job, v.Step) {
@@ -136,7 +143,7 @@ func hasInput(j *apiv1.JobStatus, s *apiv1.StepStatus) bool {
 	if s.GetKind() == "some" || s.GetState() == "SKIPPED" {
 		return false
 	}
-	ran := s.GetKind() != "fold" && (s.GetAttempts() > 0 || s.GetSucceeded() > 0 || s.GetDead() > 0)
+	ran := s.GetKind() != "fold" && s.GetState() != "BLOCKED" && (s.GetAttempts() > 0 || s.GetSucceeded() > 0 || s.GetDead() > 0)
 	return ran || !slices.ContainsFunc(j.GetSteps(), func(before *apiv1.StepStatus) bool {
 		return before.GetState() != "SUCCESS" && before.GetState() != "SKIPPED" && slices.Contains(s.GetAfter(), before.GetName())
 	})
