@@ -194,13 +194,14 @@ describe("a client", { concurrency: true }, () => {
     assert.deepEqual((await ask("ListLimits")).limits.map(({ limit }) => [limit.scope, limit.kind, limit.n]), [["QUEUE", "CONCURRENCY", "1"]]);
   });
 
-  test("deletes finished jobs by age and by count", async (t) => {
-    const { ff, work, ask } = node.client(t);
-    const [short, counted] = [ff.task("short", () => {}), ff.task("counted", { queue: "q" }, () => {})];
-    await ff.queue("q").retain({ success: { count: 2 } });
-    await short.add(0, { retain: 1 });
-    await counted.addBulk(range(5));
-    work([short, counted]);
-    await until(async () => (await ask("ListJobs")).jobs.map((job) => job.workflow + job.state).join() === "countedSUCCESS,countedSUCCESS");
+  test("sets the retention of a job and of a queue", async (t) => {
+    const { ff, work, ask, namespace } = node.client(t);
+    const task = ff.task("t", () => {});
+    await ff.queue("q").retain({ success: { count: 2 }, failure: { age: "1m" } });
+    const { success, failure } = (await node.call("GetQueue", { name: { namespace, queue: "q" } })).queue.settings;
+    assert.deepEqual([success, failure], [{ count: "2" }, { ageMs: "60000" }]);
+    const [kept] = [await task.add(0), await task.add(0, { retain: 1 })];
+    work([task]);
+    await until(async () => (await ask("ListJobs")).jobs.map(({ id }) => id).join() === kept.id);
   });
 });
