@@ -8,10 +8,10 @@ const MaxFinally = 100
 // Child reports whether the step runs child jobs.
 func (s *Step) Child() bool { return s.Kind == StepJob || s.Kind == StepJobs || s.Kind == StepExpand }
 
-// Compensable reports whether the step may need compensation: it has an Undo task, or it runs
-// child jobs that are not detached and may need it.
+// Compensable reports whether the step may need compensation: it has an Undo task, it is a
+// durable function, or it runs child jobs that are not detached and may need it.
 func (s *Step) Compensable() bool {
-	return s.Undo != nil || !s.Options.Detached && (s.Kind == StepExpand || s.compensableChild)
+	return s.Undo != nil || s.Function() || !s.Options.Detached && (s.Kind == StepExpand || s.compensableChild)
 }
 
 // Compensable reports whether a job of this graph may need a compensation job, for its own steps,

@@ -28,7 +28,7 @@ func ParseDefaults(data []byte) (Options, error) {
 	o := Options{
 		Queue: all.Queue, Priority: all.Priority, TimeoutMS: all.TimeoutMS, HardTimeoutMS: all.HardTimeoutMS,
 		HeartbeatMS: all.HeartbeatMS, QueueWaitMS: all.QueueWaitMS, PartitionBy: all.PartitionBy, PartitionAs: all.PartitionAs,
-		Retry: all.Retry,
+		Retry: all.Retry, Durable: all.Durable,
 	}
 	b := NewBuilder("defaults")
 	b.Output(b.Task("defaults", Step{Task: "defaults", Input: Input(), Options: o}))
@@ -85,6 +85,7 @@ func (s *Step) withDefaults(d Options, unset []string) Options {
 	open := func(option string) bool { return !slices.Contains(unset, option) }
 	fill(&o.Queue, d.Queue)
 	fill(&o.Priority, d.Priority)
+	o.Durable = o.Durable || d.Durable && s.mayBeFunction()
 	// A default must not contradict the other timeout, if the step sets that one.
 	if open("timeout_ms") && (o.HardTimeoutMS == 0 || d.TimeoutMS <= o.HardTimeoutMS) {
 		fill(&o.TimeoutMS, d.TimeoutMS)

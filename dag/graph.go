@@ -32,6 +32,7 @@ type Graph struct {
 	compensable bool     // see Compensable
 	internal    bool     // see Internal
 	finally     []StepID // see FinallySteps
+	functions   []StepID // see FunctionSteps
 }
 
 // StepID is a step's position in Graph.Steps.
@@ -202,6 +203,9 @@ type Options struct {
 	PartitionBy string `json:"partition_by,omitempty"`
 	// PartitionAs is the Go type along PartitionBy. Requires cluster version 6.
 	PartitionAs *As `json:"partition_as,omitempty"`
+	// Durable makes the task of a StepTask a durable function, which has a journal and can wait for
+	// child jobs, timers and signals without occupying a worker. Requires cluster version 6.
+	Durable bool `json:"durable,omitempty"`
 }
 
 // Retry is a retry policy in integers, so that every replica computes the same delay.

@@ -183,6 +183,7 @@ func (g *Graph) link() {
 			decides(&g.Again.When[i].Of)
 		}
 	}
+	g.linkFunctions()
 	g.linkRaces()
 	g.linkCompensation()
 	g.linkSelects()

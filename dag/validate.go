@@ -101,6 +101,7 @@ func (c *checker) step(s *Step) {
 	c.until(s)
 	c.some(s)
 	c.undo(s)
+	c.function(s)
 	c.job(s)
 	c.refs()
 	c.options(s)

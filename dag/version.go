@@ -74,7 +74,7 @@ var fieldsSince = map[string]uint32{
 
 	"finally": 5, "job_timeout_ms": 5, "plan_queue": 5, "plan_scope": 5,
 
-	"as": 6, "partition_as": 6, "lock_by": 6, "lock_scope": 6,
+	"as": 6, "durable": 6, "partition_as": 6, "lock_by": 6, "lock_scope": 6,
 }
 
 const upgradeRule = "when all nodes run this release, say `fanfold cluster upgrade finish`"

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/journal"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
@@ -57,10 +58,11 @@ var commands = []command{
 	// Reports about tasks.
 	core(inOrder, (*fsmpb.Command).GetCompleteTask, worker.CompleteTask),
 	core(inOrder, (*fsmpb.Command).GetCompleteItems, worker.CompleteItems).since(meta.VersionItems),
-	core(inOrder, (*fsmpb.Command).GetFailTask, worker.FailTask),
+	row(inOrder, (*fsmpb.Command).GetFailTask, journal.FailTask),
 	core(inOrder, (*fsmpb.Command).GetReleaseTask, worker.ReleaseTask),
 	core(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
 	core(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),
+	row(inOrder, (*fsmpb.Command).GetWriteJournal, journal.Write).since(meta.VersionFunctions),
 	core(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob).since(meta.VersionSteer),
 	feature(inOrder, (*fsmpb.Command).GetLogTask, tasklog.In, tasklog.Tx.LogTask),
 

@@ -29,6 +29,7 @@
 //	signals    signals and approval links
 //	children   child jobs
 //	undo       compensation (sagas)
+//	journal    durable functions; under internal
 //	tasklog    the logs of tasks
 //	tokens     API tokens and roles
 //	namespaces quotas and deletion of namespaces

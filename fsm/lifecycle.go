@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/journal"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -91,6 +92,9 @@ func (features) JobCreated(t *kernel.Tx, j *kernel.Job) {
 // JobEnded is called when a job has reached a terminal state. Each call is guarded by Notifies, so
 // that a quarantine can skip the one that panics.
 func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
+	if len(j.Plan.Graph.FunctionSteps()) > 0 && t.Notifies(j, "calls") {
+		journal.JobEnded(t, j) // Other children have been canceled by now.
+	}
 	if j.State == record.JobSuccess {
 		memberSettled(t, j) // First, because the top-level job may succeed below, and must free its key at once.
 	}
@@ -140,6 +144,7 @@ func (features) JobSettled(t *kernel.Tx, j *kernel.Job) {
 	memberSettled(t, j)
 	if t.Notifies(j, "parent job") {
 		children.In(t).JobSettled(j)
+		journal.JobSettled(t, j)
 	}
 }
 
@@ -158,6 +163,11 @@ func (features) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
 	}
 }
 
+// FunctionRerun is called when a retry is about to run a durable function again.
+func (features) FunctionRerun(t *kernel.Tx, j *kernel.Job, i uint32, action dag.RerunAction) {
+	journal.Rerun(t, j, i, action)
+}
+
 // StepWaits is called when a step begins to wait for something other than a worker.
 func (features) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
@@ -174,8 +184,13 @@ func (features) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 	signals.In(t).StepWaits(j, i)
 }
 
-// WaitOver is called when such a wait is abandoned before its value has arrived.
+// WaitOver is called when such a wait is abandoned before its value has arrived, and when the step
+// of a durable function finishes.
 func (features) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
+	if j.Plan.Steps[i].Step.Function() {
+		journal.StepEnded(t, j, i)
+		return
+	}
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
 		return // The compensation of the child jobs continues by itself.
 	}
@@ -207,7 +222,8 @@ func (features) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
 		children.In(t).JobPurged(j) // The links to the child jobs are part of the run's data.
 	}
 	tasklog.In(t).RunEnded(j)
-	return signals.In(t).RunEnded(j)
+	consumed = journal.RunEnded(t, j)
+	return signals.In(t).RunEnded(j) || consumed
 }
 
 // JobGranted is called when a task of a job is leased.
@@ -237,6 +253,7 @@ func (features) JobReopened(t *kernel.Tx, j *kernel.Job) {
 	schedules.In(t).JobRuns(j)
 	undo.In(t).JobReopened(j)
 	t.WatchTime(j)
+	journal.JobReopened(t, j)
 }
 
 // EndUndone is called before a finished job is purged or retried, while it still has its end time.
@@ -302,6 +319,7 @@ func (features) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
 	schedules.For(c).CheckJob(j)
 	tasklog.For(c).CheckJob(j)
 	signals.For(c).CheckJob(j)
+	journal.CheckJob(c, j)
 	return unique.For(c).CheckJob(j) || undo.For(c).CheckJob(j)
 }
 

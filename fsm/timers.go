@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/dead"
+	"github.com/fanfold/fanfold/fsm/internal/journal"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
@@ -55,7 +56,9 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 		workflow.FireDelay(&t.Tx, ref)
 	}},
 	record.DutyLate: {"signal timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		signals.In(t).FireLate(ref)
+		if !journal.FireDue(t, ref) {
+			signals.In(t).FireLate(ref)
+		}
 	}},
 
 	// Jobs.
@@ -75,7 +78,9 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 		workflow.FireJobTimeout(&t.Tx, ref.Job)
 	}},
 	record.DutyMany: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		children.In(t).FireMany(ref)
+		if !journal.Advance(t, ref) {
+			children.In(t).FireMany(ref)
+		}
 	}},
 	record.DutyBind: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		manage.FirePin(&t.Tx, ref)

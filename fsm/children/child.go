@@ -194,9 +194,10 @@ func (t Tx) newID(j *kernel.Job, at record.TaskRef) record.JobID {
 	return kernel.DerivedID(t.Wall, cause...)
 }
 
-// waits reports whether a step is waiting for its children.
+// waits reports whether a step is waiting for its children. Package journal takes the outcomes of a
+// function's.
 func waits(j *kernel.Job, i uint32) bool {
-	return !j.State.Ended() && j.Steps[i].State == record.TaskWaiting && j.Steps[i].Seq != 0
+	return !j.State.Ended() && j.Steps[i].State == record.TaskWaiting && j.Steps[i].Seq != 0 && !j.Plan.Steps[i].Opts.Durable
 }
 
 // paused reports whether a job must neither start children nor act on their ends. Resuming it calls

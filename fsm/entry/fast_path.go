@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// This file is the fast path for the five commands that every job and task generates, which make up
+// This file is the fast path for the commands that every job, task and step generates, which make up
 // nearly all of the log. The protobuf library would copy each graph and input, and use a tenth of a
 // node's CPU time. These commands use generated codecs instead, which decode without copying.
 //
@@ -39,6 +39,7 @@ const (
 	fieldCompleteTask  = 7
 	fieldFailTask      = 8
 	fieldReleaseTask   = 9
+	fieldWriteJournal  = 52
 	fieldCompleteItems = 91
 )
 
@@ -55,6 +56,8 @@ func fastMessageOf(c *fsmpb.Command) (fastMessage, protowire.Number) {
 		return k.FailTask, fieldFailTask
 	case *fsmpb.Command_ReleaseTask:
 		return k.ReleaseTask, fieldReleaseTask
+	case *fsmpb.Command_WriteJournal:
+		return k.WriteJournal, fieldWriteJournal
 	}
 	return nil, 0
 }
@@ -172,6 +175,9 @@ func decodeFast(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 	case fieldReleaseTask:
 		m := new(fsmpb.ReleaseTask)
 		return &fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: m}}, m.UnmarshalVTUnsafe(b) == nil && m.ValidUTF8()
+	case fieldWriteJournal:
+		m := new(fsmpb.WriteJournal)
+		return &fsmpb.Command{Kind: &fsmpb.Command_WriteJournal{WriteJournal: m}}, m.UnmarshalVTUnsafe(b) == nil && m.ValidUTF8()
 	case fieldFailTask: // decoded by copying, because its error is kept in many places
 		m := new(fsmpb.FailTask)
 		return &fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: m}}, m.UnmarshalVT(b) == nil && m.ValidUTF8()

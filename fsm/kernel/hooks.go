@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/invariant"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -58,6 +59,7 @@ type features interface {
 	RaceDecided(t *Tx, j *job.Job)
 	LosersPending(t *Tx, j *job.Job) bool
 	StepCleared(t *Tx, j *job.Job, i uint32)
+	FunctionRerun(t *Tx, j *job.Job, i uint32, action dag.RerunAction)
 	MayReopen(t *Tx, j *job.Job) *refusal.Refusal
 	WouldReopen(v *View, a manage.Ancestry, j *job.Job) *refusal.Refusal
 	FamilyResumed(t *Tx, top *job.Job)
@@ -157,6 +159,10 @@ func (h featureHooks) LosersPending(_ *txn.Tx, j *job.Job) bool {
 
 func (h featureHooks) StepCleared(_ *txn.Tx, j *job.Job, i uint32) {
 	h.m.features.StepCleared(h.m.featureTx, j, i)
+}
+
+func (h featureHooks) FunctionRerun(_ *txn.Tx, j *job.Job, i uint32, action dag.RerunAction) {
+	h.m.features.FunctionRerun(h.m.featureTx, j, i, action)
 }
 
 func (h featureHooks) MayReopen(_ *txn.Tx, j *job.Job) *refusal.Refusal {

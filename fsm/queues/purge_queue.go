@@ -132,7 +132,8 @@ func (t Tx) exemptFromPurge(j *kernel.Job) bool {
 	}
 	for i := range j.Steps {
 		state := j.Steps[i].State
-		if state == record.TaskRetry || state == record.TaskScheduled || state == record.TaskWaiting && j.Plan.Steps[i].Step.Child() {
+		s := j.Plan.Steps[i].Step
+		if state == record.TaskRetry || state == record.TaskScheduled || state == record.TaskWaiting && (s.Child() || s.Function()) {
 			return true
 		}
 		if g := t.GroupOf(j, j.Ref(uint32(i))); g != nil && g.Retry > 0 {

@@ -15,6 +15,8 @@ import "encoding/binary"
 //	11 <job> g <seq u64>                   signal that was buffered for the job before version 5
 //	11 <job> h <step u32> <shard u64> <n u32>   attempt of a task that did not succeed
 //	11 <job> i                             input of the job, unless it is in the job's record
+//	11 <job> j <step u32>                  journal of a durable function: its length, and what it waits for
+//	11 <job> j <step u32> <n u32>          entry of that journal
 //	11 <job> k <step u32> [<item u64>]     link to the child job of a step or item
 //	11 <job> o <step u32>                  overridden input of a task
 //	11 <job> o <step u32> t                settings of a map that restarts from scratch
@@ -166,6 +168,7 @@ const (
 	PartInbox   = 'q'
 	PartAttempt = 'h' // 'e' held the last error of a task in format 1
 	PartInput   = 'i'
+	PartJournal = 'j'
 	PartLink    = 'a'
 	PartLog     = 'l'
 	partGroup   = 'm'

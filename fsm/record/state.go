@@ -47,7 +47,7 @@ const (
 	TaskCanceled  TaskState = 8
 	TaskSkipped   TaskState = 9  // its condition was false, or its job failed before it could run
 	TaskExpired   TaskState = 10 // did not start before its deadline
-	TaskWaiting   TaskState = 11 // waits for a signal or a child job
+	TaskWaiting   TaskState = 11 // waits for a signal or a child job, or is a suspended function
 	TaskUndone    TaskState = 12 // ran, and was then compensated
 )
 
@@ -120,6 +120,8 @@ var Moves = []Move{
 	{TaskExpired, "RetryJob", TaskPending},
 	{TaskBlocked, "Await", TaskWaiting},
 	{TaskScheduled, "Await", TaskWaiting},
+	{TaskStarted, "Suspend", TaskWaiting},
+	{TaskWaiting, "Resume", TaskPending},
 	{TaskWaiting, "Signal", TaskSuccess},
 	{TaskWaiting, "TimeLimit", TaskSuccess},
 	{TaskWaiting, "TimeLimit", TaskDead},

@@ -61,6 +61,7 @@ func (t Tx) FireSignals(id record.JobID) {
 
 // deliverBuffered delivers signals until no listening step has one, or the budget is spent.
 func (t Tx) deliverBuffered(j *kernel.Job) {
+	t.wakeFunctions(j)
 	for t.deliverOldest(j, false) {
 		if t.Spent() {
 			t.SetTimerSoon(record.DutySignals, record.TaskRef{Job: j.ID})

@@ -199,8 +199,8 @@ func (t Tx) receiver(j *kernel.Job, name string) (i uint32, waits bool, r *kerne
 			later = true
 		}
 	}
-	if later {
-		return 0, false, nil
+	if may, waits := t.functionReceives(j, name); may || later {
+		return 0, waits, nil
 	}
 	hint := t.childHint(j, name)
 	switch {
@@ -268,12 +268,13 @@ func (t Tx) childOf(parent *kernel.Job, i uint32) *kernel.Job {
 	return child
 }
 
-// hasWait reports whether a graph has a step that waits for the named signal.
+// hasWait reports whether a graph has a step that waits, or a function that may wait, for the named
+// signal.
 func hasWait(g *dag.Graph, name string) bool {
 	for i := range g.Steps {
 		if g.Steps[i].Kind == dag.StepSignal && g.Steps[i].Task == name {
 			return true
 		}
 	}
-	return false
+	return len(g.FunctionSteps()) > 0
 }

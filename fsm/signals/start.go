@@ -91,7 +91,7 @@ func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, 
 	if err != nil {
 		return to, nil, kernel.Refuse(kernel.CodeInvalid, "the graph cannot be used: %v", err)
 	}
-	if !hasWait(graph, c.Name) {
+	if !hasWait(graph, c.Name) && !t.declaresFunction(c.Namespace, graph) {
 		return to, nil, kernel.Refuse(kernel.CodeConflict, "the workflow %s waits for no signal %s", graph.Name, c.Name)
 	}
 	opts, err = kernel.ParseOptions(s.Options)

@@ -28,6 +28,10 @@ func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, er
 		if !s.Compensable() || j.Steps[i].Compensated() || lost != nil && !lost[i] {
 			continue
 		}
+		if s.Function() {
+			last, err = t.addFunction(j, uint32(i), b, doc, last)
+			continue
+		}
 		added := false
 		switch {
 		case s.Child():

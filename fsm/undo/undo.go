@@ -232,7 +232,7 @@ func (t Tx) compensationEnded(by *kernel.Job) {
 func (t Tx) markCompensated(j *kernel.Job, u *kernel.Undoing, by *kernel.Job) {
 	for i := range by.Plan.Steps {
 		step := by.Plan.Steps[i].Step
-		n, ok := j.Plan.Graph.Lookup(step.Name)
+		n, ok := compensatedStep(j, step.Name)
 		if !ok || step.Kind == dag.StepCompensate && !t.revertedChildren(by, uint32(i)) {
 			continue
 		}

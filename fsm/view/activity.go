@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -142,6 +143,8 @@ func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
 	}
 	if a.Activity == ActivityWaiting && x.sp.Step.Kind == dag.StepSignal {
 		a.Signal = x.sp.Step.Task
+	} else if x.sp.Step.Function() && j.Steps[i].State == record.TaskWaiting {
+		a.Signal = job.WaitOf(v.Disk, j.Ref(i)).Signal
 	}
 }
 

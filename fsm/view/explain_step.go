@@ -115,6 +115,8 @@ func (x *explainer) waiting(tk *kernel.Task) {
 	switch x.sp.Step.Kind {
 	case dag.StepCompensate:
 		x.compensatingChildren(since)
+	case dag.StepTask:
+		x.function(tk, since)
 	case dag.StepJobs:
 		x.children(since)
 	case dag.StepSignal:

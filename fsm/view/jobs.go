@@ -77,6 +77,7 @@ type StepView struct {
 	After            []string
 	MaxParallel      uint32 // a map that has started: how many items may run at once
 	Tolerate         uint64 // a map that has started: how many items may fail
+	Function         bool   // the task is a durable function
 }
 
 // JobFilter selects jobs. An empty field matches all.
@@ -227,7 +228,7 @@ func (v View) due(j *kernel.Job, s *dag.Step, tk *kernel.Task) int64 {
 func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 	s, gs := &j.Steps[i], g.Step(dag.StepID(i))
 	view := StepView{
-		Name: gs.Name, Kind: string(gs.Kind), Task: gs.What(), State: s.State,
+		Name: gs.Name, Kind: string(gs.Kind), Task: gs.What(), Function: gs.Function(), State: s.State,
 		Attempts: s.Attempts, Crashes: s.Crashes, DueMS: v.due(j, gs, &s.Task), Total: 1,
 	}
 	if m := v.childProgress(j, gs, i); m != nil {

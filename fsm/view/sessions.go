@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -132,10 +133,14 @@ func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue strin
 			kind = s.Merge
 		}
 	}
+	var journal *job.Excerpt
+	if s.Function() {
+		journal = job.ReadExcerpt(v.Disk, l.Ref)
+	}
 	return kernel.Grant{
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
 		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: s.Options.TimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
-		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
+		Saved: tk.Saves > 0, Journal: journal, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
 		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), MayOverlap: overlaps.allow(j, g, queue, kind),
 	}

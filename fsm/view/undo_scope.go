@@ -51,9 +51,11 @@ func (w *scopeWalk) visit(j *kernel.Job, g *dag.Graph, sample bool) {
 	u := job.ReadCompensation(w.v.Disk, j.ID)
 	w.compensates = w.compensates || u != nil && (u.Reverted || !u.Marked || u.State != job.CompensationDone && w.plansUndo(g, u))
 	for i := range g.Steps {
-		if s := &g.Steps[i]; s.Child() && s.Compensable() {
-			w.visitChildren(j.Ref(uint32(i)), sample)
+		s, ref := &g.Steps[i], j.Ref(uint32(i))
+		if s.Function() || s.Child() && s.Compensable() {
+			w.visitChildren(ref, sample)
 		}
+		w.earlierRuns = w.earlierRuns || s.Function() && job.ReadJournal(w.v.Disk, ref).Run > 0
 	}
 }
 
@@ -66,7 +68,7 @@ func (w *scopeWalk) plansUndo(g *dag.Graph, u *kernel.Undoing) bool {
 	}
 	return u.State != 0 && slices.ContainsFunc(w.v.StoredGraph(kernel.GraphOf(b)).Steps, func(s dag.Step) bool {
 		i, ok := g.Lookup(s.Name)
-		return ok && !g.Step(i).Finally
+		return !ok || !g.Step(i).Finally // the steps that compensate a function have names of their own
 	})
 }
 

@@ -15,6 +15,9 @@ func (c *Checker) checkUsage(j *job.Job, home uint32) {
 		n += job.DecodeResult(b).Value.Size()
 		return true
 	})
+	for _, i := range j.Plan.Graph.FunctionSteps() {
+		n += job.ReadJournal(c.M.Disk, j.Ref(uint32(i))).Bytes
+	}
 	if j.Input != nil && c.M.Disk.Get(record.KeyInput(j.ID)) != nil || j.Result != nil && c.M.Disk.Get(record.KeyResult(j.Ref(0))) != nil {
 		c.Bad("job %s carries a value that has a key too", j.ID)
 	}

@@ -102,7 +102,7 @@ func resume(t *txn.Tx, j *job.Job) {
 	}
 	if j.Plan.Graph.Parental() && t.Since(meta.VersionFamily) { // children may have ended meanwhile
 		for i := range j.Steps {
-			if j.Steps[i].State == record.TaskWaiting && j.Plan.Steps[i].Step.Child() {
+			if s := j.Plan.Steps[i].Step; j.Steps[i].State == record.TaskWaiting && (s.Child() || s.Function()) {
 				workflow.AdvanceChildren(t, j.Ref(uint32(i)))
 			}
 		}

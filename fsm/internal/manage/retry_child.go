@@ -55,7 +55,10 @@ func refuseUnneeded(a Ancestry, j, child, p *job.Job) *refusal.Refusal {
 	case linked && len(link) > len(child.ID):
 		return refusal.New(refusal.CodeConflict,
 			"job %s is part of step %s of job %s, which has tolerated its failure: submit a new job instead", j.ID, name, p.ID)
-	case !linked && p.Plan.Graph.Again != nil:
+	case linked && p.Plan.Steps[at.Step].Step.Function() && child.State.Ended() && !p.State.Ended():
+		return refusal.New(refusal.CodeConflict,
+			"job %s is a call of the function in job %s, which is given its failure and has not ended: submit a new job instead", j.ID, p.ID)
+	case !linked && (p.Plan.Graph.Again != nil || p.Plan.Steps[at.Step].Step.Function()):
 		return refusal.New(refusal.CodeConflict,
 			"job %s is no longer part of job %s, which has continued as new or restarted step %s with a new child job", j.ID, p.ID, name)
 	case !linked:

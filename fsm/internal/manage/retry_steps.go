@@ -66,6 +66,9 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 	if key := record.KeyAttempt(ref, job.StepErrorNumber); j.Plan.Graph.Races() && t.Get(key) != nil {
 		t.Del(key) // the error of a failure that a race has tolerated
 	}
+	if sp.Step.Function() {
+		t.M.Hooks.FunctionRerun(t, j, i, action)
+	}
 	switch {
 	case action != dag.RerunResume:
 		startClean(t, j, i, h)

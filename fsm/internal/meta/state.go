@@ -137,6 +137,9 @@ func (s *State) AdvanceSeq() uint64 {
 // slightly late if more than 4,096 numbers were assigned in one millisecond.
 func SeqTimeMS(seq uint64) int64 { return int64(seq >> seqBits) }
 
+// SeqAt returns the lowest sequence number that can be assigned at an elapsed time.
+func SeqAt(ms int64) uint64 { return uint64(ms) << seqBits }
+
 // DiskPaused reports whether work that needs disk space is paused.
 func (s *State) DiskPaused() bool { return s.DiskPausedMS != 0 }
 

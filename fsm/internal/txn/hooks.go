@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -51,7 +52,8 @@ type hooks interface {
 	// signal or a child job. The feature ends the wait with workflow.CompleteWait, possibly during
 	// this call.
 	StepWaits(t *Tx, j *job.Job, i uint32)
-	// WaitOver is called when such a wait is abandoned before its value has arrived.
+	// WaitOver is called when such a wait is abandoned before its value has arrived, and when the
+	// step of a durable function finishes.
 	WaitOver(t *Tx, j *job.Job, i uint32)
 	// WaitJudged is called when a race is decided, for each signal wait in its branches that has
 	// succeeded. interrupted means that the wait's branch was still running, and has lost.
@@ -78,6 +80,9 @@ type hooks interface {
 	// StepCleared is called when a retry resets a signal or child job step, before its result is
 	// removed. The job is RUNNING, but is not yet counted in its queue's usage.
 	StepCleared(t *Tx, j *job.Job, i uint32)
+	// FunctionRerun is called when a retry is about to run a durable function again. The job is as
+	// for StepCleared.
+	FunctionRerun(t *Tx, j *job.Job, i uint32, action dag.RerunAction)
 	// MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
 	MayReopen(t *Tx, j *job.Job) *refusal.Refusal
 	// FamilyResumed is called when a child job or compensation job is retried alone while its

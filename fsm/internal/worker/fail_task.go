@@ -24,7 +24,11 @@ import (
 // Refusals: STALE, CANCELED and INVALID as for CompleteTask.
 //
 // If repeated: a report for the attempt that failed last is acknowledged as Duplicate.
-func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
+func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer { return FailOrCatch(t, c, nil) }
+
+// FailOrCatch is like FailTask, but if the task has no attempt left, it first offers the error to
+// catch, which may be nil. If that returns true, it has given the task another state.
+func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, catch func(*fsmpb.Error) bool) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
 		return txn.Answer{Refusal: refused}
@@ -43,7 +47,7 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	tk := t.Task(j, ref)
 	if c.Crash && t.Since(meta.VersionProcessCrash) {
 		dead := t.M.State.Dead
-		countProcessCrash(t, j, ref, tk, s, fence, l, truncateError(t, c.Error))
+		countProcessCrash(t, j, ref, tk, s, fence, l, TruncateError(t, c.Error))
 		return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 	}
 	after := min(c.RetryAfterMs, dag.MaxDurationMS) // the sum must not overflow
@@ -67,7 +71,7 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 		requeueRateLimited(t, j, ref, tk, fence, l, c.RateLimitedMs)
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
-	a := failedAttempt{why: job.EndError, err: truncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after}
+	a := failedAttempt{why: job.EndError, err: TruncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after, catch: catch}
 	if c.Timeout {
 		a.why = job.EndTimeout
 	}
@@ -84,7 +88,7 @@ func failStuck(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Sessio
 	}
 	j, dead := t.Job(ref.Job), t.M.State.Dead
 	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, "the handler ignored its timeout")
-	failAttempt(t, j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: job.EndTimeout, err: truncateError(t, c.Error)})
+	failAttempt(t, j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: job.EndTimeout, err: TruncateError(t, c.Error)})
 	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
@@ -105,6 +109,7 @@ type failedAttempt struct {
 	permanent    bool  // do not retry
 	discard      bool  // discard the task
 	retryAfterMS int64 // delay of the next attempt in ms; 0 means the retry policy's
+	catch        func(*fsmpb.Error) bool
 }
 
 // failAttempt records a failed attempt whose lease has been dropped or revoked, and then retries,
@@ -134,7 +139,9 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	delay = max(delay, 1)
 	late := retry.DeadlineMS > 0 && t.Now+delay > tk.FirstLeaseMS+retry.DeadlineMS
 	if permanent || late || tk.Attempts >= retry.MaxAttempts {
-		markDead(t, j, ref, tk, a.err)
+		if a.catch == nil || !a.catch(a.err) {
+			markDead(t, j, ref, tk, a.err)
+		}
 		return
 	}
 	lease.DecrementLeased(t, j, ref)
@@ -264,9 +271,9 @@ func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsm
 	workflow.Abort(t, j, job.CauseFailed, record.JobCanceled)
 }
 
-// truncateError returns a copy of e that is cut to the sizes that are stored. Details cannot be
+// TruncateError returns a copy of e that is cut to the sizes that are stored. Details cannot be
 // cut, so it drops those that are too long.
-func truncateError(t *txn.Tx, e *fsmpb.Error) *fsmpb.Error {
+func TruncateError(t *txn.Tx, e *fsmpb.Error) *fsmpb.Error {
 	stored := &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255),
 		Message: refusal.Truncate(e.GetMessage(), 4<<10), Stack: refusal.Truncate(e.GetStack(), 16<<10)}
 	if d := e.GetDetails(); d != "" && len(d) <= 4<<10 && t.Since(meta.VersionErrorDetails) && json.Valid([]byte(d)) {

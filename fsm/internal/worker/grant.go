@@ -97,6 +97,9 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input
 	gr.Large = input == nil && created
+	if sp.Opts.Durable {
+		gr.Journal = job.ReadExcerpt(t, ref)
+	}
 	if input == nil {
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
 	}

@@ -88,7 +88,7 @@ func declareV5(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag
 		}
 		o.Queue = servedQueue(m, s, k, old.Queue, o.Queue)
 		if !t.Since(meta.VersionTypedValues) {
-			o.PartitionAs = nil
+			o.PartitionAs, o.Durable = nil, false
 		}
 		if setDefaults(k, o) {
 			changed = append(changed, k)

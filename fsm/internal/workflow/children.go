@@ -3,6 +3,7 @@ package workflow
 import (
 	"bytes"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -85,11 +86,13 @@ func ParentOf(t *txn.Tx, child *job.Job) *job.Job {
 // and otherwise nil. IDs can be reused after a purge, so p must not be younger than the child, and
 // its step must be one that runs child jobs.
 func VerifyParent(p, child *job.Job) *job.Job {
-	if i := child.Opts.ParentStep; p == nil || p.CreatedMS > child.CreatedMS || int(i) >= len(p.Steps) || !p.Plan.Steps[i].Step.Child() {
+	if i := child.Opts.ParentStep; p == nil || p.CreatedMS > child.CreatedMS || int(i) >= len(p.Steps) || !hasChildren(p.Plan.Steps[i].Step) {
 		return nil
 	}
 	return p
 }
+
+func hasChildren(s *dag.Step) bool { return s.Child() || s.Function() }
 
 // AttachedParent is like ParentOf, but returns nil for a detached child.
 func AttachedParent(t *txn.Tx, child *job.Job) *job.Job {

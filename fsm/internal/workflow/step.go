@@ -101,6 +101,9 @@ func StepDone(t *txn.Tx, j *job.Job, i uint32) { FinishStep(t, j, i, record.Task
 // become ready, leaving to the next entry those that exceed the budget. If it was the last step,
 // the job succeeds. The work is proportional to the number of dependents.
 func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
+	if j.Plan.Steps[i].Opts.Durable {
+		t.M.Hooks.WaitOver(t, j, i)
+	}
 	if j.Plan.Graph.Races() && j.Plan.Steps[i].Step.Kind == dag.StepSome && t.Since(meta.VersionNestedSagas) {
 		markLeftRunning(t, j, i, how)
 	}

@@ -1,0 +1,243 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/children"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A call is a child job that is linked to the function's step like an item, under the number of its
+// entry. Pinning, retention, keys and compensation therefore treat it as any other child.
+
+// errorCallFailed is the type of the error of a call whose job could not be created or read.
+const errorCallFailed = "fanfold.CallFailed"
+
+// call is a child job to be created.
+type call struct {
+	number  uint64
+	graph   []byte
+	input   job.Value
+	options []byte
+}
+
+// decodeGraph validates the graph of a call or compensation, and confines it to the queues in
+// scope, if there are any.
+func (f function) decodeGraph(encoded []byte, scope []string) ([]byte, *dag.Graph, error) {
+	f.t.Spend(len(encoded) / txn.PickBytesPerCost)
+	err := job.CheckGraphLists(encoded)
+	if err == nil && len(scope) > 0 {
+		encoded, err = children.In(f.t).Confine(f.j.Namespace, encoded, scope)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	g, err := f.t.Graph(f.t.M.GraphHash(encoded), encoded)
+	if err != nil {
+		return nil, nil, fmt.Errorf("the graph cannot be used: %w", err)
+	}
+	return encoded, g, nil
+}
+
+// startCall creates the child job of an entry that has just been appended. If that is not possible,
+// the call fails.
+func (f function) startCall(c call, scope []string) {
+	if err := f.createChild(c, scope); err != nil {
+		e := f.entry(c.number)
+		e.Child, e.Undoable = record.JobID{}, false
+		f.finishCall(c.number, e, job.Value{}, callError(err))
+	}
+}
+
+func callError(err error) *fsmpb.Error {
+	return &fsmpb.Error{Type: errorCallFailed, Message: refusal.Truncate(err.Error(), 4<<10)}
+}
+
+func (f function) createChild(c call, scope []string) error {
+	graph, g, err := f.decodeGraph(c.graph, scope)
+	if err != nil {
+		return err
+	}
+	asked, err := job.ParseOptions(c.options)
+	if err != nil {
+		return fmt.Errorf("the options cannot be read: %w", err)
+	}
+	if u := asked.Unique; u != nil && (u.Mode != fsmpb.Unique_UNIQUE || u.OnConflict != fsmpb.Unique_WAIT) {
+		return errors.New("the unique key of a call must have the conflict policy wait")
+	}
+	input := c.input.Inline
+	if c.input.Blob != nil { // the child gets a copy; the upload expires
+		if input, err = job.ReadAll(f.t.SourceFor(f.j, f.t).Value(c.input)); err != nil {
+			return err
+		}
+	}
+	all, at := children.In(f.t), f.link(c.number)
+	e := f.entry(c.number)
+	e.Child, e.Undoable = all.NewCallID(f.j, at), g.Compensable()
+	f.put(c.number, e)
+	return all.CreateCall(f.j, at, e.Child, graph, input, &fsmpb.JobOptions{TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes})
+}
+
+// JobSettled gives a function the outcome of its child job c, which has ended and is not being
+// compensated.
+func JobSettled(t *kernel.Tx, c *job.Job) {
+	if len(c.Opts.Parent) == 0 {
+		return
+	}
+	j, at := workflow.Parent(&t.Tx, c)
+	if j == nil || !j.Plan.Steps[at.Step].Step.Function() {
+		return
+	}
+	f := function{t, j, j.Ref(at.Step)}
+	if h := f.header(); h.Runs(at.Shard) && !h.Stopped && !f.task().State.Ended() {
+		f.collect(at.Shard, c)
+	}
+}
+
+// collect finishes call n with the outcome of its child.
+func (f function) collect(n uint64, c *job.Job) {
+	e := f.entry(n)
+	if c.State != record.JobSuccess {
+		// The child has compensated itself. If that is stuck, the function's compensation reports it.
+		e.Undoable = e.Undoable && job.AwaitsCompensation(f.t, c.ID)
+		f.finishCall(n, e, job.Value{}, children.In(f.t).CauseOf(c))
+		return
+	}
+	e.Undoable = e.Undoable && c.NeedsCompensation(f.t)
+	v, err := f.copyResult(n, c)
+	if err != nil {
+		f.finishCall(n, e, job.Value{}, callError(fmt.Errorf("cannot record the result of job %s: %w", c.ID, err)))
+		return
+	}
+	f.finishCall(n, e, v, nil)
+}
+
+func (f function) copyResult(n uint64, c *job.Job) (job.Value, error) {
+	doc, err := payload.OutputDoc(&f.t.Tx, c)
+	if err != nil {
+		return job.Value{}, err
+	}
+	if f.header().Bytes+uint64(len(doc)) > job.MaxJournalBytes {
+		return job.Value{}, fmt.Errorf("a function can record at most %d MiB", job.MaxJournalBytes>>20)
+	}
+	v, r := payload.NewValue(&f.t.Tx, f.j, doc, func() record.JobID {
+		return job.DerivedID(f.t.Wall, "call", f.link(n).String(), string(c.ID[:]), fmt.Sprint(c.Round))
+	})
+	if r != nil {
+		return v, r
+	}
+	return v, nil
+}
+
+// finishCall stores the outcome of a running call, and resumes the function if it can continue.
+func (f function) finishCall(n uint64, e *job.Entry, v job.Value, failure *fsmpb.Error) {
+	h := f.header()
+	h.Running = slices.DeleteFunc(h.Running, func(other uint64) bool { return other == n })
+	if e.Undoable {
+		h.Undoable++
+	}
+	e.Seq = f.t.NextSeq()
+	f.finish(h, n, e, v, failure)
+	f.save(h)
+	if failure != nil && e.HandledBy != 0 {
+		children.In(f.t).WriteOffCall(f.link(n), failure)
+	}
+	f.advance(h)
+}
+
+// markHandled records that the function has gone on after call n failed. Nothing retries the
+// call's job from then on.
+func (f function) markHandled(n, by uint64) {
+	if e := f.entry(n); e.Kind == job.EntryCall && e.Err != nil && e.HandledBy == 0 {
+		e.HandledBy = by
+		f.put(n, e)
+		children.In(f.t).WriteOffCall(f.link(n), e.Err)
+	}
+}
+
+// cancelCall cancels the child job of call n at the function's request. The journal has the given
+// length.
+func (f function) cancelCall(n, length uint64) {
+	e := f.entry(n)
+	switch {
+	case e.Kind != job.EntryCall || e.HandledBy != 0:
+	case e.Finished():
+		f.markHandled(n, length)
+	default:
+		e.HandledBy = length
+		f.put(n, e)
+		f.cancelChild(n, "the function that called it has canceled it")
+	}
+}
+
+func (f function) cancelChild(n uint64, reason string) {
+	if c := workflow.Child(&f.t.Tx, f.link(n)); c != nil && !c.State.Ended() {
+		id := c.ID
+		manage.CancelJob(&f.t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: reason})
+	}
+}
+
+// StepEnded cancels the running calls of a function that has returned, failed or was canceled.
+func StepEnded(t *kernel.Tx, j *job.Job, i uint32) { function{t, j, j.Ref(i)}.stop() }
+
+// JobEnded calls StepEnded for each function of a job.
+func JobEnded(t *kernel.Tx, j *job.Job) { each(t, j, function.stop) }
+
+func (f function) stop() {
+	h := f.header()
+	if h.Stopped || len(h.Running) == 0 {
+		return
+	}
+	h.Stopped = true
+	f.save(h)
+	for _, n := range h.Running {
+		f.cancelChild(n, "the function that called it, in job "+f.j.ID.String()+", has ended")
+	}
+}
+
+// JobReopened resumes the calls that a retry of the job has left running or has reopened.
+func JobReopened(t *kernel.Tx, j *job.Job) {
+	each(t, j, func(f function) {
+		h := f.header()
+		if len(h.Running) == 0 || f.task().State.Ended() {
+			return
+		}
+		h.Stopped = false
+		f.save(h)
+		for _, n := range h.Running {
+			if f.header().Runs(n) { // retrying one child can end another
+				f.resumeCall(n)
+			}
+		}
+	})
+}
+
+func (f function) resumeCall(n uint64) {
+	c := workflow.Child(&f.t.Tx, f.link(n))
+	switch {
+	case c == nil:
+		f.finishCall(n, f.entry(n), job.Value{}, callError(errors.New("its child job was purged")))
+	case !c.State.Ended():
+	case c.State == record.JobSuccess && !workflow.Compensated(&f.t.Tx, c):
+		f.collect(n, c)
+	case f.entry(n).HandledBy != 0: // the function has canceled it
+		if !job.Unsettled(f.t, c.ID) {
+			f.finishCall(n, f.entry(n), job.Value{}, children.In(f.t).CauseOf(c))
+		}
+	default:
+		if r := manage.Reopen(&f.t.Tx, c); r != nil {
+			f.finishCall(n, f.entry(n), job.Value{}, callError(r))
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package journal
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CheckJob compares the journals of a job with their headers, and checks that a suspended function
+// will be resumed.
+func CheckJob(c *kernel.Checker, j *job.Job) {
+	for _, i := range j.Plan.Graph.FunctionSteps() {
+		ref := j.Ref(uint32(i))
+		h := job.ReadJournal(c.M.Stored(), ref)
+		tk := &j.Steps[i].Task
+		checkEntries(c, ref, h, !tk.State.Ended())
+		if len(h.Running) > 0 && (h.Stopped && !tk.State.Ended() || !h.Stopped && j.State.Ended()) {
+			c.Bad("function %s is %s, and its calls are stopped: %v", ref, tk.State, h.Stopped)
+		}
+		if tk.State == record.TaskWaiting && j.State != record.JobPaused {
+			checkWait(c, ref, h, tk)
+		}
+	}
+}
+
+func checkEntries(c *kernel.Checker, ref record.TaskRef, h *job.Journal, live bool) {
+	var got job.Journal
+	disk := c.M.Stored()
+	disk.Scan(job.KeyEntry(ref, 0), record.PrefixEnd(job.KeyJournal(ref)), func(k, v []byte) bool {
+		got.Count++
+		if !bytes.Equal(k, job.KeyEntry(ref, got.Count)) {
+			c.Bad("function %s lacks entry %d", ref, got.Count)
+			return false
+		}
+		e := job.DecodeEntry(v)
+		got.Bytes += e.Size()
+		switch {
+		case e.Kind == job.EntryCall && !e.Finished():
+			got.Running = append(got.Running, got.Count)
+			if live {
+				checkRunning(c, ref, e)
+			}
+		case e.Undoable:
+			got.Undoable++
+		}
+		return true
+	})
+	if got.Count != h.Count || got.Bytes != h.Bytes || got.Undoable != h.Undoable || !slices.Equal(got.Running, h.Running) {
+		c.Bad("the entries of function %s add up to %+v, and its header says %+v", ref, got, *h)
+	}
+}
+
+// checkRunning checks that the child job of a running call will still report its end.
+func checkRunning(c *kernel.Checker, ref record.TaskRef, e *job.Entry) {
+	if child := job.ReadJob(c.M.Stored(), e.Child); child == nil || child.State.Ended() && !job.Unsettled(c.M.Stored(), child.ID) {
+		c.Bad("function %s still waits for its child job %s, which has ended", ref, e.Child)
+	}
+}
+
+// checkWait checks that a suspended function waits for something, and has a timer if it needs one.
+func checkWait(c *kernel.Checker, ref record.TaskRef, h *job.Journal, tk *job.Task) {
+	if slices.ContainsFunc(h.Awaited, h.Runs) || aboutToAdvance(c, ref) {
+		return
+	}
+	open := false
+	for _, n := range h.Awaited {
+		if e := job.ReadEntry(c.M.Stored(), ref, n); !e.Finished() {
+			open = true
+			if e.DueMS > 0 && (tk.Due == 0 || tk.Due > e.DueMS) {
+				c.Bad("entry %d of function %s is due at %d, and its timer at %d", n, ref, e.DueMS, tk.Due)
+			}
+		}
+	}
+	if !open {
+		c.Bad("function %s is suspended and waits for nothing", ref)
+	}
+}
+
+// aboutToAdvance reports whether a timer for the next entry will call Advance.
+func aboutToAdvance(c *kernel.Checker, ref record.TaskRef) (yes bool) {
+	now := c.Checker.M.State.NowMS
+	c.M.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(now+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
+		_, kind, at := record.ParseTimer(k)
+		yes = kind == record.DutyMany && at == ref
+		return !yes
+	})
+	return yes
+}

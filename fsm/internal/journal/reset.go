@@ -1,0 +1,154 @@
+package journal
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/children"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/signals"
+)
+
+// continueAsNew replaces the journal of a function whose lease has ended by one entry with the next
+// input, and requeues the function. What the run has done is final.
+func (f function) continueAsNew(input job.Value) {
+	f.stop()
+	h := f.header()
+	f.t.TallyOut(f.j)
+	f.truncate(h, 0, false)
+	f.t.TallyIn(f.j)
+	signals.In(f.t).FunctionContinued(f.j)
+	*h = job.Journal{ID: f.t.Index, Run: h.Run + 1}
+	f.append(h, &job.Entry{Kind: job.EntryInput, Name: "input", Occurrence: 1, StartedMS: f.t.Now, FinishedMS: f.t.Now, Value: input})
+	f.save(h)
+	tk := f.task()
+	tk.Attempts, tk.Crashes = 0, 0
+	payload.DropCheckpoints(&f.t.Tx, f.ref, tk)
+	lease.MakePending(&f.t.Tx, f.j, f.ref, tk)
+}
+
+// truncate removes the entries after the first keep. With putBack, the signals that they have
+// consumed return to the job's inbox. The caller saves the header. Precondition: the job is not
+// counted in its queue's usage.
+func (f function) truncate(h *job.Journal, keep uint64, putBack bool) {
+	for ; h.Count > keep; h.Count-- {
+		e := f.entry(h.Count)
+		if name := e.Signal(); name != "" && putBack {
+			signals.In(f.t).PutBack(f.j, name, e.Seq, e.Value.Inline)
+		}
+		if e.Kind == job.EntryCall {
+			f.t.Del(record.KeyChild(f.link(h.Count)))
+		}
+		f.dropOutcome(h, e)
+		h.Bytes -= e.Size()
+		f.j.Bytes -= e.Size()
+		f.t.Del(job.KeyEntry(f.ref, h.Count))
+	}
+	h.Running = slices.DeleteFunc(h.Running, func(n uint64) bool { return n > keep })
+	h.Awaited, f.j.Dirty = nil, true
+}
+
+// dropOutcome makes an entry unfinished. The caller stores or deletes it. The precondition of
+// truncate applies.
+func (f function) dropOutcome(h *job.Journal, e *job.Entry) {
+	if e.Undoable && e.Finished() {
+		h.Undoable--
+	}
+	if b := e.Value.Blob; b != nil {
+		payload.DropBlob(&f.t.Tx, b.ID)
+		f.t.Del(record.KeyOwned(f.j.ID, b.ID))
+		f.j.Blobs--
+	}
+	before := e.Size()
+	e.Value, e.Err, e.FinishedMS, e.Seq = job.Value{}, nil, 0, 0
+	h.Bytes -= before - e.Size()
+	f.j.Bytes -= before - e.Size()
+}
+
+// RunEnded deletes the journals of a job whose graph continues as new. It reports whether a
+// function has consumed a signal.
+func RunEnded(t *kernel.Tx, j *job.Job) (consumed bool) {
+	each(t, j, func(f function) {
+		h := f.header()
+		for n := h.Count; n > 0 && !consumed; n-- {
+			consumed = f.entry(n).Signal() != ""
+		}
+		f.truncate(h, 0, false)
+		t.Del(job.KeyJournal(f.ref))
+	})
+	return consumed
+}
+
+// Rerun prepares the journal of step i for a retry of its job. It removes what was compensated, with
+// all later entries, and forgets the failures that the function has not gone on from, so that they
+// are tried again. JobReopened then retries the calls among them.
+func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
+	f := function{t, j, j.Ref(i)}
+	h := f.header()
+	if h.ID == 0 {
+		return
+	}
+	if action == dag.RerunReset {
+		f.truncate(h, 0, true)
+		t.Del(job.KeyJournal(f.ref))
+		return
+	}
+	if action == dag.RerunRepeat {
+		f.truncate(h, f.uncompensated(h), true)
+	}
+	// A wait that was interrupted starts again, and so does its timeout.
+	if h.Count > 0 {
+		if last := f.entry(h.Count); last.Kind != job.EntryCall && (last.Err != nil || last.Kind == job.EntrySignal && !last.Finished()) {
+			f.truncate(h, h.Count-1, true)
+		}
+	}
+	for n := uint64(1); n <= h.Count; n++ {
+		f.reopenIfUnhandled(h, n)
+	}
+	slices.Sort(h.Running)
+	h.ID, h.Awaited, h.Stopped = t.Index, nil, len(h.Running) > 0
+	f.save(h)
+}
+
+// uncompensated returns how many entries come before the first one whose effect was compensated.
+func (f function) uncompensated(h *job.Journal) (keep uint64) {
+	keep = h.Count
+	for n := h.Count; n > 0; n-- {
+		switch e := f.entry(n); {
+		case e.Kind == job.EntryCompensation && e.Undoes > 0:
+			keep = min(keep, e.Undoes-1)
+		case e.Kind == job.EntryCompensation:
+			keep = min(keep, n-1)
+		case e.Undoable && e.Finished() && e.Err == nil:
+			if c := workflow.Child(&f.t.Tx, f.link(n)); c == nil || workflow.Compensated(&f.t.Tx, c) {
+				keep = min(keep, n-1)
+			}
+		}
+	}
+	if h.Run > 0 {
+		return max(keep, 1) // the input
+	}
+	return keep
+}
+
+// reopenIfUnhandled makes entry n a running call again if it has failed and no remaining entry
+// depends on that.
+func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
+	e := f.entry(n)
+	if e.Kind != job.EntryCall || e.HandledBy != 0 && e.HandledBy <= h.Count {
+		return
+	}
+	e.HandledBy = 0
+	if c := workflow.Child(&f.t.Tx, f.link(n)); c != nil && e.Err != nil {
+		f.dropOutcome(h, e)
+		e.Undoable = c.Plan.Graph.Compensable()
+		h.Running = append(h.Running, n)
+		children.In(f.t).WriteOffCall(f.link(n), nil)
+	}
+	f.put(n, e)
+}

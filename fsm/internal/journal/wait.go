@@ -1,0 +1,154 @@
+package journal
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/signals"
+)
+
+// Timers and signals finish only while the function waits for them. A signal that loses a race
+// therefore stays in the inbox, and a function needs one stored timer however many it has started.
+
+// errorSignalTimeout is the error type of a signal entry whose timeout has expired.
+const errorSignalTimeout = "fanfold.SignalTimeout"
+
+// suspend makes a function whose lease has ended wait for the given entries.
+func (f function) suspend(await []uint64) {
+	h, tk := f.header(), f.task()
+	h.Awaited = await
+	f.save(h)
+	tk.SetState(f.ref, record.TaskWaiting)
+	tk.Seq = f.t.NextSeq()
+	f.advance(h)
+}
+
+// Advance lets a suspended function continue if it can: a signal has arrived, or its job was
+// resumed. It reports whether ref is a function's step.
+func Advance(t *kernel.Tx, ref record.TaskRef) bool {
+	j := t.Job(ref.Job)
+	if j == nil || int(ref.Step) >= len(j.Steps) || !j.Plan.Steps[ref.Step].Step.Function() {
+		return false
+	}
+	f := function{t, j, j.Ref(ref.Step)}
+	f.advance(f.header())
+	return true
+}
+
+// FireDue handles the timer of a waiting step, and reports whether that is a function.
+func FireDue(t *kernel.Tx, ref record.TaskRef) bool {
+	j := t.Job(ref.Job)
+	if !j.Plan.Steps[ref.Step].Step.Function() {
+		return false
+	}
+	workflow.WaitTimedOut(&t.Tx, j, ref.Step)
+	return Advance(t, ref)
+}
+
+// advance finishes the awaited entries that can finish. It requeues the function if none is left,
+// and otherwise sets its timer. The argument is the current header.
+func (f function) advance(h *job.Journal) {
+	tk := f.task()
+	if tk.State != record.TaskWaiting || tk.Seq == 0 || h.Stopped || f.j.State == record.JobPaused {
+		return
+	}
+	// The end of a running call comes back here, and nothing else can end the wait before that.
+	waits, due := slices.ContainsFunc(h.Awaited, h.Runs), int64(0)
+	if waits {
+		return
+	}
+	for _, n := range h.Awaited {
+		if finished, at := f.tryFinish(h, n); !finished {
+			waits, due = true, meta.Earliest(due, at)
+		}
+	}
+	if waits && due == tk.Due {
+		return
+	}
+	lease.ClearWaitTimeout(&f.t.Tx, f.ref, tk)
+	f.j.Touch(f.ref.Step)
+	if !waits {
+		tk.Seq = 0
+		lease.MakePending(&f.t.Tx, f.j, f.ref, tk)
+	} else if due > 0 {
+		tk.Due = due
+		f.t.SetTimer(due, record.DutyLate, f.ref)
+	}
+}
+
+// tryFinish finishes entry n if its outcome is known. Otherwise it returns the time at which it
+// will be, or 0. Precondition: the entry is not a running call.
+func (f function) tryFinish(h *job.Journal, n uint64) (finished bool, due int64) {
+	e := f.entry(n)
+	switch {
+	case e.Finished():
+		return true, 0
+	case e.Kind == job.EntryFirst:
+		return f.decide(h, n, e)
+	case e.Kind == job.EntrySignal && signals.In(f.t).Oldest(f.j, e.Name) != 0:
+		f.receive(h, n, e, e.Name)
+	case e.DueMS == 0 || e.DueMS > f.t.Now:
+		return false, e.DueMS
+	case e.Kind == job.EntrySignal:
+		f.finish(h, n, e, job.Value{}, &fsmpb.Error{
+			Type: errorSignalTimeout, Message: fmt.Sprintf("no signal %s arrived within %v", e.Name, workflow.Millis(e.DueMS-e.StartedMS)),
+		})
+	default:
+		f.finish(h, n, e, job.Value{}, nil)
+	}
+	f.save(h)
+	return true, 0
+}
+
+// receive finishes an entry with the oldest signal of a name. Precondition: there is one.
+func (f function) receive(h *job.Journal, n uint64, e *job.Entry, name string) {
+	var doc []byte
+	e.Seq, doc = signals.In(f.t).Take(f.j, name)
+	f.finish(h, n, e, job.Value{Inline: doc}, nil)
+}
+
+// decide is tryFinish for an entry of the kind job.EntryFirst. The winner is the case that happened
+// first, even if several have happened before the function began to wait.
+func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool, due int64) {
+	winner, earliest := -1, uint64(0)
+	for i, c := range e.Cases {
+		var seq uint64
+		switch {
+		case c.Signal != "":
+			seq = signals.In(f.t).Oldest(f.j, c.Signal)
+		case h.Runs(c.Entry):
+		default:
+			switch other := f.entry(c.Entry); {
+			case other.Kind == job.EntryCall:
+				seq = other.Seq
+			case other.DueMS <= f.t.Now:
+				seq = meta.SeqAt(other.DueMS)
+			default:
+				due = meta.Earliest(due, other.DueMS)
+			}
+		}
+		if seq != 0 && (winner < 0 || seq < earliest) {
+			winner, earliest = i, seq
+		}
+	}
+	if winner < 0 {
+		return false, due
+	}
+	won := e.Cases[winner]
+	e.Winner, e.Cases = uint64(winner), slices.Clone(e.Cases[winner:winner+1])
+	if won.Signal != "" {
+		f.receive(h, n, e, won.Signal)
+	} else {
+		f.finish(h, n, e, job.Value{}, nil)
+		f.tryFinish(h, won.Entry) // a timer
+	}
+	f.save(h)
+	return true, 0
+}

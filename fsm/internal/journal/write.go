@@ -1,0 +1,205 @@
+package journal
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/signals"
+)
+
+// attempt is a valid lease of a function.
+type attempt struct {
+	function
+	session *dispatch.Session
+	fence   record.Fence
+	lease   *dispatch.Lease
+}
+
+// Write appends entries to the journal of a running function, starts and cancels its calls, and
+// suspends it or continues it as new if the command asks for that. The answer's State tells the
+// worker whether the job is paused.
+//
+// Refusals: STALE (the lease has ended; a write that would start calls in a paused job ends it),
+// CANCELED, CONFLICT (the journal has another length), INVALID, TOO_LARGE, NOT_FOUND (a blob),
+// OVERLOADED (calls cannot start during a disk pause).
+//
+// If repeated: it is acknowledged as Duplicate, or refused as STALE if it has ended the lease.
+func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
+	if r := txn.RequireVersion(&t.Tx, meta.VersionFunctions, "durable functions need"); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	ref, fence, s, l, refused := worker.FindReported(&t.Tx, c.Session, c.Fence, c.Task)
+	switch {
+	case refused != nil:
+		return txn.Answer{Refusal: refused}
+	case l == nil:
+		return worker.RejectStale(&t.Tx, ref, fence)
+	case l.Revoked:
+		return worker.RejectRevoked(&t.Tx, ref, fence, l)
+	}
+	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
+	h := a.header()
+	if h.Fence == fence && c.Sequence <= h.Sequence {
+		return txn.Answer{Job: ref.Job, State: a.j.State, Duplicate: true}
+	}
+	w, r := a.check(h, c)
+	if r == nil && len(w.calls) > 0 {
+		r = a.mayCall()
+	}
+	if r == nil {
+		r = a.promote()
+	}
+	if r != nil {
+		return txn.Answer{Refusal: r, State: a.j.State}
+	}
+	a.apply(h, c, w)
+	return txn.Answer{Job: ref.Job, State: a.j.State}
+}
+
+// mayCall refuses a write that would start child jobs at a time when none may start.
+func (a attempt) mayCall() *refusal.Refusal {
+	switch {
+	case a.j.State == record.JobPaused:
+		a.end()
+		lease.MakePending(&a.t.Tx, a.j, a.ref, a.task())
+		return refusal.New(refusal.CodeStale, "job %s is paused: the function continues when it is resumed", a.j.ID)
+	case a.t.DiskPaused():
+		return refusal.New(refusal.CodeOverloaded, "the cluster is short of disk space and starts no child jobs: repeat the write later")
+	}
+	return nil
+}
+
+// promote makes the step a function if it is not one. A job that was submitted by name, before any
+// worker had announced the task, has an ordinary task step.
+func (a attempt) promote() *refusal.Refusal {
+	t, j := a.t, a.j
+	if j.Plan.Steps[a.ref.Step].Step.Function() {
+		return nil
+	}
+	encoded := j.Plan.Graph.WithFunction(dag.StepID(a.ref.Step))
+	hash := job.GraphHashOf(encoded)
+	if _, err := t.Graph(hash, encoded); err != nil {
+		return refusal.New(refusal.CodeInvalid, "the task is a durable function: %v", err)
+	}
+	t.SpendSteps(j)
+	t.Refer(hash, encoded)
+	t.Unrefer(j.Graph)
+	j.Graph, j.Plan, j.Dirty = hash, t.Tx.M.PlanOf(t, hash, j.Namespace), true
+	return nil
+}
+
+// apply carries out a write that check has accepted.
+func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
+	if h.ID == 0 {
+		h.ID = a.fence.Index
+	}
+	h.Fence, h.Sequence = a.fence, c.Sequence
+	for i, e := range w.entries {
+		a.append(h, e)
+		if e.Kind == job.EntryCall {
+			h.Running = append(h.Running, h.Count)
+		} else if e.Undoable {
+			h.Undoable++
+		}
+		for _, n := range c.Records[i].Handles {
+			a.markHandled(n, h.Count)
+		}
+	}
+	a.save(h)
+	if len(w.entries) > 0 {
+		a.progressed()
+	}
+	if len(c.Replies) > 0 {
+		signals.In(a.t).Reply(a.j, c.Replies)
+	}
+	for _, call := range w.calls {
+		a.startCall(call, c.Scope)
+	}
+	for _, n := range c.Cancel {
+		a.cancelCall(n, h.Count)
+	}
+	switch {
+	case a.task().State != record.TaskStarted: // a child job has canceled it, through a key
+	case c.NextInput != nil:
+		a.end()
+		a.continueAsNew(w.nextInput)
+	case c.Suspend:
+		a.end()
+		a.suspend(slices.Clone(c.Await))
+	}
+}
+
+// progressed gives the function's next step the attempts, crashes and time that its first one had.
+func (a attempt) progressed() {
+	tk, sp := a.task(), &a.j.Plan.Steps[a.ref.Step]
+	tk.Attempts, tk.Crashes = 0, 0
+	if tk.FirstLeaseMS != 0 {
+		tk.FirstLeaseMS = a.t.Now
+	}
+	a.j.Touch(a.ref.Step)
+	if ms := job.AttemptTimeoutMS(&sp.Opts); ms > 0 {
+		lease.PostponeAttemptTimeout(&a.t.Tx, a.session, a.fence, a.lease, a.t.Now+ms)
+	}
+}
+
+// end ends the lease without counting an attempt. The caller sets the task's state.
+func (a attempt) end() {
+	lease.Drop(&a.t.Tx, a.session, a.fence, a.lease)
+	tk := a.task()
+	tk.Session, tk.Seq, tk.FirstLeaseMS = 0, 0, 0
+	a.j.Touch(a.ref.Step)
+	a.t.MarkChanged(a.j)
+}
+
+// FailTask is worker.FailTask, except that the last failure of a function's step does not kill the
+// task. The error is recorded, and the function runs again to handle it.
+func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
+	if c.Step == nil || !t.Since(meta.VersionFunctions) {
+		return worker.FailTask(&t.Tx, c)
+	}
+	ref, fence, s, l, _ := worker.FindReported(&t.Tx, c.Session, c.Fence, c.Task)
+	if l == nil || l.Revoked {
+		return worker.FailTask(&t.Tx, c)
+	}
+	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
+	return worker.FailOrCatch(&t.Tx, c, func(e *fsmpb.Error) bool { return a.recordFailure(c.Step, e) })
+}
+
+// recordFailure appends a failed step and requeues the function. It reports false, and does
+// nothing, if the entry cannot be stored. Precondition: the lease has been dropped.
+func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) bool {
+	h := a.header()
+	rec := &fsmpb.JournalRecord{
+		Kind: uint32(job.EntryStep), Name: step.Name, Occurrence: step.Occurrence, Added: step.Added, Handles: step.Handles, Error: step.Error,
+	}
+	if rec.Error == nil {
+		rec.Error = failure
+	}
+	w, r := a.check(h, &fsmpb.WriteJournal{After: h.Count, Records: []*fsmpb.JournalRecord{rec}})
+	if r != nil || a.promote() != nil {
+		return false
+	}
+	if h.ID == 0 {
+		h.ID = a.fence.Index
+	}
+	a.append(h, w.entries[0])
+	for _, n := range rec.Handles {
+		a.markHandled(n, h.Count)
+	}
+	h.Awaited = []uint64{h.Count} // so that the next grant brings the entry
+	a.save(h)
+	tk := a.task()
+	tk.Attempts, tk.Crashes, tk.Seq, tk.FirstLeaseMS = 0, 0, 0, 0
+	lease.MakePending(&a.t.Tx, a.j, a.ref, tk)
+	return true
+}

@@ -1,0 +1,73 @@
+package signals
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A durable function accepts signals of any name into its job's inbox, because only its code knows
+// which ones it will wait for. Package journal takes them out while the function waits.
+
+// Oldest returns the arrival number of the oldest buffered signal with a name, or 0 if there is none.
+func (t Tx) Oldest(j *kernel.Job, name string) uint64 {
+	if q := t.inbox(j).find(name); q != nil {
+		return q.first
+	}
+	return 0
+}
+
+// Take consumes that signal, and returns its arrival number and the result of receiving it.
+// Precondition: there is one.
+func (t Tx) Take(j *kernel.Job, name string) (seq uint64, doc []byte) {
+	in := t.inbox(j)
+	q := in.find(name)
+	seq = q.first
+	return seq, t.take(j, in, q).doc()
+}
+
+// PutBack undoes Take for a retry of the job. If the signal was a request, that has its outcome.
+func (t Tx) PutBack(j *kernel.Job, name string, seq uint64, doc []byte) {
+	in := t.inbox(j)
+	t.buffer(in, name, seq, (&bufferedSignal{name: name, value: doc, rendered: true}).encode())
+	t.saveInbox(j, in)
+}
+
+// FunctionContinued is called when a function of a job continues as new.
+func (t Tx) FunctionContinued(j *kernel.Job) {
+	if len(j.Steps) == 1 { // otherwise a later step may still reply
+		t.abandonConsumed(j)
+	}
+}
+
+// wakeFunctions lets the suspended functions of a job look at its inbox.
+func (t Tx) wakeFunctions(j *kernel.Job) {
+	for _, i := range j.Plan.Graph.FunctionSteps() {
+		if j.Steps[i].State == record.TaskWaiting {
+			t.SetPromptTimer(record.DutyMany, j.Ref(uint32(i)))
+		}
+	}
+}
+
+// functionReceives reports whether a function of the job may still receive a signal, and whether
+// one is waiting for it now.
+func (t Tx) functionReceives(j *kernel.Job, name string) (may, waits bool) {
+	for _, i := range j.Plan.Graph.FunctionSteps() {
+		state := j.Steps[i].State
+		may = may || !state.Ended() || j.Plan.Graph.Again != nil
+		waits = waits || state == record.TaskWaiting && job.AwaitsSignal(t, j.Ref(uint32(i)), name)
+	}
+	return may, waits
+}
+
+// declaresFunction reports whether the defaults of a graph's tasks will make one of them a function.
+func (t Tx) declaresFunction(namespace string, g *dag.Graph) bool {
+	declared := t.M.Declarations().ForQueues(namespace)
+	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool {
+		o, _ := declared(s.Task, s.Options.Queue)
+		return o.Durable && s.Kind == dag.StepTask && s.Undo == nil && !s.Finally
+	})
+}
