@@ -17,7 +17,7 @@ func (s *Stream) Report(ctx context.Context, cmds []*fsmpb.Command, fences []fsm
 	if len(cmds) == 0 {
 		return nil
 	}
-	r, err := newRequest(s.namespace(), cmds, &reportReply{s, fences})
+	r, err := newRequest(s.namespace(), cmds, &reportReply{stream: s, fences: fences})
 	if err != nil {
 		return err
 	}
@@ -80,6 +80,7 @@ func (s *Stream) reserveAcks(ctx context.Context, n int) error {
 type reportReply struct {
 	stream *Stream
 	fences []fsm.Fence
+	writes []uint64 // see Acks.Writes
 }
 
 func (p *reportReply) settle(r *request, err error) {
@@ -89,7 +90,7 @@ func (p *reportReply) settle(r *request, err error) {
 	}
 	s := p.stream
 	s.mu.Lock()
-	s.out.Acks = append(s.out.Acks, Acks{p.fences, r.answers})
+	s.out.Acks = append(s.out.Acks, Acks{p.fences, r.answers, p.writes})
 	s.mu.Unlock()
 	s.e.markDirty(s)
 }

@@ -55,6 +55,7 @@ type Outgoing struct {
 type Acks struct {
 	Fences  []fsm.Fence
 	Answers []fsm.Answer
+	Writes  []uint64 // nil for reports; for journal writes, their sequence numbers
 }
 
 func (o *Outgoing) empty() bool { return len(o.Grants)+len(o.Acks)+len(o.Revokes) == 0 }

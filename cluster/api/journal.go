@@ -1,19 +1,85 @@
 package api
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// The default and the maximum number of entries in a page of a journal.
+const (
+	journalPage    = 100
+	journalPageMax = 1000
 )
 
 var _ = declare("ListJournal", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
 
 // ListJournal lists what a durable function has recorded.
 func (s *server) ListJournal(
-	context.Context, *connect.Request[apiv1.ListJournalRequest],
+	ctx context.Context, req *connect.Request[apiv1.ListJournalRequest],
 ) (*connect.Response[apiv1.ListJournalResponse], error) {
-	return connect.NewResponse(&apiv1.ListJournalResponse{}), nil
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJournal, listJournal)
+}
+
+func listJournal(v *fsm.View, q *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error) {
+	id, err := existingJob(v, q.GetId(), q.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	if len(q.GetNumbers()) > journalPageMax {
+		return nil, convert.Invalid("numbers has %d entries; the maximum is %d", len(q.GetNumbers()), journalPageMax)
+	}
+	page, err := v.Journal(id, fsm.JournalQuery{
+		Step: q.GetStep(), After: q.GetAfter(), Tail: q.GetTail(), Numbers: q.GetNumbers(),
+		Limit: int(min(cmp.Or(q.GetPageSize(), journalPage), journalPageMax)),
+	})
+	if err != nil {
+		return nil, err
+	}
+	res := convert.Journal(page, q.GetWithValues())
+	res.Index = v.Index()
+	return res, nil
+}
+
+// writeJournals passes the writes of durable functions to the engine. Malformed ones are rejected
+// here, and large ones are deferred while the disks are nearly full.
+func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalWrite) error {
+	if len(writes) == 0 {
+		return nil
+	}
+	var scope []string
+	if a := authz.FromContext(ctx); a.ScopedToQueues() {
+		scope = a.Scope.Queues
+	}
+	var diskFull *fsm.Refusal
+	if eng, leading := w.s.host.Leading(); leading {
+		diskFull = eng.RefusesResult(false)
+	}
+	version := w.s.host.Machine().Version()
+	cmds, fences := make([]*fsmpb.Command, 0, len(writes)), make([]fsm.Fence, 0, len(writes))
+	var rejected engine.Acks
+	for _, write := range writes {
+		f := convert.ParseFence(write.GetFence())
+		cmd, refusal := convert.ParseJournalWrite(w.out.Session(), write, scope, version)
+		if refusal == nil && diskFull != nil && write.SizeVT() > smallResult {
+			refusal = diskFull
+		}
+		if refusal != nil {
+			rejected.Fences, rejected.Writes = append(rejected.Fences, f), append(rejected.Writes, write.GetSequence())
+			rejected.Answers = append(rejected.Answers, fsm.Answer{Refusal: refusal})
+			continue
+		}
+		cmds, fences = append(cmds, cmd), append(fences, f)
+	}
+	w.out.Answer(rejected)
+	return w.out.WriteJournals(ctx, cmds, fences)
 }

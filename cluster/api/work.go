@@ -146,7 +146,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	}
 	return w, &apiv1.Welcome{
 		Session: welcome.Key, Id: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
-		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces,
+		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces, Journals: true,
 		MarksOverlap: s.host.Machine().Version() >= fsm.VersionSilence,
 	}, nil
 }
@@ -223,6 +223,9 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	if err := w.out.Prefetch(ctx, prefetch); err != nil { // before the reports that free its slots
 		return err
 	}
+	if err := w.writeJournals(ctx, msg.GetJournalWrites()); err != nil {
+		return err
+	}
 	if err := w.report(ctx, msg.GetReports(), msg.GetDrain() || msg.GetGoodbye()); err != nil {
 		return err
 	}
@@ -266,6 +269,9 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		}
 		if e := c.GetFailTask().GetError(); e.GetDetails() != "" && w.s.host.Machine().Version() < fsm.VersionErrorDetails {
 			e.Details = ""
+		}
+		if f := c.GetFailTask(); f.GetStep() != nil && w.s.host.Machine().Version() < fsm.VersionFunctions {
+			f.Step = nil
 		}
 		if r := c.GetReleaseTask(); r != nil {
 			supported := w.s.host.Machine().Version() >= fsm.VersionSilence
@@ -345,7 +351,7 @@ func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Out
 		for _, one := range g.Items {
 			size += len(one)
 		}
-		size += len(input) + a.Outcome.SizeVT()
+		size += len(input) + a.Outcome.SizeVT() + a.Journal.SizeVT()
 		if size > w.s.messageBytes() {
 			if err := send(msg); err != nil {
 				return err

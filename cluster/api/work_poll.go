@@ -144,7 +144,7 @@ func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.Send
 		return nil, err
 	}
 	res := &apiv1.WorkResponse{Heartbeat: q.GetWork().GetHeartbeat()}
-	for len(res.Acks) < len(q.GetWork().GetReports()) {
+	for len(res.Acks) < len(q.GetWork().GetReports())+len(q.GetWork().GetJournalWrites()) {
 		select {
 		case <-out.Ready():
 		case <-ctx.Done():

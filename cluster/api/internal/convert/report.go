@@ -76,6 +76,7 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 			Permanent: f.GetPermanent(), Snooze: f.GetSnooze(), Discard: f.GetDiscard(), Timeout: f.GetTimeout(),
 			Stuck:         f.GetStuck(),
 			Crash:         f.GetCrash(),
+			Step:          failedStep(f.GetStep()),
 			RetryAfterMs:  min(max(0, f.GetRetryAfterMs()), DurationMaxMS),
 			RateLimitedMs: min(max(0, f.GetRateLimitedMs()), DurationMaxMS),
 		}}
@@ -139,6 +140,9 @@ func Acks(all []engine.Acks) []*apiv1.Ack {
 			one := &slab[len(out)]
 			one.fence.Index, one.fence.Pos = f.Index, f.Pos
 			one.msg.Fence = &one.fence
+			if a.Writes != nil {
+				one.msg.JournalWrite, one.msg.Paused = a.Writes[i], a.Answers[i].State == fsm.JobPaused
+			}
 			if no := a.Answers[i].Refusal; no != nil {
 				one.msg.Code, one.msg.Message = string(no.Code), no.Message
 			} else {

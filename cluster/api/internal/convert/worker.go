@@ -166,6 +166,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.Input = input
 	m.Large = large
 	m.Saved = g.Saved
+	m.Journal = journalExcerpt(g.Journal)
 	m.MayOverlap = g.MayOverlap
 	m.Headers = g.Headers
 	m.Items = g.Items

@@ -1,0 +1,154 @@
+package convert
+
+import (
+	"errors"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// journalWriteMax limits the encoded size of one write. It has room for a graph of the maximum size.
+const journalWriteMax = 2 << 20
+
+// writeMessages holds the messages that one write becomes, so that they need one allocation.
+type writeMessages struct {
+	cmd   fsmpb.Command
+	kind  fsmpb.Command_WriteJournal
+	write fsmpb.WriteJournal
+	fence fsmpb.Fence
+	task  fsmpb.TaskRef
+}
+
+// ParseJournalWrite converts a write of a durable function. The argument scope has the queues of the
+// worker's token, and version is the cluster's.
+func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string, version uint32) (*fsmpb.Command, *fsm.Refusal) {
+	switch {
+	case version < fsm.VersionFunctions:
+		return nil, Refuse(fsm.CodeConflict, "durable functions require a finished cluster upgrade: run `fanfold cluster upgrade finish`")
+	case w.GetSequence() == 0:
+		return nil, Refuse(fsm.CodeInvalid, "the writes of an attempt are numbered from 1")
+	case len(w.GetRecords()) > fsm.MaxJournalRecords || w.SizeVT() > journalWriteMax:
+		return nil, Refuse(fsm.CodeTooLarge, "a write to a journal can have at most 100 records and 2 MiB")
+	}
+	m := new(writeMessages)
+	m.fence.Index, m.fence.Pos = w.GetFence().GetIndex(), w.GetFence().GetPos()
+	m.task.Job, m.task.Step, m.task.Shard = w.GetTask().GetJob(), w.GetTask().GetStep(), w.GetTask().GetShard()
+	m.cmd.Kind, m.kind.WriteJournal = &m.kind, &m.write
+	c := &m.write
+	c.Session, c.Fence, c.Task = session, &m.fence, &m.task
+	c.Sequence, c.After, c.Cancel, c.Suspend, c.Await = w.Sequence, w.After, w.Cancel, w.Suspend, w.Await
+	var refusal *fsm.Refusal
+	if err := fillJournalWrite(c, w, scope, version); errors.As(err, &refusal) {
+		return nil, refusal
+	} else if err != nil {
+		return nil, Refuse(fsm.CodeInvalid, err.Error())
+	}
+	return &m.cmd, nil
+}
+
+func fillJournalWrite(c *fsmpb.WriteJournal, w *apiv1.JournalWrite, scope []string, version uint32) (err error) {
+	for _, r := range w.Records {
+		out := journalRecord(r)
+		if r.GetValue() != nil {
+			if out.Value, err = ParseValue("the value", r.Value); err != nil {
+				return err
+			}
+		}
+		if out.Options, err = ParseJobOptions(r.GetOptions(), out.Value, version); err != nil {
+			return err
+		}
+		if len(out.Graph) > 0 {
+			c.Scope = scope
+		}
+		c.Records = append(c.Records, out)
+	}
+	if w.NextInput != nil {
+		if c.NextInput, err = ParseValue("the next input", w.NextInput); err != nil {
+			return err
+		}
+	}
+	if len(w.Replies) > 0 {
+		c.Replies, err = Replies(w.Replies)
+	}
+	return err
+}
+
+// journalRecord converts the parts of a record that the state machine validates.
+func journalRecord(r *apiv1.JournalRecord) *fsmpb.JournalRecord {
+	out := &fsmpb.JournalRecord{
+		Kind: uint32(fsm.ParseJournalEntryKind(r.GetKind())), Name: r.GetName(), Occurrence: r.GetOccurrence(), Sum: r.GetSum(), Added: r.GetAdded(),
+		Handles: r.GetHandles(), Graph: r.GetGraph(), DelayMs: r.GetDelayMs(), Undoes: r.GetUndoes(),
+	}
+	if r.GetError() != nil {
+		out.Error = errorOf(r.Error)
+		out.Error.Stack = ""
+	}
+	for _, c := range r.GetCases() {
+		out.Cases = append(out.Cases, &fsmpb.JournalCase{Entry: c.GetEntry(), Signal: c.GetSignal()})
+	}
+	return out
+}
+
+// failedStep converts the step of a failure, or returns nil if it has none that could be recorded.
+func failedStep(r *apiv1.JournalRecord) *fsmpb.JournalRecord {
+	if r == nil || len(r.Name) > dag.MaxName || r.SizeVT() > InlineMax {
+		return nil
+	}
+	return journalRecord(r)
+}
+
+// journalExcerpt converts the part of a journal that goes with an assignment. x may be nil.
+func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
+	if x == nil {
+		return nil
+	}
+	out := &apiv1.JournalExcerpt{Id: x.ID, Count: x.Count, Run: x.Run}
+	for _, e := range x.Entries {
+		out.Entries = append(out.Entries, journalEntry(e, true))
+	}
+	return out
+}
+
+// journalEntry converts what a worker needs of an entry.
+func journalEntry(e fsm.JournalEntry, withValue bool) *apiv1.JournalEntry {
+	out := &apiv1.JournalEntry{
+		Number: e.Number, Kind: e.Kind.String(), Name: e.Name, Occurrence: e.Occurrence, State: "WAITING",
+		Size: e.Value.Size(), Winner: uint32(e.Winner), Sum: e.Sum, Added: e.Added,
+	}
+	switch {
+	case e.Err != nil:
+		out.State, out.Error = "FAILURE", &apiv1.TaskError{Type: e.Err.Type, Message: e.Err.Message, Details: e.Err.Details}
+	case e.Finished():
+		out.State = "SUCCESS"
+	}
+	if !e.Child.IsZero() {
+		out.Job = e.Child.String()
+	}
+	out.Large = out.Size > fsm.MaxListedValue
+	if withValue && !out.Large {
+		out.Value = e.Value.Inline
+	}
+	return out
+}
+
+// Journal converts a page of a journal.
+func Journal(page *fsm.JournalView, withValues bool) *apiv1.ListJournalResponse {
+	h := &page.Header
+	res := &apiv1.ListJournalResponse{
+		More: page.More, Step: page.Step, JournalId: h.ID, Count: h.Count, Bytes: h.Bytes, Run: h.Run, WaitingFor: page.Waiting,
+	}
+	if page.Waiting != "" {
+		res.Awaited = h.Awaited
+	}
+	for _, e := range page.Entries {
+		out := journalEntry(e.NumberedEntry, withValues)
+		out.StartedMs, out.FinishedMs, out.DueMs, out.Cases = e.StartedMS, e.FinishedMS, e.DueMS, e.CaseNames
+		if page.Ended && !e.Finished() {
+			out.State = "CANCELED"
+		}
+		res.Entries = append(res.Entries, out)
+	}
+	return res
+}
