@@ -53,7 +53,9 @@ type taskCore struct {
 	run Handler
 	// bound is set by Bind. A worker prefers a bound handler to the task's own.
 	bound bool
-	chore *Chore // nil if there is none
+	// function is set for a durable function; see worker_function.go.
+	function bool
+	chore    *Chore // nil if there is none
 
 	defaults string // the options of NewTask or Declare, as workers announce them
 	queue    string // of the task that was declared or bound
@@ -124,6 +126,9 @@ func (t *Task[In, Out]) Bind(fn Func[In, Out]) Registrable {
 func (t *taskDef) bind(invoke invoker) Registrable {
 	core := *t.core
 	core.run = core.runner(invoke)
+	if core.function {
+		core.run = functionHandler(core.run)
+	}
 	core.bound, core.at = true, caller(2)
 	core.queue = t.options.Queue
 	return handlerOf(&core)
@@ -202,6 +207,7 @@ func (t *taskDef) resolve() []error {
 	}
 	t.options, t.defaults = s.options, s.jobDefaults()
 	t.options.PartitionAs = t.core.partitionType(t.options.PartitionBy)
+	t.options.Durable = t.core.function
 	return s.errs
 }
 

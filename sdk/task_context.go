@@ -10,6 +10,7 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // TaskInfo identifies the running attempt of a task.
@@ -50,10 +51,11 @@ func Info(ctx context.Context) TaskInfo {
 	if m.TickMs != 0 {
 		tick = time.UnixMilli(m.TickMs)
 	}
+	attempt, crashes := a.counts()
 	return TaskInfo{
 		Schedule: m.Schedule, Tick: tick,
 		Job: m.Job, Workflow: m.Workflow, Step: m.Step, Task: m.Kind, Shard: m.Task.GetShard(),
-		Attempt: int(m.Attempt), Crashes: int(m.Crashes), Queue: m.Queue, Worker: a.session.worker.cfg.Name,
+		Attempt: attempt, Crashes: crashes, Queue: m.Queue, Worker: a.session.worker.cfg.Name,
 		Deadline: deadline,
 	}
 }
@@ -71,12 +73,17 @@ func Headers(ctx context.Context) map[string]string { return attemptOf(ctx, "Hea
 // dies before reporting it.
 //
 // The key changes when a retry of the job runs the task from scratch: after the task was
-// compensated, or because a step that it depends on runs again. Key panics outside a task.
+// compensated, or because a step that it depends on runs again. In a durable function, each step
+// has a key of its own. Key panics outside a task.
 func Key(ctx context.Context) string {
-	m := attemptOf(ctx, "Key").msg
+	a := attemptOf(ctx, "Key")
+	m := a.msg
 	key := m.Job + "/" + m.Step + "/" + strconv.FormatUint(m.Task.GetShard(), 10)
 	if m.Undone > 0 {
 		key += "/" + strconv.FormatUint(uint64(m.Undone), 10)
+	}
+	if a.function.Load() != nil {
+		key += replay.KeySuffix(ctx)
 	}
 	return key
 }
@@ -198,6 +205,9 @@ func (h *logHandler) sends(l slog.Level) bool {
 }
 
 func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool {
+	if f := h.a.function.Load(); f != nil && f.replaying.Load() {
+		return false
+	}
 	return h.sends(l) || h.local.Enabled(ctx, l)
 }
 

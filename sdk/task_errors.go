@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/lossy"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // permanentError is the wrapper that Permanent adds.
@@ -177,6 +179,9 @@ func failure(err error) *apiv1.Failure {
 	if described, ok := err.(*handlerError); ok {
 		return described.failure
 	}
+	if step := (*replay.StepFailure)(nil); errors.As(err, &step) {
+		return stepFailure(step)
+	}
 	f := &apiv1.Failure{Error: &apiv1.TaskError{
 		Type: clip(errorType(err), maxErrorType), Message: clip(err.Error(), maxErrorMessage),
 	}}
@@ -210,7 +215,7 @@ func errorType(err error) string {
 		switch err.(type) {
 		case *permanentError, *delayError, *discardError:
 		default:
-			t := fmt.Sprintf("%T", err)
+			t := cmp.Or(replay.ErrorType(err), fmt.Sprintf("%T", err))
 			if !strings.HasPrefix(t, "*fmt.") && !(name != "" && t == "*errors.errorString") {
 				return t
 			}

@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // WorkerConfig configures a [Worker]. The zero value of each field selects its default.
@@ -82,6 +83,7 @@ type Worker struct {
 	units    []Registrable
 	errs     []error
 	session  atomic.Pointer[session] // set by Run
+	parked   replay.Cache            // suspended durable functions
 	isolated atomic.Bool             // see link.SetIsolated
 
 	registering sync.Mutex // orders Register and the start of Run
@@ -227,6 +229,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	s := newSession(ctx, w)
 	w.session.Store(s)
 	defer w.startChores(ctx)()
+	defer w.parked.Close()
 	if err := s.run(ctx); err != nil {
 		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, err)
 	}

@@ -48,6 +48,9 @@ type attempt struct {
 
 	replies stagedReplies // to requests; sent with its result
 
+	function    atomic.Pointer[functionAttempt] // set once its durable function runs
+	hardTimeout *time.Timer                     // nil if it has none
+
 	watchdog *time.Timer // started by its cancellation; marks it as stuck
 	stuck    bool
 	awaits   int32 // calls of Await that are blocked
@@ -69,7 +72,7 @@ func (a *attempt) run() {
 			a.reportAndStartNext(a.outcome(nil, errGoexit), time.Since(started))
 		}
 	}()
-	if ms := a.msg.TimeoutMs; ms > 0 {
+	if ms := a.msg.TimeoutMs; ms > 0 && !a.isFunction() {
 		limit := time.Duration(ms) * time.Millisecond
 		ctx, stop := context.WithTimeout(a.ctx, limit)
 		defer stop()
@@ -78,7 +81,8 @@ func (a *attempt) run() {
 		defer giveUp.Stop()
 	}
 	if ms := a.msg.HardTimeoutMs; ms > 0 {
-		defer time.AfterFunc(time.Duration(ms)*time.Millisecond, a.timeOut).Stop()
+		a.hardTimeout = time.AfterFunc(time.Duration(ms)*time.Millisecond, a.timeOut)
+		defer a.hardTimeout.Stop()
 	}
 	result, err := a.do()
 	finished = true
@@ -141,6 +145,13 @@ func (e *transferError) Unwrap() error { return e.err }
 
 // outcome builds the attempt's report, or returns nil if none is needed.
 func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
+	function := a.function.Load()
+	if function != nil && function.suspended.Load() {
+		return nil
+	}
+	if function != nil && function.stale.Load() && !a.leaseLost.Load() {
+		return released(a.msg.Fence, a.msg.Task) // a revoked lease keeps its slot until then
+	}
 	r := &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task}
 	if err == nil && a.leaseLost.Load() && len(result) > wire.MaxInline {
 		return nil // the result would be rejected, so skip its upload
@@ -174,7 +185,10 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 		return released(r.Fence, r.Task)
 	}
 	f := failure(err)
-	f.Timeout = errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)
+	f.Timeout = f.Timeout || errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)
+	if function != nil {
+		function.failureOf(f)
+	}
 	r.Outcome = &apiv1.Report_Failure{Failure: f}
 	a.session.failed(a, f)
 	return r
@@ -264,7 +278,7 @@ func (s *session) finish(a *attempt, r *apiv1.Report, took time.Duration) (next 
 	delete(s.running, a.fence)
 	delete(s.progress, a.fence)
 	if c := s.stats[a.msg.Kind]; c != nil {
-		c.add(outcomeOf(r), took)
+		c.add(a.outcomeOf(r), took)
 	}
 	if r != nil {
 		s.post(a.fence, r)

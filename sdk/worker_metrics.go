@@ -40,10 +40,18 @@ const (
 	rateLimited
 	returned
 	lost
+	suspended
 	outcomes
 )
 
-var outcomeNames = [outcomes]string{"succeeded", "failed", "discarded", "snoozed", "rate_limited", "returned", "lost"}
+var outcomeNames = [outcomes]string{"succeeded", "failed", "discarded", "snoozed", "rate_limited", "returned", "lost", "suspended"}
+
+func (a *attempt) outcomeOf(r *apiv1.Report) outcome {
+	if f := a.function.Load(); f != nil && f.suspended.Load() {
+		return suspended
+	}
+	return outcomeOf(r)
+}
 
 func outcomeOf(r *apiv1.Report) outcome {
 	f := r.GetFailure()

@@ -47,6 +47,7 @@ type session struct {
 	waiting, later []*apiv1.Report
 	uploads        map[fence][]byte // the large results among the reports
 	progress       map[fence]*apiv1.Progress
+	journals       journalQueue
 	logs           logBuffer                // unsent task logs
 	finalLogs      map[fence]*apiv1.TaskLog // final lines of finished tasks, resent with their reports until acknowledged
 	draining       bool                     // accept no more tasks
@@ -322,6 +323,10 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 
 // acknowledge handles the response to a report. Precondition: mu is held.
 func (s *session) acknowledge(ack *apiv1.Ack) {
+	if ack.JournalWrite != 0 {
+		s.acknowledgeWrite(ack)
+		return
+	}
 	f := fenceOf(ack.Fence)
 	r := s.reports[f]
 	if r == nil {

@@ -96,6 +96,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	defer s.mu.Unlock()
 	s.link, s.stalledUntil = l, time.Time{}
 	s.resend()
+	s.journals.resend(w.Journals)
 	s.ttl = time.Duration(w.TtlMs) * time.Millisecond
 	s.beat = time.Duration(w.HeartbeatMs) * time.Millisecond
 	if s.beat <= 0 {
@@ -193,6 +194,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 		s.addHeartbeat(m)
 	}
 	s.takeReports(m)
+	s.takeWrites(m)
 	if len(s.logs.all) > 0 && (beat || s.logs.due || m.Reports != nil) {
 		s.takeLogs(m)
 	}
@@ -211,7 +213,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	// if a heartbeat is due but the last one is unanswered: this process may be too busy to read.
 	due := s.logs.due
 	s.logs.due = false
-	if m.Reports == nil && m.Logs == nil && !(due && m.Progress != nil) && !beat && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
+	if m.Reports == nil && m.JournalWrites == nil && m.Logs == nil && !(due && m.Progress != nil) && !beat && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
 		for _, p := range m.Progress {
 			s.progress[fenceOf(p.Fence)] = p
 		}
@@ -229,6 +231,7 @@ func (s *session) addHeartbeat(m *apiv1.WorkRequest) {
 	}
 	s.waiting = append(s.waiting, s.later...)
 	s.later = nil
+	s.journals.waiting, s.journals.later = append(s.journals.waiting, s.journals.later...), nil
 }
 
 // takeReports moves as many waiting reports to m as fit, each with its task's final log lines.
@@ -357,10 +360,12 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 		p.hello = m.Hello
 		return nil
 	}
-	if m.SizeVT() > requestMax && len(m.Logs)+len(m.Reports) > 1 {
+	if m.SizeVT() > requestMax && len(m.Logs)+len(m.Reports)+len(m.JournalWrites) > 1 {
 		first := new(apiv1.WorkRequest)
 		if n := (len(m.Logs) + 1) / 2; n > 0 { // logs come before the reports that end their tasks
 			first.Logs, m.Logs = m.Logs[:n], m.Logs[n:]
+		} else if n = (len(m.JournalWrites) + 1) / 2; n > 0 {
+			first.JournalWrites, m.JournalWrites = m.JournalWrites[:n], m.JournalWrites[n:]
 		} else {
 			n = len(m.Reports) / 2
 			first.Reports, m.Reports = m.Reports[:n], m.Reports[n:]

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // Scenario is the fresh state of one run of [Explore].
@@ -50,6 +51,9 @@ func (c *Counterexample) Error() string {
 //   - cancel: the job is canceled after the handler has run, before it reports.
 //   - cancel-before: the job is canceled after the step is dispatched, before the handler runs.
 //   - redrive: like fail, and then the failed job is retried.
+//
+// A durable function has a point for each step, as in "order/charge", and one for each of its
+// attempts, which end when it waits.
 //
 // Steps that run only after a fault, such as compensations, get a second fault. Compensations get
 // only crash and retry. See also [Depth] and [SkipFaults]. The restrictions of [Run] apply.
@@ -262,24 +266,34 @@ func (h *harness) injectPlan(host string) sdk.Interceptor {
 		if info.Shard > 0 {
 			path += fmt.Sprintf("[%d]", info.Shard)
 		}
-		kind := h.script.plan.reach(path, compensation)
-		switch {
-		case kind == "fail" || kind == "redrive":
-			return nil, sdk.Permanent(errInjected)
-		case kind == "cancel-before" && h.cancel(ctx):
-			return nil, context.Cause(ctx)
-		}
-		out, err := next(ctx, input)
-		switch {
-		case kind == "crash":
-			h.disconnect(host)()
-		case kind == "retry" && err == nil:
-			return nil, errInjected
-		case kind == "cancel" && h.cancel(ctx):
-			return nil, context.Cause(ctx)
-		}
-		return out, err
+		ctx = replay.WithStepInterceptor(ctx, func(ctx context.Context, name string, next replay.StepFunc) ([]byte, error) {
+			return h.inject(ctx, host, h.script.plan.reach(path+"/"+pointName.Replace(name), compensation), next)
+		})
+		return h.inject(ctx, host, h.script.plan.reach(path, compensation), func(ctx context.Context) ([]byte, error) { return next(ctx, input) })
 	}
+}
+
+// pointName replaces what the name of a function's step may contain and a schedule cannot.
+var pointName = strings.NewReplacer(" ", "_", ":", "_", ",", "_", "#", "_")
+
+// inject runs a handler, or a step of a durable function, with one kind of fault or none.
+func (h *harness) inject(ctx context.Context, host, kind string, run func(context.Context) ([]byte, error)) ([]byte, error) {
+	switch {
+	case kind == "fail" || kind == "redrive":
+		return nil, sdk.Permanent(errInjected)
+	case kind == "cancel-before" && h.cancel(ctx):
+		return nil, context.Cause(ctx)
+	}
+	out, err := run(ctx)
+	switch {
+	case kind == "crash":
+		h.disconnect(host)()
+	case kind == "retry" && err == nil:
+		return nil, errInjected
+	case kind == "cancel" && h.cancel(ctx):
+		return nil, context.Cause(ctx)
+	}
+	return out, err
 }
 
 // cancel cancels the submitted job and reports whether that interrupted the attempt. It does not

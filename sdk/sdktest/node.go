@@ -69,7 +69,7 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
 		},
-		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual,
+		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual && checkInvariants,
 		Exit: func(int) {}, // Run returns the reason
 		// Allow webhooks to the test's own servers.
 		WebhookAllow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
@@ -122,3 +122,6 @@ func (n *node) kill() {
 	n.cluster.unplug(n.peer)
 	n.stop()
 }
+
+// checkInvariants is turned off by this package's tests of very large states.
+var checkInvariants = true

@@ -1,0 +1,173 @@
+package durable
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
+)
+
+// Future is the outcome of a call, a timer or a signal, which a function can wait for later. It is
+// valid only in the function that created it.
+type Future[T any] struct {
+	future
+	value T
+}
+
+// future is the part of a Future that does not depend on its type.
+type future struct {
+	entry  *replay.Entry // of a call or timer
+	signal string        // or the name of a signal
+	into   any           // points to the Future's value
+	done   bool          // the value or err is set
+	err    error
+}
+
+// Awaitable is a [*Future] of any type.
+type Awaitable interface{ untyped() *future }
+
+func (f *future) untyped() *future { return f }
+
+func newFuture[T any](entry *replay.Entry, signal string) *Future[T] {
+	f := new(Future[T])
+	f.future = future{entry: entry, signal: signal, into: &f.value}
+	return f
+}
+
+// Call runs a task, a workflow or another function as a child job, on any worker, and returns its
+// result. However much the child does, it is one entry in the journal. If the child fails or is
+// canceled, the error is an [*sdk.JobError], which Call returns after the child's compensation.
+//
+// The options can be those of steps, such as [sdk.Queue], and [sdk.JobTimeout], [sdk.Attributes] and
+// [sdk.Unique] with the conflict policy wait. A call is identified like a [Step], by the name of u.
+// A replay must pass the same input.
+func Call[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...sdk.SubmitOption) (Out, error) {
+	return Start(ctx, u, in, opts...).Get(ctx)
+}
+
+// Start is like [Call], but does not wait. The child starts when the function next runs a step or
+// waits, and is canceled if the function ends first. Start waits while 1,000 calls are running.
+func Start[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...sdk.SubmitOption) *Future[Out] {
+	return newFuture[Out](start(ctx, u, u.Name(), in, opts), "")
+}
+
+func start(ctx context.Context, unit any, name string, in any, opts []sdk.SubmitOption) *replay.Entry {
+	x := executionOf(ctx, "Start")
+	r, input, err := link.DescribeCall(ctx, unit, in, opts)
+	if err != nil {
+		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("call %s: %v", name, err)})
+	}
+	return x.Start(name, r, input)
+}
+
+// After starts a timer, for [First]. Its future finishes after d.
+func After(ctx context.Context, d time.Duration) *Future[struct{}] {
+	return newFuture[struct{}](executionOf(ctx, "After").After(d), "")
+}
+
+// Next returns the future of one signal. It consumes the signal only when the function gets it, or
+// when it wins in [First], so no signal is lost to a future that is dropped.
+//
+// For a request, pass the Signal of the [sdk.Request], and give the result to its Reply or Reject.
+func Next[T any](ctx context.Context, signal *sdk.Signal[T]) *Future[sdk.Received[T]] {
+	executionOf(ctx, "Next")
+	return newFuture[sdk.Received[T]](nil, signal.Name())
+}
+
+// Get waits for the future and returns its outcome. It may be called more than once.
+func (f *Future[T]) Get(ctx context.Context) (T, error) {
+	err := f.get(ctx)
+	return f.value, err
+}
+
+func (f *future) get(ctx context.Context) error {
+	x := executionOf(ctx, "Get")
+	switch {
+	case f.done:
+	case f.entry == nil:
+		f.err = signalError(f.signal, x.Receive(f.signal, 0, decoder(ctx, "signal", f.into)).Err)
+	default:
+		x.Get(f.entry, decoder(ctx, "result", f.into))
+		f.err = callError(f.entry)
+	}
+	f.done = true
+	return f.err
+}
+
+func callError(e *replay.Entry) error {
+	if e.Err == nil {
+		return nil
+	}
+	err := &sdk.JobError{Job: e.Job, State: sdk.Failure, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)}
+	if err.Type == "fanfold.JobCanceled" {
+		err.State = sdk.Canceled
+	}
+	return err
+}
+
+// Cancel cancels a call, which then compensates itself. Unless the call has finished before, Get
+// returns an error that matches [sdk.ErrJobCanceled]. Cancel does nothing to a timer or a signal.
+func (f *Future[T]) Cancel(ctx context.Context) { f.cancel(ctx) }
+
+func (f *future) cancel(ctx context.Context) {
+	if x := executionOf(ctx, "Cancel"); f.entry != nil {
+		x.Cancel(f.entry)
+	}
+}
+
+// All waits for all futures, even if some fail, and returns their values in order. The error is that
+// of the first one in the list that has failed.
+func All[T any](ctx context.Context, futures ...*Future[T]) ([]T, error) {
+	values, all := make([]T, len(futures)), make([]*future, len(futures))
+	for i, f := range futures {
+		all[i] = &f.future
+	}
+	err := getAll(ctx, all)
+	for i, f := range futures {
+		values[i] = f.value
+	}
+	return values, err
+}
+
+func getAll(ctx context.Context, all []*future) (first error) {
+	var entries []*replay.Entry
+	for _, f := range all {
+		if f.entry != nil {
+			entries = append(entries, f.entry)
+		}
+	}
+	executionOf(ctx, "All").Await(entries)
+	for _, f := range all {
+		if err := f.get(ctx); first == nil {
+			first = err
+		}
+	}
+	return first
+}
+
+// First waits until one of up to 1,000 futures has finished, with a value or an error, and returns its
+// position (a select). If several have, it is the one that finished first. The journal records the
+// choice. The other calls keep running; see [Future.Cancel].
+//
+//	approval := durable.Next(ctx, Approved)
+//	if durable.First(ctx, approval, durable.After(ctx, time.Hour)) == 0 {
+//		answer, err := approval.Get(ctx)
+func First(ctx context.Context, futures ...Awaitable) int {
+	x := executionOf(ctx, "First")
+	cases := make([]replay.Case, len(futures))
+	for i, a := range futures {
+		f := a.untyped()
+		if f.entry == nil && f.done { // it has its signal, and must not consume another
+			return i
+		}
+		cases[i] = replay.Case{Entry: f.entry, Signal: f.signal, Into: decoder(ctx, "signal", f.into)}
+	}
+	winner, failure := x.First(cases)
+	if f := futures[winner].untyped(); f.entry == nil {
+		f.done, f.err = true, signalError(f.signal, failure)
+	}
+	return winner
+}

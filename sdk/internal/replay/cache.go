@@ -1,0 +1,156 @@
+package replay
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// A parked execution is kept for longer the more it would cost to replay, so that replays take a
+// negligible share of any function's lifetime.
+const (
+	minGrace      = 2 * time.Second
+	gracePerEntry = 10 * time.Millisecond
+	maxGrace      = time.Minute
+	// maxParked limits the parked executions of a worker. The oldest makes room.
+	maxParked = 4096
+)
+
+func graceOf(entries int) time.Duration {
+	return min(minGrace+time.Duration(entries)*gracePerEntry, maxGrace)
+}
+
+var errEvicted = errors.New("the function is waiting, and has left this worker's memory")
+
+type taskKey struct {
+	job  string
+	step uint32
+}
+
+// parking is one stay of an execution in the cache.
+type parking struct {
+	x       *Execution
+	place   *list.Element
+	ready   chan struct{} // closed when the cluster has what the execution has written
+	resumed chan struct{} // closed when the execution has its next turn
+}
+
+// Cache holds the parked executions of a worker. The zero value is ready for use.
+type Cache struct {
+	mu     sync.Mutex
+	byTask map[taskKey]*parking
+	byAge  list.List // of *parking, oldest first
+	closed bool
+}
+
+// put parks an execution that is about to end its attempt. That comes first, because the task's
+// next assignment may overtake the acknowledgment on its way to the goroutine.
+func (c *Cache) put(x *Execution) *parking {
+	p := &parking{x: x, ready: make(chan struct{}), resumed: make(chan struct{})}
+	x.parked = p
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byTask == nil {
+		c.byTask = make(map[taskKey]*parking)
+	}
+	if old := c.byTask[x.key]; old != nil {
+		c.evict(old)
+	}
+	if len(c.byTask) >= maxParked {
+		c.evict(c.byAge.Front().Value.(*parking))
+	}
+	c.byTask[x.key], p.place = p, c.byAge.PushBack(p)
+	if c.closed {
+		c.evict(p)
+	}
+	return p
+}
+
+// evict ends a parked execution. Precondition: mu is held, and p is in the cache.
+func (c *Cache) evict(p *parking) {
+	c.remove(p)
+	p.x.cancel(errEvicted)
+}
+
+func (c *Cache) remove(p *parking) {
+	delete(c.byTask, p.x.key)
+	c.byAge.Remove(p.place)
+}
+
+// drop evicts an execution unless an attempt has taken it.
+func (c *Cache) drop(p *parking) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byTask[p.x.key] == p {
+		c.evict(p)
+	}
+}
+
+// take returns the parked execution of a task, or nil if there is none that fits its journal.
+func (c *Cache) take(ctx context.Context, key taskKey, now *apiv1.JournalExcerpt) *Execution {
+	c.mu.Lock()
+	p := c.byTask[key]
+	if p != nil {
+		c.remove(p)
+	}
+	c.mu.Unlock()
+	if p == nil {
+		return nil
+	}
+	x := p.x
+	select {
+	case <-p.ready:
+		if x.ctx.Err() == nil && x.id == now.GetId() && x.written <= now.GetCount() {
+			return x
+		}
+	case <-x.ctx.Done():
+	case <-ctx.Done():
+	}
+	x.cancel(errEvicted)
+	return nil
+}
+
+// Close ends all parked executions, now and in the future.
+func (c *Cache) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	for c.byAge.Len() > 0 {
+		c.evict(c.byAge.Front().Value.(*parking))
+	}
+}
+
+// park ends the attempt with an outcome, after a last write if w is not nil. It returns when
+// another attempt has resumed the execution. The function is known to wait for at least atLeast.
+func (x *Execution) park(w *apiv1.JournalWrite, o Outcome, atLeast time.Duration) {
+	grace := graceOf(len(x.entries))
+	if atLeast > grace || x.id == 0 && w == nil { // without a journal, nothing tells whether the job is still the same
+		if w != nil {
+			x.write(w)
+		}
+		x.halt(o)
+	}
+	t, p := x.turn.Load(), x.cache.put(x)
+	defer x.cache.drop(p)
+	if w != nil {
+		x.write(w)
+	}
+	x.mu.Lock()
+	t.over = true
+	x.mu.Unlock()
+	t.finish(o)
+	close(p.ready)
+	timer := time.AfterFunc(grace, func() { x.cache.drop(p) })
+	defer timer.Stop()
+	select {
+	case <-p.resumed:
+		x.yield = false
+	case <-x.ctx.Done():
+		runtime.Goexit()
+	}
+}

@@ -1,0 +1,255 @@
+package replay
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// The kinds of entries, as the API names them.
+const (
+	kindStep         = "step"
+	kindCall         = "call"
+	kindTimer        = "timer"
+	kindSignal       = "signal"
+	kindFirst        = "first"
+	kindCompensation = "compensation"
+	kindInput        = "input"
+)
+
+// Limits of the cluster, and of one write.
+const (
+	maxRunningCalls = 1000
+	maxAwaited      = 1000
+	maxRecords      = 100
+	maxPendingBytes = 128 << 10
+)
+
+// identity is how an operation finds its entry.
+type identity struct {
+	name       string
+	occurrence uint64
+}
+
+func (id identity) String() string {
+	if id.occurrence == 1 {
+		return fmt.Sprintf("%q", id.name)
+	}
+	return fmt.Sprintf("%q (occurrence %d)", id.name, id.occurrence)
+}
+
+// Entry is what an execution knows about one entry of its journal.
+type Entry struct {
+	identity
+	x      *Execution
+	number uint64
+	kind   string
+	sum    uint64
+	added  bool
+
+	finished bool
+	value    []byte // as stored; released once the function has it
+	large    bool
+	winner   int
+	// Err is the entry's error, or nil. Job is the child job of a call.
+	Err *apiv1.TaskError
+	Job string
+}
+
+// journal is an execution's copy of its journal, with the entries that it has yet to write.
+type journal struct {
+	id, run uint64
+	entries []*Entry // by number - 1
+	byName  map[identity]*Entry
+	written uint64   // how many of the entries the cluster has
+	running []uint64 // calls that have not finished, as far as the execution knows
+
+	// The entries that are not marked as added are in the order in which the function meets them.
+	ordered uint64 // the last of those
+	cursor  uint64 // the last of those that the function has met
+
+	// Calls, timers and compensations wait here until the function runs a step or blocks, so that
+	// they share one write with the suspension.
+	pending      []*apiv1.JournalRecord
+	pendingBytes int
+	lastGraph    []byte // of the pending records
+	cancels      []uint64
+}
+
+// add appends an entry to the copy.
+func (j *journal) add(e *Entry) {
+	j.entries = append(j.entries, e)
+	e.number = uint64(len(j.entries))
+	if e.kind == kindInput {
+		return
+	}
+	if j.byName == nil {
+		j.byName = make(map[identity]*Entry)
+	}
+	j.byName[e.identity] = e
+	if e.kind == kindCall {
+		j.running = append(j.running, e.number)
+	}
+	if !e.added {
+		j.ordered = e.number
+	}
+}
+
+// merge takes over entries from the cluster. It ignores those that would leave a gap.
+func (x *Execution) merge(all []*apiv1.JournalEntry) {
+	for _, m := range all {
+		if m.Number == x.written+1 {
+			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum, added: m.Added})
+			x.written++
+		}
+		if m.Number == 0 || m.Number > x.written {
+			continue
+		}
+		if e := x.entries[m.Number-1]; !e.finished && (m.State == "SUCCESS" || m.State == "FAILURE") {
+			e.finished, e.value, e.large, e.winner, e.Err, e.Job = true, m.Value, m.Large, int(m.Winner), m.Error, m.Job
+		}
+	}
+	x.running = x.unfinished(x.running)
+}
+
+// unfinished removes the finished entries from a list of numbers, in place.
+func (j *journal) unfinished(numbers []uint64) []uint64 {
+	return slices.DeleteFunc(numbers, func(n uint64) bool { return j.entries[n-1].finished })
+}
+
+var errReset = errors.New("the journal has changed while it was read")
+
+// catchUp brings the copy up to date at the start of a turn. The function has waited for the given
+// entries.
+func (x *Execution) catchUp(awaited []uint64) {
+	now := x.host().Assignment().GetJournal()
+	x.id, x.run = now.GetId(), now.GetRun()
+	stale := slices.Clone(awaited)
+	if x.written < now.GetCount() { // the function has gone on elsewhere
+		stale = append(stale, x.running...)
+	}
+	x.merge(now.GetEntries())
+	for x.written < now.GetCount() {
+		x.fetch(&apiv1.ListJournalRequest{After: x.written})
+	}
+	for stale = x.unfinished(stale); len(stale) > 0; {
+		stale = stale[x.fetch(&apiv1.ListJournalRequest{Numbers: stale[:min(len(stale), maxAwaited)]}):]
+	}
+}
+
+// fetch merges one page, and returns its length.
+func (x *Execution) fetch(q *apiv1.ListJournalRequest) int {
+	q.WithValues, q.PageSize = true, maxAwaited
+	page, err := x.host().List(q)
+	if err == nil && (page.JournalId != x.id || len(page.Entries) == 0) {
+		err = errReset
+	}
+	if err != nil {
+		x.giveUp(fmt.Errorf("read the journal: %w", err))
+	}
+	x.merge(page.Entries)
+	return len(page.Entries)
+}
+
+// value returns the document of a finished entry, and releases the entry's copy.
+func (x *Execution) value(e *Entry) []byte {
+	doc, err := e.value, error(nil)
+	if e.large {
+		doc, err = x.host().Read(e.number)
+	}
+	if err == nil {
+		doc, err = x.host().Unseal(doc)
+	}
+	if err != nil {
+		x.giveUp(fmt.Errorf("read the value of %s %s: %w", e.kind, e.identity, err))
+	}
+	e.value = nil
+	return doc
+}
+
+// store prepares a document for a record.
+func (x *Execution) store(what string, doc []byte) *apiv1.Value {
+	v, err := x.host().Store(doc)
+	if err != nil {
+		x.giveUp(fmt.Errorf("%s: %w", what, err))
+	}
+	return v
+}
+
+// record completes a record with what the execution knows about its place.
+func (x *Execution) record(id identity, r *apiv1.JournalRecord) *apiv1.JournalRecord {
+	r.Name, r.Occurrence, r.Added, r.Handles = id.name, id.occurrence, x.cursor < x.ordered, x.seen
+	return r
+}
+
+// append adds a new entry, which is written with the next write.
+func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
+	x.record(id, r)
+	x.seen = nil
+	e := &Entry{identity: id, x: x, kind: r.Kind, sum: r.Sum, added: r.Added}
+	x.add(e)
+	if !e.added {
+		x.cursor = e.number
+	}
+	if bytes.Equal(r.Graph, x.lastGraph) {
+		r.Graph = nil
+	} else if r.Graph != nil {
+		x.lastGraph = r.Graph
+	}
+	x.pending = append(x.pending, r)
+	x.pendingBytes += len(r.Graph) + len(r.Value.GetInline())
+	if len(x.pending) >= maxRecords || x.pendingBytes >= maxPendingBytes {
+		x.flush()
+	}
+	return e
+}
+
+// flush writes what is pending, if there is anything.
+func (x *Execution) flush() {
+	if len(x.pending)+len(x.cancels) > 0 || x.host().HasReplies() {
+		x.write(&apiv1.JournalWrite{})
+	}
+}
+
+// write sends w with all that is pending, and returns when the cluster has it.
+func (x *Execution) write(w *apiv1.JournalWrite) {
+	w.After, w.Records, w.Cancel = x.written, x.pending, x.cancels
+	host := x.host()
+	yield, err := host.Write(w)
+	if err != nil {
+		if n := len(w.Records); n > 0 {
+			err = fmt.Errorf("%s %q: %w", w.Records[n-1].Kind, w.Records[n-1].Name, err)
+		}
+		x.giveUp(err)
+	}
+	if x.id == 0 {
+		x.id = host.Assignment().GetFence().GetIndex()
+	}
+	x.written, x.yield = uint64(len(x.entries)), yield
+	x.pending, x.pendingBytes, x.lastGraph, x.cancels = nil, 0, nil, nil
+}
+
+// suspend frees the function's slot until the given entries have finished, which takes at least
+// atLeast. It can also return earlier.
+func (x *Execution) suspend(await []uint64, atLeast time.Duration) {
+	x.park(&apiv1.JournalWrite{Suspend: true, Await: await}, Outcome{Suspended: true}, atLeast)
+	x.resume(await)
+}
+
+// resume begins the turn of an execution that was parked.
+func (x *Execution) resume(awaited []uint64) {
+	before := x.written
+	x.catchUp(awaited)
+	x.host().SetReplaying(x.written > before)
+}
+
+// await returns when the given entries have finished.
+func (x *Execution) await(numbers []uint64, atLeast time.Duration) {
+	for numbers = x.unfinished(numbers); len(numbers) > 0; numbers = x.unfinished(numbers) {
+		x.suspend(slices.Clone(numbers[:min(len(numbers), maxAwaited)]), atLeast)
+	}
+}

@@ -1,0 +1,254 @@
+package replay
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/dag"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Decoder stores a document in a variable of the function.
+type Decoder func(doc []byte) error
+
+// next returns the identity of the function's next operation with a name.
+func (x *Execution) next(name string) identity {
+	if name == "" || len(name) > dag.MaxName || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		x.Fail(&MisuseError{fmt.Sprintf("step %.80q: a name must be 1 to 255 bytes of text without control characters", name)})
+	}
+	x.counts[name]++
+	return identity{name, x.counts[name]}
+}
+
+func (x *Execution) mismatch(kind string, id identity, format string, args ...any) {
+	x.Fail(&MismatchError{fmt.Sprintf("%s %s does not fit the journal: %s. The function has changed or is not deterministic: fix it, then retry the job",
+		kind, id, fmt.Sprintf(format, args...))})
+}
+
+// find returns the recorded entry of an operation. If it returns nil, the caller may append one.
+func (x *Execution) find(id identity, kind string, sum uint64) *Entry {
+	for {
+		if e := x.byName[id]; e != nil {
+			x.meet(e, kind, sum)
+			return e
+		}
+		switch {
+		case x.yield:
+			x.suspend(nil, 0)
+		case kind == kindCall && len(x.running) >= maxRunningCalls:
+			x.suspend(slices.Clone(x.running[:maxRecords]), 0)
+		default:
+			x.host().SetReplaying(false)
+			return nil
+		}
+	}
+}
+
+// meet checks that a recorded entry belongs to the operation that the function has reached. The
+// function may have passed over other entries, as a worker with older code does.
+func (x *Execution) meet(e *Entry, kind string, sum uint64) {
+	switch {
+	case e.kind != kind:
+		x.mismatch(kind, e.identity, "it was recorded as a %s", e.kind)
+	case e.sum != sum && kind == kindFirst:
+		x.mismatch(kind, e.identity, "it was recorded with other futures")
+	case e.sum != sum:
+		x.mismatch(kind, e.identity, "it was recorded with another input")
+	case !e.added && e.number < x.cursor:
+		later := x.entries[x.cursor-1]
+		x.mismatch(kind, e.identity, "it was recorded before %s %s, and now comes after it", later.kind, later.identity)
+	case !e.added:
+		x.cursor = e.number
+	}
+	// Whoever recorded the entry has also sent what came before it.
+	x.seen = nil
+	x.host().DropReplies()
+	x.host().SetReplaying(x.cursor < x.ordered)
+}
+
+// begin notes that the function has reached a step or call.
+func (x *Execution) begin(name string) {
+	if len(x.expected) > 0 && !slices.Contains(x.expected, name) {
+		x.Fail(&MisuseError{fmt.Sprintf("a compensation is for %q, but no earlier step or call has that name, and the next one is %q", x.expected[0], name)})
+	}
+	x.expected = slices.DeleteFunc(x.expected, func(other string) bool { return other == name })
+}
+
+// decode gives the function the value of a finished entry.
+func (x *Execution) decode(e *Entry, doc []byte, into Decoder) {
+	if err := into(doc); err != nil {
+		x.mismatch(e.kind, e.identity, "%v", err)
+	}
+}
+
+// Start starts a call. The record has its graph and options.
+func (x *Execution) Start(name string, r *apiv1.JournalRecord, input []byte) *Entry {
+	x.enter(name)
+	defer x.leave()
+	x.begin(name)
+	r.Kind = kindCall
+	e := x.findOrAppend(name, r, input)
+	x.latest[name] = e.number
+	return e
+}
+
+// Compensate registers a compensation for the step or call with the name undoes. The record has the
+// graph of its task.
+func (x *Execution) Compensate(name, undoes string, r *apiv1.JournalRecord, input []byte) {
+	x.enter(name)
+	defer x.leave()
+	r.Kind, r.Undoes = kindCompensation, x.latest[undoes]
+	x.findOrAppend(name, r, input)
+	if r.Undoes == 0 {
+		x.expected = append(x.expected, undoes)
+	} else {
+		x.flush() // the effect exists already
+	}
+}
+
+func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input []byte) *Entry {
+	id := x.next(name)
+	if input != nil {
+		r.Sum = sumOfInput(x.key.job, input)
+	}
+	if e := x.find(id, r.Kind, r.Sum); e != nil {
+		return e
+	}
+	if input != nil {
+		r.Value = x.store("the input of "+name, input)
+	}
+	return x.append(id, r)
+}
+
+// milliseconds rounds up, so that no wait is too short.
+func (x *Execution) milliseconds(what string, d time.Duration) int64 {
+	if d > dag.MaxDurationMS*time.Millisecond {
+		x.Fail(&MisuseError{fmt.Sprintf("%s: %v is more than ten years", what, d)})
+	}
+	return int64((max(d, 0) + time.Millisecond - 1) / time.Millisecond)
+}
+
+// After starts a timer.
+func (x *Execution) After(d time.Duration) *Entry {
+	x.enter("timer")
+	defer x.leave()
+	return x.findOrAppend("timer", &apiv1.JournalRecord{Kind: kindTimer, DelayMs: x.milliseconds("timer", d)}, nil)
+}
+
+// Sleep waits for a new timer.
+func (x *Execution) Sleep(d time.Duration) {
+	x.enter("sleep")
+	defer x.leave()
+	e := x.findOrAppend("sleep", &apiv1.JournalRecord{Kind: kindTimer, DelayMs: x.milliseconds("sleep", d)}, nil)
+	if e.number <= x.written {
+		d = 0 // it may be nearly over
+	}
+	x.await([]uint64{e.number}, d)
+}
+
+// Receive waits for a signal. A timeout of 0 means none. The entry has an error if it has expired.
+func (x *Execution) Receive(name string, timeout time.Duration, into Decoder) *Entry {
+	x.enter(name)
+	defer x.leave()
+	r := &apiv1.JournalRecord{Kind: kindSignal, DelayMs: x.milliseconds(name, timeout)}
+	if timeout < 0 { // a deadline that has passed
+		r.DelayMs = 1
+	}
+	e := x.findOrAppend(name, r, nil)
+	x.await([]uint64{e.number}, 0)
+	if e.Err == nil {
+		x.decodeSignal(e, into)
+	}
+	return e
+}
+
+// decodeSignal is decode for a value that came from outside, and so says nothing about the code.
+// The error is for the function to handle.
+func (x *Execution) decodeSignal(e *Entry, into Decoder) {
+	if err := into(x.value(e)); err != nil {
+		e.Err = &apiv1.TaskError{Type: ErrorBadSignal, Message: err.Error()}
+	}
+}
+
+// ErrorBadSignal is the type of Entry.Err for a signal that does not fit its Go type.
+const ErrorBadSignal = "fanfold.BadSignal"
+
+// Await waits until the given calls and timers have finished.
+func (x *Execution) Await(all []*Entry) {
+	x.enter("wait")
+	defer x.leave()
+	numbers := make([]uint64, len(all))
+	for i, e := range all {
+		numbers[i] = x.numberOf(e)
+	}
+	x.await(numbers, 0)
+}
+
+func (x *Execution) numberOf(e *Entry) uint64 {
+	if e.x != x {
+		x.Fail(&MisuseError{fmt.Sprintf("the future of %s %s belongs to another function or run", e.kind, e.identity)})
+	}
+	return e.number
+}
+
+// Get waits for a call or timer, and passes its value to into unless it has failed. It may be
+// called once for each entry.
+func (x *Execution) Get(e *Entry, into Decoder) {
+	x.enter(e.name)
+	defer x.leave()
+	x.await([]uint64{x.numberOf(e)}, 0)
+	switch {
+	case e.Err != nil:
+		x.seen = append(x.seen, e.number)
+	case e.kind == kindCall:
+		x.decode(e, x.value(e), into)
+	}
+}
+
+// Cancel cancels a call, with the next write.
+func (x *Execution) Cancel(e *Entry) {
+	x.enter(e.name)
+	defer x.leave()
+	n := x.numberOf(e)
+	if e.kind != kindCall || e.finished || slices.Contains(x.cancels, n) {
+		return
+	}
+	x.cancels = append(x.cancels, n)
+}
+
+// Case is one alternative of First: an entry, or the name of a signal and its receiver.
+type Case struct {
+	Entry  *Entry
+	Signal string
+	Into   Decoder
+}
+
+// First waits for the earliest of several cases and returns its position. For a signal it also
+// returns the error of decoding it, if there is one.
+func (x *Execution) First(cases []Case) (winner int, failure *apiv1.TaskError) {
+	x.enter("first")
+	defer x.leave()
+	if len(cases) == 0 || len(cases) > maxAwaited {
+		x.Fail(&MisuseError{fmt.Sprintf("First has %d futures, and needs 1 to %d", len(cases), maxAwaited)})
+	}
+	r := &apiv1.JournalRecord{Kind: kindFirst, Sum: sumOfCases(cases), Cases: make([]*apiv1.JournalCase, len(cases))}
+	for i, c := range cases {
+		r.Cases[i] = &apiv1.JournalCase{Signal: c.Signal}
+		if c.Entry != nil {
+			r.Cases[i].Entry = x.numberOf(c.Entry)
+		}
+	}
+	e := x.findOrAppend("first", r, nil)
+	x.await([]uint64{e.number}, 0)
+	switch won := cases[e.winner]; {
+	case won.Entry == nil:
+		x.decodeSignal(e, won.Into)
+	case won.Entry.kind == kindTimer:
+		won.Entry.finished = true
+	}
+	return e.winner, e.Err
+}

@@ -1,0 +1,259 @@
+// Package replay runs durable functions on a worker. Package durable is its typed interface, and
+// package sdk connects it to the work stream.
+//
+// A function runs on a goroutine of its own, as an Execution. Each operation first looks for its
+// entry in the journal, and acts only if there is none. To wait, the execution suspends the task,
+// which ends the attempt and frees its slot.
+//
+// Replaying from the start after every wait would take quadratic time. So the goroutine stays
+// parked for a short time (cache.go). If the task comes back to this worker, the goroutine reads what
+// other workers have appended meanwhile, and goes on from where it is. The cluster therefore needs
+// no affinity between functions and workers.
+//
+// An execution that cannot go on ends its goroutine with runtime.Goexit. Unlike an error or a panic,
+// the function cannot ignore that.
+package replay
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"sync/atomic"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Host is one attempt of a function's task, on a worker.
+type Host interface {
+	Assignment() *apiv1.Assignment
+	// Write completes w with the attempt's identity and its unsent replies, and waits until the
+	// cluster has committed it. If yield is true, the function should suspend before it does more.
+	Write(w *apiv1.JournalWrite) (yield bool, err error)
+	HasReplies() bool
+	DropReplies()
+	// List completes q with the function's job and step, and sends it.
+	List(q *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error)
+	// Read downloads the value of an entry.
+	Read(number uint64) ([]byte, error)
+	// Store applies the codec to a document, and uploads it if it is large.
+	Store(doc []byte) (*apiv1.Value, error)
+	// Unseal reverses the codec.
+	Unseal(doc []byte) ([]byte, error)
+	// Describe converts an error of the application, and Panicked a recovered value.
+	Describe(err error) *apiv1.Failure
+	Panicked(value any, stack []byte) error
+	// SetReplaying mutes the attempt's log while the function repeats what it has done before.
+	SetReplaying(bool)
+}
+
+// Outcome is how an attempt of a function has ended.
+type Outcome struct {
+	Result []byte
+	Err    error
+	// Final reports that another attempt would fail with Err too.
+	Final bool
+	// Step is the step that has failed with Err, or nil.
+	Step *apiv1.JournalRecord
+	// Suspended reports that the cluster has ended the lease, so the attempt needs no report.
+	Suspended bool
+}
+
+// ErrRejected marks the errors of Host.Write and Host.Store that would recur in another attempt.
+var ErrRejected = errors.New("the cluster cannot record it")
+
+// Handler decodes a function's input, calls the function and encodes its result.
+type Handler func(ctx context.Context, input []byte) ([]byte, error)
+
+// turn is the time during which an attempt drives an execution.
+type turn struct {
+	ctx  context.Context
+	host Host
+	done chan Outcome // capacity 1; the first outcome counts
+	over bool         // the attempt's end no longer cancels the execution; guarded by Execution.mu
+}
+
+func (t *turn) finish(o Outcome) {
+	select {
+	case t.done <- o:
+	default:
+	}
+}
+
+// Execution is a function's goroutine and its view of the journal. Except where noted, the fields
+// belong to that goroutine.
+type Execution struct {
+	cache  *Cache
+	key    taskKey
+	ctx    context.Context // the function's; canceled when the execution must end
+	cancel context.CancelCauseFunc
+
+	mu     sync.Mutex
+	turn   atomic.Pointer[turn] // the latest; changed under mu
+	busy   atomic.Bool          // an operation is in progress
+	parked *parking
+
+	journal
+	yield    bool              // suspend before the next new entry
+	counts   map[string]uint64 // operations so far, by name
+	latest   map[string]uint64 // the number of the latest step or call, by name
+	expected []string          // the names that compensations have announced for the next step or call
+	seen     []uint64          // failed calls whose errors the function has got since its last new entry
+}
+
+// Run runs one attempt of a function: it resumes its parked execution or starts another, and returns
+// when the function has finished, failed or suspended.
+func Run(ctx context.Context, host Host, cache *Cache, input []byte, handler Handler) Outcome {
+	t := &turn{ctx: ctx, host: host, done: make(chan Outcome, 1)}
+	task := host.Assignment()
+	key := taskKey{task.GetJob(), task.GetTask().GetStep()}
+	x := cache.take(ctx, key, task.GetJournal())
+	resumed := x != nil
+	if !resumed {
+		x = &Execution{cache: cache, key: key, counts: map[string]uint64{}, latest: map[string]uint64{}}
+		x.ctx, x.cancel = context.WithCancelCause(functionContext{context.Background(), x})
+	}
+	x.mu.Lock()
+	x.turn.Store(t)
+	x.mu.Unlock()
+	defer context.AfterFunc(ctx, func() { x.interrupt(t) })()
+	switch {
+	case !resumed:
+		go x.main(input, handler)
+	case x.ctx.Err() != nil: // its goroutine may have ended before it saw this turn
+		return Outcome{Err: context.Cause(x.ctx)}
+	default:
+		close(x.parked.resumed)
+	}
+	return <-t.done
+}
+
+// interrupt passes the cancellation of an attempt on to the function.
+func (x *Execution) interrupt(t *turn) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if !t.over {
+		x.cancel(context.Cause(t.ctx))
+	}
+}
+
+func (x *Execution) host() Host { return x.turn.Load().host }
+
+// functionContext gives a function the values of whichever attempt is running it.
+type functionContext struct {
+	context.Context
+	x *Execution
+}
+
+type executionKey struct{}
+
+func (c functionContext) Value(key any) any {
+	if key == (executionKey{}) {
+		return c.x
+	}
+	if t := c.x.turn.Load(); t != nil {
+		return t.ctx.Value(key)
+	}
+	return nil
+}
+
+// Of returns the execution of a function's context, or nil.
+func Of(ctx context.Context) *Execution {
+	x, _ := ctx.Value(executionKey{}).(*Execution)
+	return x
+}
+
+var (
+	errGoexit = errors.New("the function ended its goroutine by runtime.Goexit")
+	errEnded  = errors.New("this execution of the function has ended")
+)
+
+// main is the function's goroutine.
+func (x *Execution) main(input []byte, handler Handler) {
+	defer func() {
+		t, err := x.turn.Load(), errGoexit
+		if v := recover(); v != nil {
+			err = t.host.Panicked(v, debug.Stack())
+		}
+		t.finish(Outcome{Err: err}) // unless the turn has its outcome
+		x.cancel(errEnded)
+	}()
+	x.catchUp(nil)
+	if x.run > 0 {
+		input = x.value(x.entries[0])
+	}
+	x.host().SetReplaying(x.written > min(x.run, 1))
+	result, err := handler(x.ctx, input)
+	x.enter("return")
+	var next *Continuation
+	if errors.As(err, &next) {
+		x.continueAsNew(next.Input)
+	}
+	if len(x.pending) > 0 || err != nil && x.host().HasReplies() {
+		x.write(&apiv1.JournalWrite{})
+	}
+	x.turn.Load().finish(Outcome{Result: result, Err: err, Final: err != nil})
+}
+
+// Continuation is the error by which a function continues as new.
+type Continuation struct{ Input []byte }
+
+func (*Continuation) Error() string { return "the function continues as new" }
+
+func (x *Execution) continueAsNew(input []byte) {
+	x.pending, x.cancels = nil, nil // the end of the run would void them
+	x.write(&apiv1.JournalWrite{NextInput: x.store("the next input", input)})
+	x.halt(Outcome{Suspended: true})
+}
+
+// halt ends the attempt with an outcome, and the calling goroutine.
+func (x *Execution) halt(o Outcome) {
+	x.turn.Load().finish(o)
+	x.cancel(errEnded)
+	runtime.Goexit()
+}
+
+// Fail fails the function for good. It does not return.
+func (x *Execution) Fail(err error) { x.halt(Outcome{Err: err, Final: true}) }
+
+// giveUp ends the attempt with an error of its host. It does not return.
+func (x *Execution) giveUp(err error) { x.halt(Outcome{Err: err, Final: errors.Is(err, ErrRejected)}) }
+
+// stopIfCanceled does not return if the execution must end.
+func (x *Execution) stopIfCanceled() {
+	if x.ctx.Err() != nil {
+		x.halt(Outcome{Err: context.Cause(x.ctx)})
+	}
+}
+
+// enter begins an operation, which the caller ends with leave.
+func (x *Execution) enter(name string) {
+	x.stopIfCanceled()
+	if !x.busy.CompareAndSwap(false, true) {
+		x.Fail(&MisuseError{name + ": another operation of the function is in progress; use package durable neither inside a step nor from other goroutines"})
+	}
+}
+
+func (x *Execution) leave() { x.busy.Store(false) }
+
+// MisuseError is a mistake in a function's code.
+type MisuseError struct{ Text string }
+
+func (e *MisuseError) Error() string { return e.Text }
+
+// MismatchError means that a function's code does not fit its journal.
+type MismatchError struct{ Text string }
+
+func (e *MismatchError) Error() string { return e.Text }
+
+// ErrorType returns the type under which the cluster stores an error of this package, or "".
+func ErrorType(err error) string {
+	switch err.(type) {
+	case *MisuseError:
+		return "fanfold.InvalidFunction"
+	case *MismatchError:
+		return "fanfold.JournalMismatch"
+	}
+	return ""
+}

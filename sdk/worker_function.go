@@ -1,0 +1,326 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
+)
+
+// This file connects durable functions, which package replay runs, to attempts and the work stream.
+
+func init() {
+	link.MakeFunction = makeFunction
+	link.DescribeCall = describeCall
+	link.EncodeValue = encodeHeld
+	link.DecodeValue = func(ctx context.Context, what string, doc []byte, into any) error {
+		if err := decode(doc, into); err != nil {
+			return taskDecodeError(ctx, what, doc, pointee(into), err)
+		}
+		return nil
+	}
+	link.InputType = func(ctx context.Context) reflect.Type { return attemptOf(ctx, "Continue").core().in }
+}
+
+func makeFunction(task any) {
+	t := task.(Registrable).definition().(*taskDef)
+	t.core.function, t.core.at = true, caller(2)
+	t.core.run = functionHandler(t.core.run)
+	t.resolve()
+	t.core.defaults = t.announcement()
+}
+
+func encodeHeld(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error) {
+	doc, err := jsontype.Marshal(t, v)
+	if err != nil {
+		return nil, Permanent(&CodecError{What: what, Type: t.String(), Err: err})
+	}
+	if v != nil && hasExternal(t) {
+		keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, v)
+	}
+	return doc, nil
+}
+
+func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord, []byte, error) {
+	u := unit.(Registrable).definition()
+	graph, err := u.encodedGraph()
+	if err != nil {
+		return nil, nil, err
+	}
+	input, err := encodeHeld(ctx, "input", u.inputType(), in)
+	if err != nil {
+		return nil, nil, err
+	}
+	var s submitSettings
+	for _, o := range slices.Concat(u.submitDefaults(), opts.([]SubmitOption)) {
+		o.submitOption(&s)
+	}
+	s.deriveUnique(input)
+	if graph, err = s.overridden(graph); err != nil || len(s.errs) > 0 {
+		return nil, nil, errors.Join(append(s.errs, err)...)
+	}
+	r := &apiv1.JournalRecord{Graph: graph}
+	if o := s.job.Options; o != nil {
+		r.Options = &apiv1.JobOptions{TimeoutMs: o.TimeoutMs, Unique: o.Unique, Attributes: o.Attributes}
+		o.TimeoutMs, o.Unique, o.Attributes, o.NoDefaults = 0, nil, nil, nil
+		if o.SizeVT() == 0 {
+			s.job.Options = nil
+		}
+	}
+	if s.job.SizeVT() > 0 {
+		return nil, nil, errors.New("a call takes only the options of steps, JobTimeout, Attributes and Unique; it inherits the rest from its function's job")
+	}
+	if _, err := proto.Marshal(r.Options); err != nil { // it would break the worker's stream
+		return nil, nil, fmt.Errorf("an option is not UTF-8: %w", err)
+	}
+	return r, input, nil
+}
+
+func (a *attempt) core() *taskCore { return a.session.worker.tasks[a.msg.Kind] }
+
+// isFunction reports whether the attempt runs a durable function, whose timeouts apply to each step.
+func (a *attempt) isFunction() bool {
+	core := a.core()
+	return core != nil && core.function
+}
+
+// functionAttempt is an attempt of a durable function. It implements replay.Host.
+type functionAttempt struct {
+	*attempt
+	sequence  uint64 // of the latest write
+	replaying atomic.Bool
+	recorded  atomic.Bool // it has added an entry, which has reset the count of attempts
+
+	// How the attempt has ended, whatever an interceptor makes of its error.
+	suspended  atomic.Bool // the cluster has ended the lease
+	stale      atomic.Bool // the lease is not valid, so the attempt is released
+	failedStep *apiv1.JournalRecord
+}
+
+// errSuspended is what interceptors see of an attempt whose function waits. Like a snooze, it is no
+// failure.
+var errSuspended = &delayError{err: errors.New("the function is suspended"), limited: true}
+
+// functionHandler returns the handler that runs h as a durable function.
+func functionHandler(h Handler) Handler {
+	return func(ctx context.Context, input []byte) ([]byte, error) {
+		a := attemptOf(ctx, "a durable function")
+		f := &functionAttempt{attempt: a}
+		a.function.Store(f)
+		o := replay.Run(ctx, f, &a.session.worker.parked, input, replay.Handler(h))
+		f.failedStep = o.Step
+		switch {
+		case o.Suspended:
+			f.suspended.Store(true)
+			return nil, errSuspended
+		case o.Final:
+			return nil, Permanent(o.Err)
+		}
+		return o.Result, o.Err
+	}
+}
+
+// failureOf completes the failure of a function's attempt with the step that has caused it.
+func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
+	if !failure.Snooze && failure.RateLimitedMs == 0 {
+		failure.Step = f.failedStep
+	}
+}
+
+// stepFailure is failure for an error that package replay has already described.
+func stepFailure(e *replay.StepFailure) *apiv1.Failure {
+	f := proto.CloneOf(e.Failure)
+	f.Error.Message, f.Timeout = clip(e.Error(), maxErrorMessage), e.TimedOut
+	return f
+}
+
+func (f *functionAttempt) Assignment() *apiv1.Assignment     { return f.msg }
+func (f *functionAttempt) HasReplies() bool                  { return f.replies.newest.Load() != nil }
+func (f *functionAttempt) DropReplies()                      { f.takeReplies() }
+func (f *functionAttempt) SetReplaying(on bool)              { f.replaying.Store(on) }
+func (f *functionAttempt) Describe(err error) *apiv1.Failure { return describe(err).failure }
+func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
+	return f.session.worker.client.unseal(doc)
+}
+
+func (f *functionAttempt) Panicked(value any, stack []byte) error {
+	return &PanicError{Value: value, Stack: stack}
+}
+
+func (f *functionAttempt) Store(doc []byte) (*apiv1.Value, error) {
+	doc, err := f.session.worker.client.seal(doc)
+	if err != nil {
+		return nil, err
+	}
+	v, err := f.value(doc)
+	if errors.Is(err, ErrTooLarge) {
+		err = fmt.Errorf("%w: %w", replay.ErrRejected, err)
+	}
+	return v, err
+}
+
+func (f *functionAttempt) List(q *apiv1.ListJournalRequest) (page *apiv1.ListJournalResponse, err error) {
+	c := f.session.worker.client
+	q.Id, q.Namespace, q.Step = f.msg.Job, c.cfg.Namespace, f.msg.Step
+	err = c.retry(f.ctx, taskCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ListJournal(ctx, connect.NewRequest(q))
+		if err == nil {
+			page = res.Msg
+		}
+		return err
+	})
+	return page, err
+}
+
+func (f *functionAttempt) Read(number uint64) ([]byte, error) {
+	what := &apiv1.ReadValueRequest_Journal{Journal: &apiv1.JournalRef{Step: f.msg.Step, Number: number}}
+	return f.session.worker.client.readAll(f.ctx, &apiv1.ReadValueRequest{Id: f.msg.Job, What: what})
+}
+
+var errNoJournals = errors.New("the cluster's leader does not support durable functions: upgrade the cluster")
+
+// Write does not give up when the attempt's context ends: a step that has run should be recorded,
+// and only the cluster can tell whether it still may be.
+func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
+	s := f.session
+	f.sequence++
+	w.Fence, w.Task, w.Sequence, w.Replies = f.msg.Fence, f.msg.Task, f.sequence, f.takeReplies()
+	pending := &journalWrite{msg: w, answer: make(chan journalAnswer, 1)}
+	if !s.queueWrite(f.fence, pending) {
+		return false, errNoJournals
+	}
+	var answer journalAnswer
+	select {
+	case answer = <-pending.answer:
+	case <-s.over:
+		f.stale.Store(true)
+		return false, ErrDraining
+	}
+	switch ack := answer.ack; {
+	case ack.Accepted:
+		if len(w.Records) > 0 {
+			f.progressed()
+		}
+		return ack.Paused || answer.draining, nil
+	case ack.Code == "STALE" || ack.Code == "CANCELED":
+		f.stale.Store(true)
+		f.suspended.Store(ack.Paused)
+		return false, &APIError{Code: ack.Code, Message: ack.Message, kind: kinds[ack.Code]}
+	case ack.Code == "INVALID" || ack.Code == "TOO_LARGE":
+		return false, fmt.Errorf("%w: %s", replay.ErrRejected, ack.Message)
+	default:
+		return false, &APIError{Code: ack.Code, Message: ack.Message, kind: kinds[ack.Code]}
+	}
+}
+
+// progressed does what the cluster has done for a new entry: the next step starts afresh.
+func (f *functionAttempt) progressed() {
+	f.recorded.Store(true)
+	if f.hardTimeout != nil {
+		f.hardTimeout.Reset(time.Duration(f.msg.HardTimeoutMs) * time.Millisecond)
+	}
+}
+
+// counts returns the number of the attempt, and how often the task has lost its worker. For a
+// function, both refer to its current step.
+func (a *attempt) counts() (attempt, crashes int) {
+	if f := a.function.Load(); f != nil && f.recorded.Load() {
+		return 1, 0
+	}
+	return int(a.msg.Attempt), int(a.msg.Crashes)
+}
+
+// journalWrite is a write that has not been answered.
+type journalWrite struct {
+	msg    *apiv1.JournalWrite
+	answer chan journalAnswer // capacity 1
+}
+
+type journalAnswer struct {
+	ack      *apiv1.Ack
+	draining bool // the worker is shutting down
+}
+
+// journalQueue holds a session's unanswered writes, as the session holds its reports. Guarded by
+// session.mu.
+type journalQueue struct {
+	supported      bool // by the leader
+	all            map[fence]*journalWrite
+	waiting, later []*apiv1.JournalWrite
+}
+
+func (s *session) queueWrite(f fence, w *journalWrite) (ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := &s.journals
+	if !q.supported {
+		return false
+	}
+	if q.all == nil {
+		q.all = make(map[fence]*journalWrite)
+	}
+	q.all[f], q.waiting = w, append(q.waiting, w.msg)
+	s.wakeUp()
+	return true
+}
+
+// resend queues all writes for a new stream.
+func (q *journalQueue) resend(supported bool) {
+	q.supported, q.waiting, q.later = supported, nil, nil
+	for f, w := range q.all {
+		if supported {
+			q.waiting = append(q.waiting, w.msg)
+			continue
+		}
+		delete(q.all, f)
+		w.answer <- journalAnswer{ack: &apiv1.Ack{Code: "CONFLICT", Message: errNoJournals.Error()}}
+	}
+}
+
+// maxWriteBytes is the size of the writes after which a message takes no more of them.
+const maxWriteBytes = 256 << 10
+
+// takeWrites moves as many waiting writes to m as fit. Each follows the log lines of its attempt,
+// because it may end the lease. Precondition: mu is held.
+func (s *session) takeWrites(m *apiv1.WorkRequest) {
+	q := &s.journals
+	n := 0
+	for size := 0; n < len(q.waiting) && n < maxReports && size < maxWriteBytes; n++ {
+		w := q.waiting[n]
+		size += w.SizeVT()
+		if !w.Suspend && w.NextInput == nil {
+			continue
+		}
+		if b := s.logs.take(fenceOf(w.Fence)); b != nil {
+			m.Logs, size = append(m.Logs, b.msg), size+b.size
+		}
+	}
+	if n > 0 {
+		m.JournalWrites, q.waiting = q.waiting[:n:n], q.waiting[n:]
+	}
+}
+
+// acknowledgeWrite handles the response to a write. Precondition: mu is held.
+func (s *session) acknowledgeWrite(ack *apiv1.Ack) {
+	q, f := &s.journals, fenceOf(ack.Fence)
+	switch w := q.all[f]; {
+	case w == nil || w.msg.Sequence != ack.JournalWrite: // it was sent twice
+	case !ack.Accepted && isTransient(ack.Code):
+		q.later = append(q.later, w.msg)
+	default:
+		delete(q.all, f)
+		w.answer <- journalAnswer{ack, s.draining}
+	}
+}
