@@ -10,6 +10,7 @@ import asyncio
 import contextvars
 import logging
 import sys
+import weakref
 from collections.abc import Callable, Collection
 from types import FrameType
 from typing import Any
@@ -26,6 +27,8 @@ class EventLoop:
     def __init__(self) -> None:
         self.loop = asyncio.new_event_loop()
         self.loop.set_task_factory(self)
+        for name in ("call_later", "call_at"):
+            setattr(self.loop, name, self._adopting(getattr(self.loop, name)))
         self.scopes: set[Scope] = set()
         self.polluted = False  # a coroutine of a finished job has ignored its cancellation
 
@@ -34,9 +37,18 @@ class EventLoop:
         task = asyncio.Task(coroutine, loop=loop, **options)
         given = options.get("context")
         scope = _scope.get() if given is None else given.get(_scope)
-        if scope in self.scopes and scope is not None:
+        if scope is not None and scope in self.scopes:
             scope.adopt(task, sys._getframe(1))
         return task
+
+    def _adopting(self, schedule: Callable[..., asyncio.TimerHandle]) -> Callable[..., Any]:
+        def adopting(*args: Any, **options: Any) -> asyncio.TimerHandle:
+            timer, scope = schedule(*args, **options), _scope.get()
+            if scope is not None and scope in self.scopes:
+                scope.adopt_timer(timer, sys._getframe(1))
+            return timer
+
+        return adopting
 
     def run_until(self, done: Callable[[], bool]) -> None:
         """Runs the loop until it is stopped while `done` holds."""
@@ -49,15 +61,16 @@ class EventLoop:
 
 
 class Scope:
-    """Cancels the asyncio tasks that are started in its block and still run at the end of it.
+    """Cancels the asyncio tasks and timers that its block has started and not finished.
 
-    Tasks that an installed library starts are left alone: they serve connections and pools that
+    Those that an installed library starts are left alone: they serve connections and pools that
     other jobs share. `packages` are the application's own, which may be installed too.
     """
 
     def __init__(self, name: str, packages: Collection[str]) -> None:
         self._name, self._packages = name, packages
         self._tasks: set[asyncio.Task[Any]] = set()
+        self._timers: weakref.WeakSet[asyncio.TimerHandle] = weakref.WeakSet()
         self._exit: BaseException | None = None
 
     async def __aenter__(self) -> None:
@@ -74,6 +87,8 @@ class Scope:
             if self._tasks:
                 await self._cancel_leftovers()
         finally:
+            for timer in list(self._timers):
+                timer.cancel()
             _scope.reset(self._token)
             if self._owner:
                 self._owner.scopes.discard(self)
@@ -83,13 +98,21 @@ class Scope:
     def adopt(self, task: asyncio.Task[Any], caller: FrameType | None) -> None:
         while caller is not None and _package(caller) == "asyncio":
             caller = caller.f_back
-        if caller is None or caller.f_globals is globals():  # the loop itself, for a connection
-            return
-        path = caller.f_code.co_filename
-        installed = "site-packages" in path or "dist-packages" in path
-        if not installed or _package(caller) in self._packages:
+        if caller is not None and self._is_application(caller):
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
+
+    def adopt_timer(self, timer: asyncio.TimerHandle, caller: FrameType) -> None:
+        # The timers of sleep and wait_for end with the task that waits.
+        if _package(caller) != "asyncio" and self._is_application(caller):
+            self._timers.add(timer)
+
+    def _is_application(self, caller: FrameType) -> bool:
+        if caller.f_globals is globals():  # the loop itself, for a connection
+            return False
+        path = caller.f_code.co_filename
+        installed = "site-packages" in path or "dist-packages" in path
+        return not installed or _package(caller) in self._packages
 
     def fail_if_raised(self, e: BaseException) -> bool:
         """Ends the block with `e` if one of its tasks has just raised that."""

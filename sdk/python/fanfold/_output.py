@@ -16,5 +16,7 @@ def write_by_line() -> None:
 
 def flush() -> None:
     for stream in (sys.stdout, sys.stderr):
-        with contextlib.suppress(Exception):
+        try:  # noqa: SIM105 (it runs after every task, and suppress is slow)
             stream.flush()
+        except Exception:
+            pass

@@ -272,6 +272,7 @@ async def leaves(path: Path, how: str) -> int:
         raise ValueError
 
     leaked.append(asyncio.create_task(leftover()))
+    library["timer"] = asyncio.get_running_loop().call_later(600, path.unlink)
     await (asyncio.gather(fails()) if how == "fail" else asyncio.sleep(0))
     return os.getpid()
 
@@ -279,6 +280,7 @@ async def leaves(path: Path, how: str) -> int:
 @app.task
 async def shares() -> bool:
     """Whether a coroutine that a library started during an earlier job still runs."""
+    assert "timer" not in library or library["timer"].cancelled()
     if not library.get("reader"):
         source = "import asyncio; reader = asyncio.create_task(asyncio.sleep(600))"
         exec(compile(source, "/lib/site-packages/driver.py", "exec"), library)
