@@ -71,7 +71,7 @@ func ruleOf(r *http.Request, pages string) authz.Rule {
 		}
 	case path == "/backup", path == "/backup/changes":
 		return authz.Rule{Roles: authz.Backup, Scope: authz.Cluster}
-	case path == httpapi.Path+"jobs" && r.Method == http.MethodPost:
+	case (path == httpapi.Path+"jobs" || path == httpapi.Path+"requests") && r.Method == http.MethodPost:
 		return policyByPath[apiv1connect.FanfoldSubmitJobsProcedure].rule()
 	case strings.HasPrefix(path, httpapi.Path+"worker/"):
 		return policyByPath[apiv1connect.FanfoldPollWorkProcedure].rule()

@@ -62,8 +62,8 @@ func countElements(body []byte) (err error) {
 			case len(key.Str) > fieldNameMax:
 				err = invalid("the field name %.64q is too long", key.Str)
 			case depth == 0 && !strings.EqualFold(key.Str, "input"), // a list
-				depth == 1 && value.IsObject(), // a report
-				depth == 2 && strings.EqualFold(key.Str, "error"):
+				depth == 1 && value.IsObject() && !strings.EqualFold(key.Str, "input"), // a report
+				depth == 2 && (strings.EqualFold(key.Str, "error") || strings.EqualFold(key.Str, "replies")):
 				if value.IsArray() || value.IsObject() {
 					walk(value, key.Str, depth+1)
 				}

@@ -50,6 +50,8 @@ func New(api Backend) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /v1/jobs", post(h, bodyMax, h.submit))
 	mux.HandleFunc("GET /v1/jobs/{id}/result", h.result)
+	mux.HandleFunc("POST /v1/requests", h.call)
+	mux.HandleFunc("GET /v1/requests/{id}/reply", h.reply)
 	mux.Handle("POST /v1/worker/poll", withIdempotencyKey(post(h, pollBodyMax, h.poll)))
 	mux.Handle("POST /v1/worker/heartbeat", post(h, pollBodyMax, h.heartbeat))
 	mux.Handle("POST /v1/worker/report", post(h, bodyMax, h.report))

@@ -25,6 +25,13 @@ type submitRequest struct {
 	DelayMS     int64           `json:"delayMs"`
 	MaxAttempts uint32          `json:"maxAttempts"`
 	TimeoutMS   int64           `json:"timeoutMs"`
+	Unique      *uniqueKey      `json:"unique"`
+}
+
+type uniqueKey struct {
+	Key         string `json:"key"`
+	OnConflict  string `json:"onConflict"`
+	SharedScope string `json:"sharedScope"`
 }
 
 type submitResponse struct {
@@ -34,6 +41,15 @@ type submitResponse struct {
 }
 
 func (h *handler) submit(ctx context.Context, q *submitRequest) (*submitResponse, error) {
+	r, err := h.submitWith(ctx, q, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &submitResponse{r.Id, r.Existing, r.Notes}, nil
+}
+
+// submitWith submits a task, together with a signal unless that is nil.
+func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv1.JobSignal) (*apiv1.SubmitResult, error) {
 	if !dag.ValidName(q.Task) {
 		return nil, invalid("task must be a name of 1 to 255 letters, digits and ._/-")
 	}
@@ -49,6 +65,10 @@ func (h *handler) submit(ctx context.Context, q *submitRequest) (*submitResponse
 		return nil, err
 	}
 	job := &apiv1.Job{Namespace: q.Namespace, Graph: dag.Encode(graph), Input: input, Key: q.Key, Options: &apiv1.JobOptions{StartInMs: q.DelayMS}}
+	job.Signal = signal
+	if u := q.Unique; u != nil {
+		job.Options.Unique = &apiv1.Unique{Key: u.Key, OnConflict: u.OnConflict, SharedScope: u.SharedScope}
+	}
 	res, err := h.api.SubmitJobs(ctx, connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}))
 	if err != nil {
 		return nil, err
@@ -57,7 +77,7 @@ func (h *handler) submit(ctx context.Context, q *submitRequest) (*submitResponse
 	if r.Error != nil {
 		return nil, &apiError{r.Error}
 	}
-	return &submitResponse{r.Id, r.Existing, r.Notes}, nil
+	return r, nil
 }
 
 type jobState struct {

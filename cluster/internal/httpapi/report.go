@@ -34,6 +34,7 @@ type outcome struct {
 	Error     *taskError      `json:"error"`
 	Release   bool            `json:"release"`
 	LeaseLost bool            `json:"leaseLost"`
+	Replies   []workerReply   `json:"replies"`
 }
 
 type taskError struct {
@@ -114,6 +115,8 @@ func parseOutcome(doc json.RawMessage) (o outcome, err error) {
 		return o, errors.New("a report needs a lease, and at most one of result, error and release")
 	case o.LeaseLost && !o.Release:
 		return o, errors.New("leaseLost requires release")
+	case len(o.Replies) > 0 && (o.Error != nil || o.Release):
+		return o, errors.New("replies require a result")
 	case !utf8.Valid(doc): // the decoder lets it through in results
 		return o, errors.New("a report must be encoded as UTF-8")
 	}
@@ -184,7 +187,7 @@ func (r *reporter) translate(ctx context.Context, o outcome) (*apiv1.Report, err
 		if err != nil {
 			return nil, err
 		}
-		report.Outcome = &apiv1.Report_Result{Result: value}
+		report.Outcome, report.Replies = &apiv1.Report_Result{Result: value}, translateReplies(o.Replies)
 	}
 	return report, nil
 }

@@ -23,6 +23,7 @@ const (
 	WaitOver    Code = 7
 	Unavailable Code = 8
 	Denied      Code = 9
+	Rejected    Code = 10
 	Invariant   Code = 70
 	LogStore    Code = 71
 	StateStore  Code = 72
@@ -48,6 +49,7 @@ var Codes = []struct {
 	{WaitOver, "--timeout expired; the job keeps running"},
 	{Unavailable, "no node or leader is reachable, or the cluster is overloaded or over a quota"},
 	{Denied, "authentication failed or permission denied"},
+	{Rejected, "the job rejected the request"},
 	{Invariant, "a node detected an internal error (a bug)"},
 	{LogStore, "a node could not write its log or vote, or the disk hung"},
 	{StateStore, "a node could not write its state, or the disk hung"},

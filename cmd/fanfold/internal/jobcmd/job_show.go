@@ -58,6 +58,9 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus) {
 		rows.Add("runs", fmt.Sprintf("continued as new %d times, last at %s", n,
 			time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
 	}
+	if u := job.GetUnique(); u.GetWaiting() > 0 && u.GetHolds() {
+		rows.Add("unique key", fmt.Sprintf("held; jobs queued for it: %d", u.GetWaiting()))
+	}
 	if n := job.GetBufferedSignals(); n > 0 {
 		rows.Add("signals", fmt.Sprintf("%d buffered, not consumed", n))
 	}

@@ -2,6 +2,7 @@ package jobcmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -18,14 +19,13 @@ import (
 )
 
 func signalCmd(a *cli.App) *cobra.Command {
-	cmd := cli.Group("signal", "Send signals to running workflows", signalSendCmd(a), signalLinkCmd(a))
+	cmd := cli.Group("signal", "Send signals and requests to running workflows", signalSendCmd(a), signalCallCmd(a), signalLinkCmd(a))
 	cmd.Example = cli.Examples("fanfold signal send approved --job 01M84AC5 -i true")
 	return cmd
 }
 
 func signalSendCmd(a *cli.App) *cobra.Command {
-	var q apiv1.SendSignalRequest
-	var input string
+	var f signalFlags
 	cmd := &cobra.Command{
 		Use:   "send NAME (--job ID | --job-key KEY | --workflow NAME --unique KEY | --about SUBJECT) [-i JSON|@FILE|-]",
 		Short: "Send a signal to a job",
@@ -40,25 +40,8 @@ signal that arrives early is buffered.`,
 		Args:              cli.Args(cobra.ExactArgs(1)),
 		ValidArgsFunction: a.CompleteSignal(),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if q.Id == "" && q.JobKey == "" && q.Unique == "" && q.Subject == "" {
-				return exit.Usagef("no recipient: give --job, --job-key, --unique or --about")
-			}
-			doc, err := a.ReadInput(input)
-			if err != nil {
-				return err
-			}
-			q.Name, q.Value = args[0], doc
-			client, err := a.Client()
-			if err != nil {
-				return err
-			}
-			if q.Id != "" {
-				if q.Id, err = resolveJobID(cmd.Context(), client, q.Namespace, q.Id); err != nil {
-					return err
-				}
-			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SendSignal, &q)
-			what := fmt.Sprintf("job %s received signal %s", answer.GetId(), q.Name)
+			_, answer, err := f.send(cmd.Context(), a, args[0])
+			what := fmt.Sprintf("job %s received signal %s", answer.GetId(), args[0])
 			switch {
 			case answer.GetExisting():
 				what = "a signal with this key was already sent: nothing changed"
@@ -68,7 +51,18 @@ signal that arrives early is buffered.`,
 			return a.Done(err, "%s", what)
 		},
 	}
-	f := cmd.Flags()
+	f.add(cmd)
+	return cmd
+}
+
+// signalFlags are the address and the value of a signal or request.
+type signalFlags struct {
+	q     apiv1.SendSignalRequest
+	input string
+}
+
+func (s *signalFlags) add(cmd *cobra.Command) {
+	f, q := cmd.Flags(), &s.q
 	userinput.NonEmptyVar(f, &q.Id, "job", "", "ID of the job")
 	userinput.NonEmptyVar(f, &q.JobKey, "job-key", "", "idempotency key that the job was submitted with")
 	userinput.NonEmptyVar(f, &q.Unique, "unique", "", "unique key of a job of --workflow")
@@ -77,8 +71,29 @@ signal that arrives early is buffered.`,
 	userinput.NonEmptyVar(f, &q.Key, "key", "", "idempotency key: a repeated signal with this key is ignored")
 	userinput.NonEmptyVar(f, &q.By, "by", "", "sender name to record with the signal")
 	userinput.NonEmptyVar(f, &q.Namespace, "namespace", "default", "namespace")
-	f.StringVarP(&input, "input", "i", "null", "signal value: JSON, @FILE, or - for stdin")
-	return cmd
+	f.StringVarP(&s.input, "input", "i", "null", "signal value: JSON, @FILE, or - for stdin")
+}
+
+// send sends the signal with the given name.
+func (s *signalFlags) send(ctx context.Context, a *cli.App, name string) (client *apiclient.Client, answer *apiv1.SendSignalResponse, err error) {
+	q := &s.q
+	if q.Id == "" && q.JobKey == "" && q.Unique == "" && q.Subject == "" {
+		return nil, nil, exit.Usagef("no recipient: give --job, --job-key, --unique or --about")
+	}
+	q.Name = name
+	if q.Value, err = a.ReadInput(s.input); err != nil {
+		return nil, nil, err
+	}
+	if client, err = a.Client(); err != nil {
+		return nil, nil, err
+	}
+	if q.Id != "" {
+		if q.Id, err = resolveJobID(ctx, client, q.Namespace, q.Id); err != nil {
+			return nil, nil, err
+		}
+	}
+	answer, err = apiclient.Call(ctx, client, apiv1connect.FanfoldClient.SendSignal, q)
+	return client, answer, err
 }
 
 func signalLinkCmd(a *cli.App) *cobra.Command {

@@ -82,6 +82,9 @@ outcome.`,
 }
 
 func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) error {
+	if f.wait && f.job.request != "" {
+		return exit.Usagef("--wait and --request are mutually exclusive: --request waits for the reply")
+	}
 	graph, err := a.ReadGraph(f.task, f.queue, args)
 	if err != nil {
 		return err
@@ -137,10 +140,13 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 	if result.GetError() != nil {
 		return apiclient.Refused(result.GetError())
 	}
-	if result.GetExisting() && result.GetId() != f.id {
+	if result.GetExisting() && result.GetId() != f.id && f.job.request == "" {
 		fmt.Fprintf(a.Err, "note: job %s already has this key; no new job was created\n", result.GetId())
 	}
 	a.NoteMissingWorkers(ctx, client, f.namespace, graph)
+	if f.job.request != "" {
+		return printReply(ctx, a, client, f.namespace, result.GetRequest())
+	}
 	if !f.wait {
 		return a.Printer().Message(result, func(rows *output.Rows) { rows.Add(result.GetId()) })
 	}

@@ -21,7 +21,7 @@ type jobOptionFlags struct {
 	startAt, partitionBy string
 	runIn, retain        time.Duration
 	headers, attributes  []string
-	signal               string
+	signal, request      string
 	version              string
 }
 
@@ -35,6 +35,7 @@ func (f *jobOptionFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&f.attributes, "attribute", nil, "search attribute, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringVar(&f.signal, "signal", "",
 		"signal-with-start, as NAME=JSON: signal the new job, or the existing one with the same --unique key")
+	cmd.Flags().StringVar(&f.request, "request", "", "like --signal, but wait for the job's reply and print it instead of the job's ID")
 	userinput.NonEmptyVar(cmd.Flags(), &f.version, "version", "", "pin the job to this worker version")
 	userinput.NonEmptyVar(cmd.Flags(), &f.partitionBy, "partition-by", "",
 		"JSON pointer to the partition in each task's input, such as /customer/id")
@@ -54,14 +55,17 @@ func (f *jobOptionFlags) fill(job *apiv1.Job) (err error) {
 		}
 	}
 	job.RetainMs, job.Options.Version = userinput.Millis(f.retain), f.version
-	if f.signal != "" {
-		name, value, _ := strings.Cut(f.signal, "=")
+	if f.signal != "" && f.request != "" {
+		return exit.Usagef("--signal and --request are mutually exclusive")
+	}
+	if text := f.signal + f.request; text != "" {
+		name, value, _ := strings.Cut(text, "=")
 		doc, err := userinput.Input([]byte(cmp.Or(value, "null")))
 		if err != nil {
 			return exit.With(exit.Usage, `quote it for the shell, as in --signal 'approved={"yes":true}'`,
 				fmt.Errorf("signal %s is not valid JSON: %w", name, err))
 		}
-		job.Signal = &apiv1.JobSignal{Name: name, Value: doc}
+		job.Signal = &apiv1.JobSignal{Name: name, Value: doc, Request: f.request != ""}
 	}
 	if job.Options.Headers, err = parsePairs("header", f.headers); err != nil {
 		return err
@@ -97,7 +101,7 @@ func parsePairs(flag string, given []string) (map[string]string, error) {
 
 // uniqueFlags are the flags of `fanfold submit` that deduplicate a job or add it to a batch.
 type uniqueFlags struct {
-	unique, scope, conflict           string
+	unique, scope, conflict, shared   string
 	ttl                               time.Duration
 	throttle, debounce, latest, batch string
 }
@@ -113,7 +117,10 @@ func (f *uniqueFlags) add(flags *pflag.FlagSet) {
 		"how long the unique key is held: until-done (default), until-success or until-start")
 	userinput.DurationVar(flags, &f.ttl, "unique-ttl", 0,
 		"release the unique key after this duration at the latest (default: never)")
-	flags.StringVar(&f.conflict, "on-conflict", "", "what to do if the key is taken: existing (default), replace or reject")
+	flags.StringVar(&f.conflict, "on-conflict", "",
+		"what to do if the key is taken: existing (default), replace, reject, or wait to run in order of submission")
+	userinput.NonEmptyVar(flags, &f.shared, "shared-scope", "",
+		"share the unique key with all workflows that name this scope; requires --on-conflict wait or reject")
 	userinput.NonEmptyVar(flags, &f.throttle, "throttle", "", "accept at most one job per period, as KEY=DURATION")
 	userinput.NonEmptyVar(flags, &f.debounce, "debounce", "",
 		"start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
@@ -136,10 +143,12 @@ func (f *uniqueFlags) fill(o *apiv1.JobOptions) error {
 		return exit.Usagef("--unique, --throttle, --debounce and --keep-latest are mutually exclusive")
 	case f.unique == "" && (f.scope != "" || f.ttl != 0):
 		return exit.Usagef("--unique-scope and --unique-ttl require --unique")
+	case f.unique == "" && f.shared != "":
+		return exit.Usagef("--shared-scope requires --unique")
 	case f.conflict != "" && f.unique == "" && f.throttle == "":
 		return exit.Usagef("--on-conflict requires --unique or --throttle")
 	}
-	u := &apiv1.Unique{Scope: f.scope, OnConflict: f.conflict}
+	u := &apiv1.Unique{Scope: f.scope, OnConflict: f.conflict, SharedScope: f.shared}
 	var err error
 	switch {
 	case f.unique != "":
