@@ -203,3 +203,12 @@ def test_apply_needs_no_cluster(tmp_path):
             run()
     with pytest.raises(BadArguments):
         add.apply(("1",))
+
+
+def test_jobs_wait_for_a_key_that_two_tasks_share(fanfold_worker, tmp_path):
+    key = fanfold.Unique("ann", on_conflict="wait", shared_scope="accounts")
+    first = sample.after_file.apply_async((tmp_path / "go", 1), unique=key)
+    second = add.apply_async((1,), unique=key)
+    assert (add.delay(2).get(60), second.state) == (12, "RUNNING")
+    (tmp_path / "go").touch()
+    assert (first.get(60), second.get(60)) == (1, 11)
