@@ -45,14 +45,15 @@ type view func(ctx context.Context, q url.Values, state *pageState) (any, error)
 // pageState is what a live page keeps between refreshes. The zero value is a page that was just
 // opened.
 type pageState struct {
-	initial bool // this is the initial load, so slow parts are left to the live stream
-	logs    logTail
-	input   itemInput
-	results map[string]stepResults // of map-reduce steps, by name
-	picture *items.Picture         // of the map page
-	changed *cells                 // changes to picture since the last refresh; nil on other pages
-	delay   time.Duration          // minimum delay until the next refresh
-	cost    time.Duration          // duration of the last refresh
+	initial  bool // this is the initial load, so slow parts are left to the live stream
+	logs     logTail
+	input    itemInput
+	results  map[string]stepResults // of map-reduce steps, by name
+	picture  *items.Picture         // of the map page
+	changed  *cells                 // changes to picture since the last refresh; nil on other pages
+	delay    time.Duration          // minimum delay until the next refresh
+	cost     time.Duration          // duration of the last refresh
+	rendered func()                 // if not nil, the stream calls it after rendering the page
 
 	cluster    *apiv1.ClusterStatusResponse // as of this refresh
 	clusterErr error                        // why cluster is nil

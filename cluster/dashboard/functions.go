@@ -37,7 +37,8 @@ var functions = template.FuncMap{
 	"activity":  jobtree.StateOf,
 	"look":      jobtree.LookOf,
 	"arrows":    func() []string { return drawing.ArrowClasses },
-	"span":      func(from, to int64) string { return jobtree.Duration(cmp.Or(to, time.Now().UnixMilli()) - from) },
+	"span":      func(from, to int64) string { return jobtree.Duration(elapsed(from, to)) },
+	"elapsed":   elapsed,
 	"instant":   func(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05.000") },
 	// section builds the argument of a partial template: the frame, for links and forms, and the
 	// data to show.
@@ -136,6 +137,9 @@ func address(page string, pairs ...string) string {
 	}
 	return page + "?" + q.Encode()
 }
+
+// elapsed returns the milliseconds between two times. A to of 0 means now.
+func elapsed(from, to int64) int64 { return cmp.Or(to, time.Now().UnixMilli()) - from }
 
 func took(j *apiv1.JobStatus) string {
 	switch {

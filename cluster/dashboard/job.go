@@ -50,7 +50,7 @@ func (v *jobView) Explained() bool {
 func (v *jobView) heading() string { return v.Job.GetWorkflow() }
 
 func (d *dashboard) job(ctx context.Context, q url.Values, state *pageState) (any, error) {
-	defer state.timed()()
+	state.rendered = state.timed() // rendering a large graph costs more than reading it
 	at := jobtree.ParseLocation(q)
 	trace, err := d.rootTrace(ctx, at.Job, at.Namespace)
 	if err != nil {

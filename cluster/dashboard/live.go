@@ -38,6 +38,9 @@ func (d *dashboard) stream(w http.ResponseWriter, r *http.Request, name string, 
 		var out bytes.Buffer
 		state.changed = nil
 		d.render(&out, "main", d.load(r, name, p, state))
+		if state.rendered != nil {
+			state.rendered()
+		}
 		if !bytes.Equal(out.Bytes(), last) {
 			last = out.Bytes()
 			text, err := json.Marshal(string(last)) // escapes newlines

@@ -78,7 +78,9 @@ func (d *dashboard) taskOf(
 	if kind := step.GetKind(); kind != "task" && kind != "map" && kind != "fold" {
 		return v, nil
 	}
-	attempts, err := call(ctx, d.api.ListAttempts, &apiv1.ListAttemptsRequest{Id: id, Namespace: ns, Step: name, Shard: shard, PageSize: maxRows, Consistency: stale})
+	attempts, err := call(ctx, d.api.ListAttempts, &apiv1.ListAttemptsRequest{
+		Id: id, Namespace: ns, Step: name, Shard: shard, PageSize: maxRows, Consistency: stale,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -185,7 +185,7 @@ func (c *Card) setProgress(p *jobtree.Progress) {
 
 // The sizes of the fonts, in pixels. The title's is larger than in the style sheet, because it is bold.
 const (
-	titleFont = 14.5
+	titleFont = 15
 	smallFont = 12
 )
 
@@ -195,7 +195,10 @@ func (c *Card) naturalWidth(reserved int) int {
 }
 
 func (c *Card) fitTexts(reserved int) {
-	c.Title = shorten(c.Title, titleFont, c.W-titleLeft-padding-min(tookWidth, textWidth(c.Took+" ", smallFont)))
+	if words := strings.Fields(c.Took); len(words) > 3 && textWidth(c.Took+"  ", smallFont) > tookWidth {
+		c.Took = strings.Join(words[:len(words)-2], " ") // without the smaller unit
+	}
+	c.Title = shorten(c.Title, titleFont, c.W-titleLeft-padding-textWidth(c.Took+" ", smallFont))
 	c.What = shorten(c.What, smallFont, c.W-2*padding-reserved)
 }
 

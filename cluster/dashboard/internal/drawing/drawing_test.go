@@ -132,6 +132,16 @@ func TestCard_OneFailureInAMillionIsVisible(t *testing.T) {
 	}
 }
 
+func TestCard_ALongDurationLeavesRoomForTheTitle(t *testing.T) {
+	for took, want := range map[string]string{"1 min 3 s": "1 min 3 s", "38 min 38 s": "38 min", "≈ 13 h 20 min": "≈ 13 h", "≈ 999 ms": "≈ 999 ms"} {
+		c := &Card{Title: "step-200", Took: took}
+		c.W = c.naturalWidth(0)
+		if c.fitTexts(0); c.Took != want || c.Title != "step-200" {
+			t.Errorf("%s: %+v", took, c)
+		}
+	}
+}
+
 func TestShorten_KeepsBothEnds(t *testing.T) {
 	if got := shorten("align-"+strings.Repeat("x", 240)+"-0017", titleFont, 150); !strings.HasPrefix(got, "align") || !strings.HasSuffix(got, "0017") ||
 		textWidth(got, titleFont) > 150 {
