@@ -74,7 +74,7 @@
 		view().scrollBy(graph() ? offset(box.left, box.right, frame.left, frame.right) : 0, offset(box.top, box.bottom, frame.top, frame.bottom));
 	}
 
-	const selected = [".cell.selected", ".node.selected > a", "tr.selected"];
+	const selected = [".cell.selected", ".node.selected:not(.open) > a", "tr.selected"];
 	const active = ["failed", "retrying", "running", "waiting", "queued"].flatMap((look) => [`.cell.${look}`, `.node.${look}:not(.open)`]);
 
 	// go shows another address of this job. how is pushState or replaceState, or undefined if the

@@ -195,7 +195,7 @@ func (c *Card) naturalWidth(reserved int) int {
 }
 
 func (c *Card) fitTexts(reserved int) {
-	if words := strings.Fields(c.Took); len(words) > 3 && textWidth(c.Took+"  ", smallFont) > tookWidth {
+	if words := strings.Fields(c.Took); len(words) > 3 && titleLeft+textWidth(c.Title, titleFont)+textWidth(c.Took+" ", smallFont) > c.Right() {
 		c.Took = strings.Join(words[:len(words)-2], " ") // without the smaller unit
 	}
 	c.Title = shorten(c.Title, titleFont, c.W-titleLeft-padding-textWidth(c.Took+" ", smallFont))

@@ -23,7 +23,14 @@ type Event struct {
 
 // Selected reports whether the event belongs to the selection, or to a node in it.
 func (e Event) Selected() bool {
-	return e.Node != nil && e.Node.tree.Selected != nil && (e.Node.Selected() || e.Node.inside(e.Node.tree.Selected))
+	if e.Node == nil {
+		return false
+	}
+	t := e.Node.tree
+	if t.Selected == nil || t.Selected == t.Root.Inner[0] && len(t.Root.steps()) == 1 { // the only step is always selected
+		return false
+	}
+	return e.Node.Selected() || e.Node.inside(t.Selected)
 }
 
 // Events returns the history of the job, its children and its compensation, with the given actions
