@@ -55,7 +55,8 @@ func debugBundleCmd(a *cli.App) *cobra.Command {
 			}
 			b := newBundle(f)
 			b.cluster(cmd.Context(), client)
-			b.value("doctor.json", append(checkCluster(cmd.Context(), a), checkMachine(data)...))
+			// The evidence of a problem can quote a task's error, and that its input.
+			b.value("doctor.json", append(checkCluster(cmd.Context(), a, false), checkMachine(data)...))
 			for i, path := range logs {
 				b.log(fmt.Sprintf("logs/%d-%s", i+1, filepath.Base(path)), path)
 			}

@@ -56,7 +56,7 @@ dashboard's overview does. Also checks this machine's fsync latency, free disk s
 limit; --data selects the disk. Changes nothing. Exits with 1 if a check fails. Problems of queues,
 tasks and workers are only warnings.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all := append(checkCluster(cmd.Context(), a), checkMachine(data)...)
+			all := append(checkCluster(cmd.Context(), a, true), checkMachine(data)...)
 			err := a.Printer().Value(all, func(rows *output.Rows) { doctorTable(rows, all) })
 			if failed := slices.ContainsFunc(all, func(f Finding) bool { return f.Result == Fail }); err == nil && failed {
 				return exit.With(exit.Failure, "", errors.New("one or more checks failed"))

@@ -20,7 +20,7 @@ import (
 const twoClustersAdvice = "do not remove or empty any node: nodes that lost their disks may have bootstrapped a new " +
 	"cluster beside the one that has the data; see \"Two clusters\" in docs/backup.md"
 
-func checkCluster(ctx context.Context, a *cli.App) []Finding {
+func checkCluster(ctx context.Context, a *cli.App, withEvidence bool) []Finding {
 	client, err := a.Client()
 	if err != nil {
 		return []Finding{{"address", Fail, err.Error(), "set the node addresses with --address or FANFOLD_ADDR"}}
@@ -55,7 +55,7 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
 		return all
 	}
-	return append(all, checkNamespaces(ctx, client)...)
+	return append(all, checkNamespaces(ctx, client, withEvidence)...)
 }
 
 // nodeProbes returns the probes of the given addresses, followed by those of the other running

@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -20,8 +19,9 @@ var problemSubjects = map[string]string{
 	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "NOT_STOPPING": "workers",
 }
 
-// checkNamespaces reports the problems of every namespace. It does not wait for a leader.
-func checkNamespaces(ctx context.Context, client *apiclient.Client) (all []Finding) {
+// checkNamespaces reports the problems of every namespace. It does not wait for a leader. The
+// evidence can quote the errors and fairness keys of jobs.
+func checkNamespaces(ctx context.Context, client *apiclient.Client, withEvidence bool) (all []Finding) {
 	listing, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	namespaces, err := apiclient.Call(listing, client, apiv1connect.FanfoldClient.ListNamespaces,
@@ -35,6 +35,9 @@ func checkNamespaces(ctx context.Context, client *apiclient.Client) (all []Findi
 			return append(all, Finding{"queues", Warn, fmt.Sprintf("cannot check namespace %s: %v", namespace.GetName(), err), "see fanfold queue list"})
 		}
 		for _, p := range problems {
+			if !withEvidence {
+				p.Evidence = ""
+			}
 			all = append(all, problemFinding(namespace.GetName(), p))
 		}
 	}
@@ -48,7 +51,7 @@ func listProblems(ctx context.Context, client *apiclient.Client, namespace strin
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	res, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListProblems, &apiv1.ListProblemsRequest{Namespace: namespace})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
+	if code, _ := exit.Of(err); code == exit.Conflict { // the call has no other conflict
 		return nil, errNodeTooOld
 	}
 	return res.GetProblems(), err
@@ -60,7 +63,7 @@ func problemFinding(namespace string, p *apiv1.Problem) Finding {
 	if namespace != "default" {
 		f.Says += " in namespace " + namespace
 	}
-	f.Says += ". " + p.GetEvidence()
+	f.Says = strings.TrimSpace(f.Says + ". " + p.GetEvidence())
 	if p.GetEndedMs() != 0 {
 		f.Result = Pass
 	}
