@@ -36,7 +36,10 @@ func (x *explainer) running(tk *kernel.Task) { x.add(x.runningReason(tk)) }
 
 func (x *explainer) runningReason(tk *kernel.Task) Reason {
 	r := Reason{Why: WhyRunning, Session: tk.Session, Fence: tk.Fence, Queue: x.sp.Opts.Queue}
-	s := kernel.DecodeSession(tk.Session, bytes.Clone(x.v.Disk.MustGet(record.KeySession(tk.Session))))
+	s := new(kernel.Session)
+	if b := x.v.Disk.Get(record.KeySession(tk.Session)); b != nil { // a quarantined job may name one that has ended
+		s = kernel.DecodeSession(tk.Session, b)
+	}
 	r.Worker = s.Worker
 	r.Text = fmt.Sprintf("attempt %d is running on worker %s", tk.Attempts+1, r.Worker)
 	if b := x.v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {

@@ -14,6 +14,7 @@ function show(html) {
 	// do not disturb a user who is confirming an action or filling in a form
 	const at = document.activeElement;
 	if (paused || fields() !== empty || main.querySelector("details[open]:not(.json *)") || (main.contains(at) && at.matches("input:not([type=checkbox]), select, textarea"))) return;
+	if (!getSelection().isCollapsed && getSelection().anchorNode.parentElement?.closest(".problems")) return; // or copying a command
 	if (!document.dispatchEvent(new CustomEvent("update", { detail: html, cancelable: true }))) { // job.js applies it in place
 		empty = fields();
 		return;

@@ -151,8 +151,12 @@ func (f *Facts) backedUpQueues() []found {
 		if q.GetPaused() || !f.lasts(t.SinceMS, backedUpAfter) {
 			return nil
 		}
+		advice := "Add workers or slots."
+		if q.GetFree() > 0 {
+			advice = "Some slots are free, so find out why the oldest task cannot use them."
+		}
 		return about(&apiv1.Problem{
-			Title: "Queue " + q.GetName() + " is backed up", SinceMs: t.SinceMS, Advice: "Add workers or slots.", Command: f.explain(t.Subject),
+			Title: "Queue " + q.GetName() + " is backed up", SinceMs: t.SinceMS, Advice: advice, Command: f.explain(t.Subject),
 			Evidence: fmt.Sprintf("%s %d of its %s in use.", f.waiting(q.GetPending(), t), q.GetSlots()-q.GetFree(), humanize.Plural(q.GetSlots(), "slot")),
 		}, t.Subject)
 	})

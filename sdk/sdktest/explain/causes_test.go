@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
@@ -35,6 +36,13 @@ func (w *world) each(build func(odd int) *sdk.Task[int, int]) (steps func(ref) r
 
 // after returns a step that passes a value on when another step has finished.
 func (w *world) after(in ref, step sdk.Anchor) ref { return sdk.Then(in, w.last, sdk.After(step)) }
+
+// function declares a durable function of the worker that never causes a wait.
+func (w *world) function(f sdk.Func[int, int], opts ...sdk.TaskOption) *sdk.Task[int, int] {
+	t := durable.New(w.name("function"), f, opts...)
+	w.tasks = append(w.tasks, t)
+	return t
+}
 
 // only applies f to one input, and returns the others.
 func only(odd int, f sdk.Func[int, int]) sdk.Func[int, int] {
@@ -111,6 +119,21 @@ var causes = []cause{
 		return func(in ref) ref {
 			return sdk.Then(in, t, sdk.Delay(time.Hour), sdk.StepName("blocked"))
 		}, truth{step: "blocked", code: "SCHEDULED", text: []string{"1h0m0s"}}
+	}},
+	{"a function that waits for a signal", func(w *world) (func(ref) ref, truth) {
+		signal := sdk.NewSignal[int]("approved")
+		f := w.function(func(ctx context.Context, _ int) (int, error) { return durable.Receive(ctx, signal, 0) })
+		return then(f), truth{code: "WAITING", text: []string{"signal approved"}}
+	}},
+	{"a function that sleeps", func(w *world) (func(ref) ref, truth) {
+		f := w.function(func(ctx context.Context, n int) (int, error) { durable.Sleep(ctx, time.Hour); return n, nil })
+		return then(f), truth{code: "WAITING", text: []string{"timer"}}
+	}},
+	{"a function whose step fails", func(w *world) (func(ref) ref, truth) {
+		f := w.function(func(ctx context.Context, n int) (int, error) {
+			return durable.Step(ctx, "burn", func(ctx context.Context) (int, error) { return broken(ctx, n) })
+		}, hourly)
+		return then(f), truth{code: "RETRY", text: []string{"burn", "disk on fire"}, worker: "helper", since: true}
 	}},
 	{"a paused job", func(w *world) (func(ref) ref, truth) {
 		child := w.flow("child", then(sdk.Declare[int, int]("blocked")))
@@ -216,6 +239,35 @@ var layers = []layer{
 		})
 	}},
 	{"a handler that awaits", func(w *world, inner *flow) *flow { return w.flow("awaits", then(awaiting[int](w, inner))) }},
+	{"the calls of a function", func(w *world, inner *flow) *flow {
+		pass, race := w.pass(), w.IntN(2) == 0
+		return w.flow("calls", then(w.function(func(ctx context.Context, n int) (int, error) {
+			quick, slow := durable.Start(ctx, pass, n), durable.Start(ctx, inner, n)
+			if race {
+				return durable.First(ctx, durable.After(ctx, 24*time.Hour), slow), nil
+			}
+			_, err := durable.All(ctx, quick, slow)
+			return n, err
+		})))
+	}},
+	{"the compensation of a function", func(w *world, inner *flow) *flow {
+		undo := awaiting[int](w, inner)
+		fails := w.flow("fails", then(w.function(func(ctx context.Context, n int) (int, error) {
+			durable.Compensate(ctx, "do", undo, n)
+			if _, err := durable.Step(ctx, "do", func(context.Context) (int, error) { return n, nil }); err != nil {
+				return 0, err
+			}
+			return 0, errors.New("no")
+		})))
+		return w.flow("catches", then(w.function(func(ctx context.Context, n int) (int, error) { return durable.Call(ctx, fails, n) })))
+	}},
+	{"a child job that needs a key", func(w *world, inner *flow) *flow {
+		key, pass := sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait, SharedScope: w.name("scope")}), w.pass()
+		return w.flow("locks", then(w.function(func(ctx context.Context, n int) (int, error) {
+			durable.Start(ctx, inner, n, key)
+			return durable.Call(ctx, pass, n, key)
+		})))
+	}},
 	{"a finally step", func(w *world, inner *flow) *flow {
 		pass, last := w.pass(), awaiting[int](w, inner)
 		return w.flow("finally", func(in ref) ref { sdk.Finally(in, last); return sdk.Then(in, pass) })
