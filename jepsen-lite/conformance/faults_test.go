@@ -24,10 +24,27 @@ import (
 // pastLease is long enough for a short lease to run out.
 func pastLease() time.Duration { return *shortLease * 3 / 2 }
 
+// startWorkerWithShortLease returns once the worker has run a task. On a busy machine, its startup
+// can use up much of its first lease.
+func (w *world) startWorkerWithShortLease() *process {
+	w.lease = *shortLease
+	worker := w.startWorker()
+	w.wantWorking()
+	return worker
+}
+
+// A worker renews its lease in time, so a long task that must not overlap is not stopped.
+func heartbeats(w *world) {
+	w.startWorkerWithShortLease()
+	exclusive := w.started("hold", sdk.Unique(sdk.UniqueConfig{Key: w.prefix}))
+	time.Sleep(pastLease())
+	exclusive.finish()
+	exclusive.wantOneRun()
+}
+
 // A handler that does not yield keeps its lease, and so do its neighbors.
 func blockedRuntime(w *world) {
-	w.lease = *shortLease
-	w.startWorker()
+	w.startWorkerWithShortLease()
 	neighbor := w.started("hold")
 	blocker := w.act(action{Do: "block", N: int(pastLease().Milliseconds())})
 	w.wantResult(blocker.id, marshal(blocker.name))
@@ -67,9 +84,8 @@ func failover(w *world) {
 // Tasks run through an outage that is longer than their lease. Only one that must not overlap with
 // another run stops. The node first hangs, and then refuses connections.
 func outage(w *world) {
-	w.lease = *shortLease
 	cluster := w.use(newNodes(w.T, 1).start())
-	w.startWorker()
+	w.startWorkerWithShortLease()
 	spanning, ending := w.started("hold"), w.started("hold")
 	exclusive := w.started("hold", sdk.Unique(sdk.UniqueConfig{Key: "only"}))
 	var c *clientProcess
@@ -103,8 +119,7 @@ func outage(w *world) {
 // A worker that was suspended until its session ended stops the tasks of that session, and opens
 // another.
 func lostSession(w *world) {
-	w.lease = *shortLease
-	worker := w.startWorker()
+	worker := w.startWorkerWithShortLease()
 	j := w.started("hold")
 	worker.signal(syscall.SIGSTOP)
 	w.eventually("the session has ended", func() bool { return len(w.sessions()) == 0 })

@@ -118,6 +118,7 @@ var scenarios = []scenario{
 	{"Outage", outage, ""},
 	{"Failover", failover, ""},
 	{"LostSession", lostSession, ""},
+	{"Heartbeats", heartbeats, ""},
 	{"BlockedRuntime", blockedRuntime, blocking},
 	{"Proxy", behindProxy, ""},
 	{"ShutdownReleases", shutdownReleases, ""},

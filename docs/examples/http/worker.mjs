@@ -117,7 +117,7 @@ for (const name of ["SIGTERM", "SIGINT"]) {
 while (!stopBy || (running.size && performance.now() < stopBy)) { // a poll is also a heartbeat
   const poll = {
     session, worker: `node-${process.pid}`, tasks: Object.keys(handlers), queues: { default: slots }, ttlMs,
-    running: [...running.keys()], waitMs: 2000,
+    running: [...running.keys()], waitMs: Math.min(2000, Math.floor(ttlMs / 6)), // the lease must outlast two polls
   };
   const response = await post("poll", JSON.stringify(poll), poll.waitMs);
   if (response.refused) throw new Error(response.message);

@@ -106,7 +106,7 @@ loop do # a poll is also a heartbeat
   break if stopping_since && (running.empty? || now - stopping_since > DRAIN)
 
   poll = { session: session, worker: "ruby-#{Process.pid}", tasks: HANDLERS.keys, queues: { default: SLOTS },
-           ttlMs: TTL * 1000, running: running.keys, waitMs: 2000 }
+           ttlMs: TTL * 1000, running: running.keys, waitMs: [2000, TTL * 1000 / 6].min } # the lease must outlast two polls
   response = post("poll", JSON.generate(poll), 2)
   abort response["message"] if response["refused"]
   opened = response["session"] != session
