@@ -16,10 +16,6 @@ from typing import Any, Literal, NamedTuple, TypedDict, Union
 from uuid import UUID
 
 import pydantic
-import pytest
-
-pytest.importorskip("hypothesis")
-
 from hypothesis import HealthCheck, Phase, event, given, settings
 from hypothesis import strategies as st
 
