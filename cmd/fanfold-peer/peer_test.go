@@ -41,7 +41,7 @@ func TestQuantile(t *testing.T) {
 }
 
 func TestRun_RefusesAnUnknownWorkload(t *testing.T) {
-	if run([]string{"W6"}) == nil || run(nil) == nil {
+	if run([]string{"W0"}) == nil || run(nil) == nil {
 		t.Error("no error")
 	}
 }

@@ -89,6 +89,7 @@ func (s *recorder) tasks() []sdk.Registrable {
 			return t, nil
 		}),
 		each,
+		function,
 		fold.Bind(func(_ context.Context, counts []int) (int, error) {
 			sum := 0
 			for _, n := range counts {

@@ -172,3 +172,28 @@ func Steps(at [][]int64) (p50, p99 float64) {
 	}
 	return Pct(ms, .5), Pct(ms, .99)
 }
+
+// RecordedSteps is the number of steps in each function of W6.
+const RecordedSteps = 100
+
+// Functions is W6. 64 clients each run one durable function after another for ten seconds, after
+// one second of warm-up. run returns the sum of a function's step results, each of which is 1.
+func Functions(how string, run func(Task) (sum int, err error)) M {
+	one := func(i int) error {
+		sum, err := run(Payload(Task{ID: i, Kind: "function", TS: 1}))
+		if err == nil && sum != RecordedSteps {
+			err = fmt.Errorf("the steps add up to %d", sum)
+		}
+		return err
+	}
+	Run(64, 1<<30, time.Second, one)
+	ok, bad, el := Run(64, 1<<30, 10*time.Second, one)
+	var alone []float64
+	for range 5 {
+		t := time.Now()
+		Must(one(0))
+		alone = append(alone, Since(t)/RecordedSteps)
+	}
+	return M{"functions": ok, "failed": bad, "recorded_steps_per_s": R(float64(ok*RecordedSteps) / el.Seconds()),
+		"recorded_step_ms": Pct(alone, .5), "how": how}
+}

@@ -14,7 +14,9 @@ from .measure import Result, measure
 from .report import report
 from .systems import SYSTEMS, System
 
-WORKLOADS = ["W1", "W2", "W3", "W4", "W5"]
+WORKLOADS = ["W1", "W2", "W3", "W4", "W5", "W6"]
+# Only these have durable functions, which W6 measures.
+WITH_FUNCTIONS = {"fanfold", "dbos", "restate"}
 FAILURES = (OSError, RuntimeError, subprocess.SubprocessError)
 
 
@@ -26,7 +28,7 @@ def parser() -> argparse.ArgumentParser:
         "names",
         nargs="*",
         metavar="SYSTEM[:SETTING] | WORKLOAD",
-        help="default: all systems, and the workloads W1 to W5; Fanfold always runs",
+        help="default: all systems, and the workloads W1 to W6; Fanfold always runs",
     )
     p.add_argument("--runs", type=int, default=2, help="runs of each workload (default: 2)")
     p.add_argument("--out", type=Path, help="append every result to this JSON Lines file")
@@ -89,7 +91,7 @@ def main() -> int:
     for workload, run, (system, setting) in itertools.product(
         workloads, range(args.runs), selected
     ):
-        if system not in versions:
+        if system not in versions or (workload == "W6" and system.name not in WITH_FUNCTIONS):
             continue
         result: Result = {"system": system.name, "setting": setting, "workload": workload}
         try:

@@ -26,7 +26,9 @@ COLUMNS = [
     Column("200 chains, s", "W4", "total_s", lambda r: r.get("chains") == 200),
     Column("map-reduce of 1,000, s", "W5", "round1000_s_p50"),
     Column("map-reduce of 10,000, s", "W5", "round10000_s", lambda r: bool(r.get("round10000_ok"))),
-    *(Column(f"{w} fsyncs", w, "fsyncs") for w in ("W1", "W2", "W3", "W4", "W5")),
+    Column("recorded steps/s", "W6", "recorded_steps_per_s", lambda r: r.get("failed") == 0),
+    Column("recorded step, ms", "W6", "recorded_step_ms"),
+    *(Column(f"{w} fsyncs", w, "fsyncs") for w in ("W1", "W2", "W3", "W4", "W5", "W6")),
 ]
 
 
