@@ -53,8 +53,12 @@ func attempts(all []event) []evidence.Verdict {
 			default:
 				k.fail(e, graph[e.job], after)
 			}
-		case released:
-			task(e.ref).leased = false
+		case released, saved:
+			k := task(e.ref)
+			k.leased = k.leased && e.kind == saved
+			if e.progressed { // each step of a function has its own attempts
+				k.attempts, k.crashes = 0, 0
+			}
 		case revoked:
 			k := task(e.ref)
 			if k.leased && k.held.fence == e.fence {

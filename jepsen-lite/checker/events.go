@@ -20,8 +20,8 @@ const (
 	completed                        // the result of a task was accepted
 	repeated                         // a task's result was reported again
 	failed                           // the failure of an attempt was accepted
-	released                         // a worker released an attempt
-	saved                            // a checkpoint was accepted
+	released                         // a worker released an attempt, or suspended a durable function
+	saved                            // a checkpoint or a write to a journal was accepted
 	revoked                          // a lease was withdrawn
 	opened                           // a session began
 	closed                           // a session has ended
@@ -58,6 +58,8 @@ type event struct {
 	state   fsm.JobState
 	more    bool // the entry could not process everything that was due
 	dates   bool // cluster version 1: start times are dates, not relative delays
+	// progressed is set for saved and released if a durable function has moved on to another step.
+	progressed bool
 }
 
 // start returns the wall time at which a submitted job may start, or 0 for immediately.
@@ -209,6 +211,16 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 		return e, true
 	case *fsmpb.Command_ReleaseTask:
 		return task(released, k.ReleaseTask.Session, k.ReleaseTask.Fence, k.ReleaseTask.Task)
+	case *fsmpb.Command_WriteJournal:
+		w := k.WriteJournal
+		e.progressed = len(w.Records) > 0 || w.NextInput != nil
+		switch {
+		case a.Duplicate:
+		case w.Suspend || w.NextInput != nil:
+			return task(released, w.Session, w.Fence, w.Task)
+		default:
+			return task(saved, w.Session, w.Fence, w.Task)
+		}
 	case *fsmpb.Command_SaveTask:
 		if !a.Duplicate {
 			return task(saved, k.SaveTask.Session, k.SaveTask.Fence, k.SaveTask.Task)

@@ -73,7 +73,7 @@ func unique(all []event) []evidence.Verdict {
 		switch e.kind {
 		case submitted, deduplicated, rejected:
 			u := uniqueOf(e.submit)
-			if u == nil {
+			if u == nil || u.OnConflict == fsmpb.Unique_WAIT { // the workload that queues jobs checks their order
 				continue
 			}
 			k := uniqueKey{namespace: e.submit.Namespace, key: u.Key, mode: u.Mode, derived: u.Derived}
