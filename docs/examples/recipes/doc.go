@@ -1,0 +1,2 @@
+// Package recipes holds the examples of the guides on recipes, requests and order per key.
+package recipes
