@@ -106,6 +106,8 @@
 //   - Child workflows and dynamic graphs: [ThenJob], [EachJob], [Expand].
 //   - Durable timers: [Delay], [DelayUntil].
 //   - Signals and human approval: [AwaitSignal], [Signal.Send], [WithSignal], [Signal.Link].
+//   - Requests with a reply: [NewRequest], [Request.Call], [Request.Reply], [OrStart].
+//   - Order per key and locks: [Wait], [LockBy].
 //   - Continue-as-new and loops: [Again].
 //
 // # Managing jobs
