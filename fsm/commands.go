@@ -62,7 +62,7 @@ var commands = []command{
 	core(inOrder, (*fsmpb.Command).GetReleaseTask, worker.ReleaseTask),
 	core(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
 	core(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),
-	row(inOrder, (*fsmpb.Command).GetWriteJournal, journal.Write).since(meta.VersionFunctions),
+	row(deferrable, (*fsmpb.Command).GetWriteJournal, journal.Write).since(meta.VersionFunctions),
 	core(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob).since(meta.VersionSteer),
 	feature(inOrder, (*fsmpb.Command).GetLogTask, tasklog.In, tasklog.Tx.LogTask),
 

@@ -317,6 +317,9 @@ func (s *session) acknowledgeWrite(ack *apiv1.Ack) {
 	q, f := &s.journals, fenceOf(ack.Fence)
 	switch w := q.all[f]; {
 	case w == nil || w.msg.Sequence != ack.JournalWrite: // it was sent twice
+	case ack.Code == "AGAIN": // its log entry had no work budget left
+		q.waiting = append(q.waiting, w.msg)
+		s.wakeUp()
 	case !ack.Accepted && isTransient(ack.Code):
 		q.later = append(q.later, w.msg)
 	default:

@@ -198,6 +198,18 @@ var scenarios = withSamples(map[string]scenario{
 			return fsmtest.Save(g, 0, "", 1, `"`+strings.Repeat("x", 2000)+`"`)
 		})
 	},
+	"write_journal": func(w *fixture) []*fsmpb.Command { // each task becomes a function and starts calls
+		callee := dag.Encode(fsmtest.Build(w.T, w.name("callee"), func(b *dag.Builder) {
+			b.Output(b.Task("t", dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q")}}))
+		}))
+		records := slices.Repeat([]*fsmpb.JournalRecord{{Kind: 2, Name: "call", Occurrence: 1, Value: fsmtest.Inline("1"), Graph: callee}}, 20)
+		_, grants := w.startedJobs()
+		return each(grants, func(g kernel.Grant) *fsmpb.Command {
+			return &fsmpb.Command{Kind: &fsmpb.Command_WriteJournal{WriteJournal: &fsmpb.WriteJournal{
+				Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Sequence: 1, Records: records, Suspend: true, Await: []uint64{20},
+			}}}
+		})
+	},
 	"tell_job": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
 		return each(grants, func(g kernel.Grant) *fsmpb.Command {

@@ -145,6 +145,8 @@ func Acks(all []engine.Acks) []*apiv1.Ack {
 			}
 			if no := a.Answers[i].Refusal; no != nil {
 				one.msg.Code, one.msg.Message = string(no.Code), no.Message
+			} else if a.Answers[i].Again { // only a journal write can be deferred
+				one.msg.Code = "AGAIN"
 			} else {
 				one.msg.Accepted, one.msg.Dead = true, a.Answers[i].Dead
 			}
