@@ -138,6 +138,7 @@ var calls = map[string]struct {
 	"SaveTask":           {"work backup", codeNotFound, 0},
 	"TellJob":            {"work backup", codeNotFound, 0},
 	"ListSaved":          {"read submit work operate backup", codeNotFound, 0},
+	"ListJournal":        {"read submit work operate backup", codeNotFound, 0},
 	"KnownJobs":          {"read submit work operate backup", authz.CodeForbidden, 0},
 	"ListLogs":           {"read submit operate", codeNotFound, 0},
 	"ExplainTask":        {"read submit operate", codeNotFound, 0},

@@ -193,4 +193,13 @@ var Table = []Row{
 	{NotModeled: dispatchOnly, Golden: &fsmpb.Announce{Session: 1, Scoped: true, Scope: []string{"q"}, By: &fsmpb.Deed{Who: "w"}}},
 	{Golden: &fsmpb.FailTask{Session: 1, Error: &fsmpb.Error{Type: "test", Details: "{}", Cause: "ignored"}}},
 	{Golden: &fsmpb.FailTask{Session: 1, Crash: true}},
+	{NotModeled: "packages fsm/internal/journal and sdk/durable have random tests of their own", Golden: &fsmpb.WriteJournal{
+		Session: 1, Fence: &fsmpb.Fence{Index: 2, Pos: 3}, Task: firstTask, Sequence: 4, After: 5, Cancel: []uint64{1},
+		Replies: []*fsmpb.Reply{{Request: id}}, Suspend: true, Await: []uint64{2}, NextInput: one, Scope: []string{"q"},
+		Records: []*fsmpb.JournalRecord{{
+			Kind: 1, Name: "s", Occurrence: 2, Sum: 3, Added: true, Handles: []uint64{1}, Value: one, Error: &fsmpb.Error{Type: "test"},
+			Graph: emptyJSON, Options: []byte{8, 1}, DelayMs: 4, Cases: []*fsmpb.JournalCase{{Entry: 1, Signal: "yes"}}, Undoes: 1,
+		}},
+	}},
+	{Golden: &fsmpb.FailTask{Session: 1, Step: &fsmpb.JournalRecord{Name: "s"}}},
 }

@@ -1,0 +1,35 @@
+package journal_test
+
+import (
+	"testing"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/golden"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+func TestGolden_Records(t *testing.T) {
+	h := &job.Journal{
+		ID: 300, Count: 9, Bytes: 5000, Run: 2, Undoable: 1, Fence: record.Fence{Index: 301, Pos: 7}, Sequence: 4,
+		Running: []uint64{3, 5}, Awaited: []uint64{5}, Stopped: true,
+	}
+	records := []golden.Record{{Name: "journal", Encode: h.Encode, Decode: func(b []byte) any { return job.DecodeJournal(b) }, Want: h}}
+	one := job.Value{Inline: []byte("1")}
+	for _, e := range []*job.Entry{
+		{Kind: job.EntryStep, Name: "s", Occurrence: 2, Added: true, StartedMS: 5, FinishedMS: 6, Value: one},
+		{
+			Kind: job.EntryCall, Name: "c", Sum: 300, Seq: 8, Child: golden.ID, HandledBy: 4, Undoable: true,
+			Err: &fsmpb.Error{Type: "t", Message: "m", Details: "{}"},
+		},
+		{Kind: job.EntryTimer, Name: "t", DueMS: 300},
+		{Kind: job.EntryFirst, Name: "f", Cases: []job.Case{{Entry: 3}, {Signal: "go"}}, Winner: 1},
+		{Kind: job.EntryCompensation, Name: "u", Value: one, Graph: []byte("{}"), Undoes: 1, Undoable: true},
+	} {
+		records = append(records, golden.Record{
+			Name: "journal entry (" + e.Kind.String() + ")", Encode: e.Encode, Want: string(e.Encode()),
+			Decode: func(b []byte) any { return string(job.DecodeEntry(b).Encode()) },
+		})
+	}
+	golden.Test(t, records)
+}

@@ -1,0 +1,306 @@
+package journal_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+var histories = flag.Uint64("histories", 0, "how many random histories to run; 0: a few")
+
+func newHarness(t *testing.T) *fsmtest.Harness {
+	h := fsmtest.NewHarness(t)
+	h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_FinishUpgrade{FinishUpgrade: &fsmpb.FinishUpgrade{Version: meta.Version}}})
+	return h
+}
+
+func single(t *testing.T, task string, durable bool) *dag.Graph {
+	return fsmtest.Build(t, task, func(b *dag.Builder) {
+		b.Output(b.Task(task, dag.Step{Task: task, Input: dag.Input(), Options: dag.Options{Durable: durable, Retry: dag.Retry{MaxAttempts: 2, FirstMS: 5}}}))
+	})
+}
+
+// graphs returns the ways in which a function can be part of a job. The first is a plain task.
+func graphs(t *testing.T) []*dag.Graph {
+	function := dag.Step{Task: "f", Input: dag.Input(), Options: dag.Options{Durable: true}}
+	return []*dag.Graph{
+		single(t, "t", false), single(t, "f", true), single(t, "f", false),
+		fsmtest.Build(t, "saga", func(b *dag.Builder) {
+			first := b.Task("a", dag.Step{Task: "t", Input: dag.Input(), Undo: &dag.Undo{Task: "t"}})
+			second := b.Task("f", dag.Step{Task: "f", Input: first, Options: function.Options})
+			b.Output(b.Task("z", dag.Step{Task: "t", Input: second}))
+		}),
+		fsmtest.Build(t, "race", func(b *dag.Builder) {
+			b.Output(b.Some("first", []dag.Expr{b.Task("f", function), b.Task("g", function)}, dag.Options{}))
+		}),
+	}
+}
+
+// attempt is a lease as its worker knows it.
+type attempt struct {
+	kernel.Grant
+	count, sequence uint64
+	cases           []uint64 // its calls and timers
+}
+
+func (a *attempt) write(c *fsmpb.WriteJournal) *fsmpb.Command {
+	c.Session, c.Fence, c.Task, c.Sequence, c.After = a.Session, a.Fence.Proto(), a.Task.Proto(), a.sequence+1, a.count
+	return &fsmpb.Command{Kind: &fsmpb.Command_WriteJournal{WriteJournal: c}}
+}
+
+// history drives functions with arbitrary writes, between the commands of operators.
+type history struct {
+	*fsmtest.Harness
+	r        *rand.Rand
+	graphs   []*dag.Graph
+	attempts []*attempt
+	jobs     []record.JobID
+	accepted int // writes
+}
+
+func (h *history) apply(cmds ...*fsmpb.Command) *kernel.Result {
+	res := h.Apply(cmds...)
+	for _, a := range res.Answers {
+		if a.Refusal != nil && a.Refusal.Code == kernel.CodeInternal {
+			h.T.Fatalf("%v: %v", cmds, a.Refusal)
+		}
+	}
+	for _, g := range res.Grants {
+		a := &attempt{Grant: g}
+		if g.Journal != nil {
+			a.count = g.Journal.Count
+		}
+		h.attempts = append(h.attempts, a)
+	}
+	for _, id := range res.Touched {
+		if !slices.Contains(h.jobs, id) {
+			h.jobs = append(h.jobs, id)
+		}
+	}
+	return res
+}
+
+func (h *history) value() *fsmpb.Value {
+	if h.r.IntN(40) > 0 {
+		return fsmtest.Inline(`"v"`)
+	}
+	chunks, v := fsmtest.Upload(fmt.Sprint("blob", h.Index), []byte(`"`+strings.Repeat("x", job.MaxInline)+`"`))
+	h.apply(chunks...)
+	return v
+}
+
+func (h *history) record(a *attempt, number uint64) *fsmpb.JournalRecord {
+	rec := &fsmpb.JournalRecord{Kind: uint32(1 + h.r.IntN(6)), Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
+	if number > 1 && h.r.IntN(2) == 0 {
+		rec.Handles = []uint64{1 + h.r.Uint64N(number-1)}
+	}
+	switch job.EntryKind(rec.Kind) {
+	case job.EntryStep:
+		if rec.Value = h.value(); h.r.IntN(3) == 0 {
+			rec.Error = &fsmpb.Error{Message: "no"}
+		}
+	case job.EntryCall:
+		rec.Value, rec.Graph = h.value(), dag.Encode(h.graphs[max(0, h.r.IntN(2*len(h.graphs))-len(h.graphs))])
+		a.cases = append(a.cases, number)
+	case job.EntryTimer:
+		a.cases = append(a.cases, number)
+	case job.EntryFirst:
+		rec.Cases = []*fsmpb.JournalCase{{Signal: "go"}}
+		for _, n := range a.cases {
+			rec.Cases = append(rec.Cases, &fsmpb.JournalCase{Entry: n})
+		}
+	case job.EntryCompensation:
+		rec.Value, rec.Graph, rec.Undoes = h.value(), dag.Encode(h.graphs[0]), h.r.Uint64N(number)
+	}
+	return rec
+}
+
+// work lets one attempt do something.
+func (h *history) work() {
+	i := h.r.IntN(len(h.attempts))
+	a := h.attempts[i]
+	ends := true
+	switch n := h.r.IntN(12); {
+	case n == 0:
+		h.apply(fsmtest.Failure(a.Grant, "no", true))
+	case n == 1 || a.Kind == "t":
+		done := fsmtest.Complete(a.Grant, "1")
+		done.GetCompleteTask().Result = h.value()
+		h.apply(done)
+	case n == 2:
+		failure := fsmtest.Failure(a.Grant, "no", h.r.IntN(2) == 0)
+		failure.GetFailTask().Step = &fsmpb.JournalRecord{Name: "s", Occurrence: 1}
+		h.apply(failure)
+	case n == 3 && h.r.IntN(2) == 0:
+		h.apply(a.write(&fsmpb.WriteJournal{NextInput: h.value()}), fsmtest.Release(a.Grant))
+	default:
+		ends = h.write(a)
+	}
+	if ends {
+		h.attempts = slices.DeleteFunc(h.attempts, func(other *attempt) bool { return other == a })
+	}
+}
+
+func (h *history) write(a *attempt) (ends bool) {
+	c := &fsmpb.WriteJournal{Suspend: h.r.IntN(2) == 0}
+	last := a.count
+	for range 1 + h.r.IntN(3) {
+		last++
+		c.Records = append(c.Records, h.record(a, last))
+	}
+	c.Await = []uint64{last, 1 + h.r.Uint64N(last)}[:1+h.r.IntN(2)]
+	if h.r.IntN(4) == 0 {
+		c.Cancel = []uint64{1 + h.r.Uint64N(last)}
+	}
+	cmd := a.write(c)
+	answers := h.apply(cmd, cmd).Answers
+	if r := answers[0].Refusal; r != nil {
+		if r.Code != kernel.CodeStale && r.Code != kernel.CodeCanceled {
+			h.T.Fatalf("%v: %v", cmd, r)
+		}
+		h.apply(fsmtest.Release(a.Grant))
+		return true
+	}
+	if repeat := answers[1]; repeat.Refusal == nil && !repeat.Duplicate {
+		h.T.Fatalf("%v was applied twice", cmd)
+	}
+	a.count, a.sequence, h.accepted = last, a.sequence+1, h.accepted+1
+	return c.Suspend
+}
+
+func (h *history) operate() {
+	id := h.jobs[h.r.IntN(len(h.jobs))]
+	all := []*fsmpb.Command{
+		fsmtest.Cancel(id), fsmtest.Retry(id), fsmtest.Retry(id), fsmtest.Retry(id), fsmtest.Pause(id, ""), fsmtest.Resume(id), fsmtest.Resume(id),
+		fsmtest.Purge(id), fsmtest.Signal(id, "", "", "1"), fsmtest.Signal(id, "", "", "2"),
+	}
+	h.apply(all[h.r.IntN(len(all))])
+}
+
+// finish gives every job what it may wait for, and checks that all of them end.
+func (h *history) finish() {
+	for range 100 {
+		var cmds []*fsmpb.Command
+		for _, a := range h.attempts {
+			cmds = append(cmds, fsmtest.Complete(a.Grant, "1"))
+		}
+		h.attempts = nil
+		v := h.M.View()
+		for _, id := range h.jobs {
+			if _, state, err := v.JobHead(id); err == nil && !state.Ended() {
+				cmds = append(cmds, fsmtest.Resume(id), fsmtest.Signal(id, "", "", "3"))
+			}
+		}
+		v.Close()
+		if len(cmds) == 0 {
+			return
+		}
+		h.Now += 60_000
+		h.apply(cmds...)
+	}
+	h.T.Fatalf("jobs do not end:\n%s", h.M.Dump())
+}
+
+// The harness checks all invariants after every entry.
+func TestRandomHistories(t *testing.T) {
+	n := uint64(6)
+	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+		n = 60
+	}
+	for seed := range cmp.Or(*histories, n) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			h := &history{Harness: newHarness(t), r: rand.New(rand.NewPCG(seed, 0)), graphs: graphs(t)}
+			h.apply(fsmtest.OpenWorker("w", 100, "f", "t"))
+			for i := range 200 {
+				h.Now += h.r.Int64N(10)
+				switch n := h.r.IntN(10); {
+				case i%70 == 0:
+					h.apply(fsmtest.Submit(fmt.Sprint("j", i), h.graphs[1+h.r.IntN(len(h.graphs)-1)], "1"))
+				case n < 6 && len(h.attempts) > 0:
+					h.work()
+				default:
+					h.operate()
+				}
+			}
+			h.finish()
+			for range 8 { // retention frees one level of a family at a time
+				h.Now += 8 * 24 * 3_600_000
+				h.apply()
+			}
+			if left := h.Count(record.TagJob) + h.Count(record.TagData) + h.Count(record.TagChunk) + h.Count(record.TagBuffered); left > 0 {
+				t.Errorf("%d keys outlive their retention:\n%s", left, h.M.Dump())
+			}
+			if h.accepted == 0 {
+				t.Error("no write was accepted")
+			}
+			h.CheckColdReplica()
+		})
+	}
+}
+
+func TestWrite_RejectsBadInputAndChangesNothing(t *testing.T) {
+	h := newHarness(t)
+	a := &attempt{Grant: h.Apply(fsmtest.OpenWorker("w", 1, "f"), fsmtest.Submit("j", single(t, "f", true), "1")).Grants[0]}
+	good := &fsmpb.JournalRecord{Kind: uint32(job.EntryStep), Name: "s", Occurrence: 1, Value: fsmtest.Inline("1")}
+	named := func(kind job.EntryKind, rec *fsmpb.JournalRecord) *fsmpb.WriteJournal {
+		rec.Kind, rec.Name, rec.Occurrence = uint32(kind), "x", 1
+		return &fsmpb.WriteJournal{Records: []*fsmpb.JournalRecord{good, rec}}
+	}
+	for _, c := range []*fsmpb.WriteJournal{
+		named(job.EntryInput, &fsmpb.JournalRecord{}),
+		named(job.EntryStep, &fsmpb.JournalRecord{}),
+		named(job.EntryTimer, &fsmpb.JournalRecord{DelayMs: -1}),
+		named(job.EntryTimer, &fsmpb.JournalRecord{Handles: []uint64{2}}),
+		named(job.EntryFirst, &fsmpb.JournalRecord{}),
+		named(job.EntryFirst, &fsmpb.JournalRecord{Cases: []*fsmpb.JournalCase{{Entry: 1}}}),
+		named(job.EntryFirst, &fsmpb.JournalRecord{Cases: []*fsmpb.JournalCase{{Entry: 2}}}),
+		named(job.EntryCompensation, &fsmpb.JournalRecord{Value: good.Value, Graph: []byte("{}")}),
+		{Suspend: true, Await: []uint64{1}},
+		{Cancel: []uint64{0}},
+		{NextInput: good.Value, Suspend: true},
+		{Records: slices.Repeat([]*fsmpb.JournalRecord{good}, job.MaxWriteRecords+1)},
+	} {
+		h.Refused(a.write(c), kernel.CodeInvalid)
+	}
+	if n := h.Count(record.TagData); n != 0 {
+		t.Errorf("%d keys were written", n)
+	}
+	a.count = 1
+	h.Refused(a.write(&fsmpb.WriteJournal{}), kernel.CodeConflict)
+}
+
+func TestWrite_ConfinesCallsToTheQueuesOfTheWorkersToken(t *testing.T) {
+	h := newHarness(t)
+	a := &attempt{Grant: h.Apply(fsmtest.OpenWorker("w", 1, "f"), fsmtest.Submit("j", single(t, "f", true), "1")).Grants[0]}
+	call := &fsmpb.JournalRecord{Kind: uint32(job.EntryCall), Name: "t", Occurrence: 1, Value: fsmtest.Inline("1"), Graph: dag.Encode(single(t, "t", false))}
+	res := h.Accepted(h.Apply(a.write(&fsmpb.WriteJournal{Records: []*fsmpb.JournalRecord{call}, Suspend: true, Await: []uint64{1}, Scope: []string{"mine"}})))
+	if got := res.Grants[0].Journal.Entries[0].Err.GetMessage(); !strings.Contains(got, "outside the scope") || h.Count(record.TagJob) != 1 {
+		t.Errorf("the call's error is %q, and there are %d jobs", got, h.Count(record.TagJob))
+	}
+}
+
+func TestFunctions_NeedVersion6(t *testing.T) {
+	h := fsmtest.NewHarness(t)
+	h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_FinishUpgrade{FinishUpgrade: &fsmpb.FinishUpgrade{Version: meta.Version5}}})
+	h.Refused(fsmtest.Submit("j", single(t, "f", true), "1"), kernel.CodeInvalid)
+	open := fsmtest.OpenWorker("w", 1, "f")
+	open.GetOpenSession().Announce = &fsmpb.Announce{Defaults: []*fsmpb.TaskDefaults{{Task: "f", Options: []byte(`{"durable":true}`)}}}
+	a := &attempt{Grant: h.Apply(open, fsmtest.Submit("j", single(t, "f", false), "1")).Grants[0]}
+	h.Refused(a.write(&fsmpb.WriteJournal{Suspend: true}), kernel.CodeInvalid)
+	if h.Job(a.Task.Job).Steps[0].Function {
+		t.Error("an announced default has made the task a function, which a node of version 5 would not do")
+	}
+}
