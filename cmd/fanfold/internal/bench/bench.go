@@ -9,6 +9,7 @@
 //	drain       the time to finish 20,000 queued tasks and store their results
 //	latency     500 tasks, one at a time, from submit to result; then 200 tasks/s for 12 s
 //	chain       200 concurrent chains of 10 steps; then a single chain, 20 times
+//	functions   2,000 durable functions of 10 steps, or 10 calls, against as many graphs
 //	map         a map of 1,000 items and its fold, 5 times (the median); then one of 10,000
 //	signals     a job that continues as new for each signal: 1,000 queued, then 3,000 live
 //	features    drains with limits, priorities, partitions and unique keys, against a plain one
@@ -107,6 +108,7 @@ var workloads = []workload{
 	{"drain", drain},
 	{"latency", latency},
 	{"chain", chain},
+	{"functions", functions},
 	{"map", mapReduce},
 	{"signals", signals},
 	{"features", features},

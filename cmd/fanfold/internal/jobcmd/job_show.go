@@ -18,6 +18,7 @@ import (
 )
 
 func jobShowCmd(a *cli.App) *cobra.Command {
+	var entries uint
 	cmd := onJob(a, "show ID", "Show a job and its steps",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
@@ -27,16 +28,28 @@ func jobShowCmd(a *cli.App) *cobra.Command {
 			}
 			job := answer.GetJob()
 			reports := mapReduceReports(cmd.Context(), a, client, job)
-			if len(reports) == 0 {
-				return a.Printer().Message(job, func(rows *output.Rows) { jobStatusTable(rows, job) })
+			journals, err := journalsOf(cmd.Context(), client, job, entries)
+			if err != nil {
+				return err
 			}
-			return a.Printer().MessageWith(job, "mapreduce", reports, func(rows *output.Rows) {
+			members := map[string]any{}
+			if len(reports) > 0 {
+				members["mapreduce"] = reports
+			}
+			if len(journals) > 0 {
+				members["journals"] = journals
+			}
+			return a.Printer().MessageWith(job, members, func(rows *output.Rows) {
 				jobStatusTable(rows, job)
+				for _, journal := range journals {
+					journalRows(rows, journal.Message.(*apiv1.ListJournalResponse))
+				}
 				for _, report := range reports {
 					mapReduceRows(rows, report)
 				}
 			})
 		})
+	cmd.Flags().UintVar(&entries, "entries", shownEntries, "how many of the last entries in a durable function's journal to show")
 	cmd.Example = cli.Examples("fanfold job show 01M84AC5")
 	cmd.Annotations = cli.DashboardControl("page job")
 	return cmd
@@ -127,6 +140,9 @@ func stepTask(step *apiv1.StepStatus) string {
 	if step.GetKind() == "signal" {
 		return "signal " + step.GetTask()
 	}
+	if step.GetFunction() {
+		return "function " + step.GetTask()
+	}
 	return step.GetTask()
 }
 
@@ -160,7 +176,7 @@ func stepNote(step *apiv1.StepStatus) string {
 	}
 	if step.GetDueMs() != 0 {
 		what := "due in "
-		if step.GetState() == "WAITING" {
+		if step.GetState() == "WAITING" && !step.GetFunction() {
 			what = "times out in "
 		}
 		notes = append(notes, what+output.Duration(time.Until(time.UnixMilli(step.GetDueMs()))))

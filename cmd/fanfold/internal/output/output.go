@@ -32,16 +32,16 @@ func (p Printer) Message(m proto.Message, table func(*Rows)) error {
 	return p.write(d)
 }
 
-// MessageWith is like Message, but adds one member to the JSON object. m must not be empty.
-func (p Printer) MessageWith(m proto.Message, name string, member any, table func(*Rows)) error {
-	if p.Format.IsTable() {
-		return p.rows(table)
+// MessageWith is like Message, but adds members to the JSON object. m must not be empty.
+func (p Printer) MessageWith(m proto.Message, members map[string]any, table func(*Rows)) error {
+	if p.Format.IsTable() || len(members) == 0 {
+		return p.Message(m, table)
 	}
 	whole, err := marshal(m)
 	if err != nil {
 		return err
 	}
-	more, err := documentOfValue(map[string]any{name: member})
+	more, err := documentOfValue(members)
 	if err != nil {
 		return err
 	}
@@ -105,3 +105,9 @@ func Colour(w io.Writer) bool {
 	_, no := os.LookupEnv("NO_COLOR")
 	return !no && Terminal(w)
 }
+
+// Member makes an API message a member for MessageWith.
+type Member struct{ proto.Message }
+
+// MarshalJSON encodes the message as Printer.Message does.
+func (m Member) MarshalJSON() ([]byte, error) { return marshal(m.Message) }
