@@ -135,7 +135,8 @@ func (w *Worker) writeMetrics(to io.Writer) {
 		_, _ = fmt.Fprintf(to, "fanfold_worker_running_attempts{task=%q} %d\n", name, running[name])
 	}
 	family("attempts_total", "counter",
-		"Finished attempts by outcome: succeeded, failed, discarded, snoozed, rate_limited, returned (released) or lost (lease ended).")
+		"Finished attempts by outcome: succeeded, failed, discarded, snoozed, rate_limited, returned (released), lost (lease ended) "+
+			"or suspended (a durable function waits).")
 	for _, name := range names {
 		for o, n := range tasks[name].ended {
 			_, _ = fmt.Fprintf(to, "fanfold_worker_attempts_total{task=%q,outcome=%q} %d\n", name, outcomeNames[o], n)

@@ -30,6 +30,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // Config configures a [Tracer]. The zero value selects the defaults.
@@ -129,13 +130,24 @@ func (t *Tracer) Run(ctx context.Context, input []byte, next sdk.Handler) (resul
 			failed(span, kind, cause)
 		}
 	}()
-	result, err = next(inner, input)
+	result, err = next(replay.WithStepInterceptor(inner, t.step), input)
 	var delay interface{ Postponed() bool }
 	if err == nil || errors.As(err, &delay) && delay.Postponed() {
 		cause = nil
 	} else {
 		_ = err.Error()
 		kind, cause = errorType(err), err
+	}
+	return result, err
+}
+
+// step runs a step of a durable function in a span below that of its attempt.
+func (t *Tracer) step(ctx context.Context, name string, next replay.StepFunc) ([]byte, error) {
+	ctx, span := t.tracer.Start(ctx, name, trace.WithAttributes(attribute.String("fanfold.job", sdk.Info(ctx).Job)))
+	defer span.End()
+	result, err := next(ctx)
+	if err != nil {
+		failed(span, errorType(err), err)
 	}
 	return result, err
 }
