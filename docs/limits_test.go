@@ -24,10 +24,10 @@ var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
 var inner = map[string]string{
 	"cluster": "maxApplyWait minBallast gapAgeMax maxAPIClients maxCatchUpLag maxClockRoundTrip maxPendingHashes maxPreVoteAttempts",
 	"cluster/api": "deadGroupsMax maxAuditedValue maxErrorMessage maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed needsMax peersMax " +
-		"previewMax rollMax waitMax watchMin",
+		"journalPageMax previewMax rollMax waitMax watchMin",
 	"cluster/api/internal/authz": "maxSignInForm",
 	"cluster/api/internal/convert": "ChunksMax DurationMaxMS NoteMax ReasonMax errorTypeMax timeMaxMS timestampMinMS ttlMaxMS " +
-		"ttlMinMS",
+		"journalWriteMax ttlMinMS",
 	"cluster/api/internal/inbound": "drainMax holdMax responseMax unknownMax",
 	"cluster/internal/delivery":    "maxIdle maxErrorBytes",
 	"cluster/internal/replica":     "",
@@ -36,13 +36,14 @@ var inner = map[string]string{
 	"fsm/dead":                     "deadMessageMax reasonMax",
 	"fsm/entry":                    "packMax packMin",
 	"fsm/internal/dispatch":        "MaxWeight maxDemandLanes maxExpiries maxParkedSeen",
-	"fsm/internal/job":             "MaxEpoch maxEncodedExprs maxEncodedSteps MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
-	"fsm/internal/lease":           "",
-	"fsm/internal/manage":          "maxCanceledMembers minRecheckMS",
-	"fsm/internal/meter":           "maxMeters maxSamples",
-	"fsm/internal/payload":         "",
-	"fsm/internal/quarantine":      "maxActionsPerEntry maxSuspects",
-	"fsm/internal/submit":          "",
+	"fsm/internal/job": "MaxListedValue MaxWriteRecords maxWaitNames " +
+		"MaxEpoch maxEncodedExprs maxEncodedSteps MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
+	"fsm/internal/lease":      "",
+	"fsm/internal/manage":     "maxCanceledMembers minRecheckMS",
+	"fsm/internal/meter":      "maxMeters maxSamples",
+	"fsm/internal/payload":    "",
+	"fsm/internal/quarantine": "maxActionsPerEntry maxSuspects",
+	"fsm/internal/submit":     "",
 	"fsm/internal/txn": "MaxRangeBytes MaxRangeItems MaxTimerWork MaxTimersPerEntry maxCachedJobs maxCachedSteps " +
 		"maxFloors maxHeldTasks maxIdle maxOperationCost maxRecentIDs maxRecentIncidents maxReleasedJobs",
 	"fsm/internal/worker":   "maxGrants maxPauseMS maxQueues maxReportMS maxSpeculationItems maxTTLMS minTTLMS minTrialMS",
@@ -55,12 +56,12 @@ var inner = map[string]string{
 	"fsm/signals": "maxHintJobs maxPointDeletes",
 	"fsm/tasklog": "LogChunksMax",
 	"fsm/unique":  "drainPollMaxMS drainPollMinMS mergedMax",
-	"fsm/view":    "aheadMax maxScopeJobs maxScopeSiblings maxShapes",
+	"fsm/view":    "aheadMax maxCaseNames maxJournalPage maxScopeJobs maxScopeSiblings maxShapes",
 	"fsm/webhooks": "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin " +
 		"timeoutMinMS",
 	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxFlights maxLogMessage " +
 		"maxChildDepth maxMessage maxPolls maxReasonsLogged maxReportBytes maxReports maxSessionLog maxTaskLog maxWrapped " +
-		"maxUnanswered minDiagnosed overridesMax",
+		"maxUnanswered maxWriteBytes minDiagnosed overridesMax",
 	"sdk/internal/conn": "streamFailuresMax",
 }
 
