@@ -55,7 +55,7 @@ var inner = map[string]string{
 		"zonesMax",
 	"fsm/signals": "maxHintJobs maxPointDeletes",
 	"fsm/tasklog": "LogChunksMax",
-	"fsm/unique":  "drainPollMaxMS drainPollMinMS mergedMax",
+	"fsm/unique":  "drainPollMaxMS drainPollMinMS maxTimersExamined mergedMax",
 	"fsm/view":    "aheadMax maxCaseNames maxJournalPage maxScopeJobs maxScopeSiblings maxShapes",
 	"fsm/webhooks": "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin " +
 		"timeoutMinMS",

@@ -72,3 +72,17 @@ func ExampleWithSignal() {
 	fmt.Println(cart.Items, err)
 	// Output: [hat shoes] <nil>
 }
+
+// A caller starts a workflow, and gets an answer from one of its tasks.
+func ExampleRequest_Call() {
+	quote := sdk.NewRequest[int, int]("quote")
+	price := sdk.NewTask("price", func(ctx context.Context, r sdk.Received[int]) (int, error) {
+		return r.Value, quote.Reply(ctx, r, 3*r.Value)
+	})
+	offer := sdk.NewWorkflow("offer", func(customer sdk.Ref[string]) sdk.Ref[int] {
+		return sdk.Then(sdk.AwaitSignal(customer, quote.Signal), price)
+	})
+	defer work(offer)()
+	fmt.Println(quote.Call(context.Background(), dialed(), sdk.OrStart(offer, "ann"), 14))
+	// Output: 42 <nil>
+}

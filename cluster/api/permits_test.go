@@ -79,7 +79,7 @@ var calls = map[string]struct {
 	"ListShown":          {"read submit operate", codeNotFound, 0},
 	"SetMap":             {"operate", codeNotFound, audited | affectsJobQueues},
 	"SendSignal":         {"submit operate", codeNotFound, 0},
-	"AwaitReply":         {"read submit operate", codeNotFound, 0},
+	"AwaitReply":         {"read submit operate", authz.CodeForbidden, 0},
 	"CreateLink":         {"submit operate", codeNotFound, affectsJobQueues},
 	"PurgeJob":           {"operate", codeNotFound, audited | noQueueEffect},
 	"PutChunk":           {"submit work operate backup", "", noQueueEffect},
