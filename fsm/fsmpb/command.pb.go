@@ -350,7 +350,7 @@ func (x *Entry) GetWallMs() int64 {
 }
 
 // Command is one change of the state. The comment after each kind says who proposes it, and from
-// which cluster version; the table in docs/internals/records.md is generated from these comments.
+// which cluster version.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:

@@ -3,8 +3,8 @@ package record
 import "encoding/binary"
 
 // The keyspace. Every key starts with a one-byte tag, shown in hex. Numbers are big-endian, so keys
-// sort numerically. Tags are stored: never change or reuse one. This list is complete, and a test
-// compares it with docs/internals/records.md.
+// sort numerically. Tags are stored: never change or reuse one. This list is complete: add each
+// new key to it.
 //
 //	01 "state"                             machine record: applied index and term, time, counters
 //	02 "conf"                              Raft configuration and its index
