@@ -90,12 +90,13 @@ func TestManual_StandardTermsLeadToTheirPage(t *testing.T) {
 	contents := strings.Split(strings.ToLower(read(t, "README.md")), "\n")
 	for page, terms := range map[string][]string{
 		"guides/child-workflows.md": {"child workflow"},
+		"guides/loops.md":           {"continue-as-new"},
 		"guides/queues.md":          {"backpressure", "retention"},
 		"guides/rate-limits.md":     {"rate limit", "tenant", "priorities"},
 		"guides/retries.md":         {"dead-letter", "backoff"},
 		"guides/sagas.md":           {"saga", "compensation"},
 		"guides/schedules.md":       {"cron"},
-		"guides/signals.md":         {"continue-as-new"},
+		"guides/signals.md":         {"signal-with-start"},
 		"guides/tasks.md":           {"idempotency"},
 		"guides/workers.md":         {"graceful shutdown", "SIGTERM"},
 		"guides/workflows.md":       {"chain", "fan-out", "fan-in"},
