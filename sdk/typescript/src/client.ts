@@ -6,8 +6,9 @@ import { Queue } from "./queue";
 import { type Handler, Task, Workflow } from "./task";
 import type { Received } from "./values";
 import { Api } from "./wire/api";
+import { closedError } from "./wire/nodes";
 import { type Target, targetOf } from "./wire/target";
-import { type AnyTask, Worker, type WorkerOptions } from "./worker/worker";
+import { type AnyTask, drainOf, Worker, type WorkerOptions } from "./worker/worker";
 
 export interface ClientOptions {
   /** `host:port` or the URL of one or more nodes. The default is FANFOLD_ADDR, FANFOLD_CONTEXT, or 127.0.0.1:7400. */
@@ -20,7 +21,7 @@ export interface ClientOptions {
   token?: string;
   /** The token with which workers fetch and report tasks. The default is FANFOLD_WORKER_TOKEN, or `token`. */
   workerToken?: string;
-  /** Of a call, including its retries. The default is 30 s. */
+  /** Of a call, including its retries. The default is 30 s, or 2.5 s while no node has ever been reached. */
   timeout?: Duration;
 }
 
@@ -31,12 +32,14 @@ type CheckInput<In> = [Received<In>] extends [In] ? unknown : "the input must be
 export class Fanfold {
   readonly #target: Target;
   readonly #api: Api;
+  readonly #workers = new Set<Worker>();
+  #closing = false;
 
   constructor(options: ClientOptions = {}) {
     only(options, ["address", "namespace", "certificates", "token", "workerToken", "timeout"], "Fanfold");
     optional(options.namespace || undefined, checkName, "namespace");
     this.#target = targetOf(options);
-    this.#api = new Api(this.#target, millis(options.timeout ?? "30s", "timeout"));
+    this.#api = new Api(this.#target, optional(options.timeout, millis, "timeout"));
   }
 
   /** Declares a task. A program that only adds jobs can leave out the handler. */
@@ -54,7 +57,13 @@ export class Fanfold {
 
   /** Starts a worker for these tasks. It keeps the process alive until it is closed. */
   worker(tasks: readonly AnyTask[], options: WorkerOptions = {}): Worker {
-    return new Worker(this.#target, tasks, options);
+    if (this.#closing) throw closedError();
+    const worker = new Worker(this.#target, tasks, options);
+    this.#workers.add(worker);
+    void worker.ended.then(() => this.#workers.delete(worker));
+    // The address is right then, so the first call of a handler waits through an outage.
+    worker.ready().then(() => (this.#api.nodes.failsFast = false), () => {});
+    return worker;
   }
 
   /** Returns the job with this ID. If there is none, its methods fail with NOT_FOUND. */
@@ -71,8 +80,14 @@ export class Fanfold {
     await this.#api.remove("DeleteSchedule", { namespace: this.#api.namespace, name: checkName(name, "schedule") });
   }
 
-  /** Sends the jobs that were added, and fails all other calls with CLOSED. Close workers first. */
-  async close(): Promise<void> {
+  /**
+   * Closes the client's workers as `Worker.close` does; their handlers can use the client meanwhile.
+   * Then it sends the jobs that were added, and fails all other calls with CLOSED.
+   */
+  async close(options: { drain?: Duration } = {}): Promise<void> {
+    const drain = drainOf(options);
+    this.#closing = true;
+    await Promise.all([...this.#workers].map((worker) => worker.close({ drain })));
     await this.#api.submitter.flush();
     this.#api.nodes.close();
   }

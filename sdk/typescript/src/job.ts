@@ -86,7 +86,8 @@ export class Job<Out = unknown> {
     try {
       return await new Promise<Out>((resolve, reject) => {
         const finish = (result: JobResult): void => void this.#valueOf(result, () => waiting).then(resolve, reject);
-        cleanUp.push(waiter.watch(this.id.toUpperCase(), (outcome) => (outcome instanceof Error ? reject(outcome) : finish(outcome))));
+        const patient = timeout !== undefined || signal !== undefined;
+        cleanUp.push(waiter.watch(this.id.toUpperCase(), (outcome) => (outcome instanceof Error ? reject(outcome) : finish(outcome)), patient));
         if (timeout !== undefined) {
           const why = (): string => (waiter.outage ? `; the last error was: ${waiter.outage.message}` : "");
           cleanUp.push(after(timeout, () => reject(new FanfoldError("NOT_ENDED", `job ${this.id} has no result after ${timeout} ms${why()}`))));

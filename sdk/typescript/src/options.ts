@@ -48,7 +48,10 @@ export interface JobOptions {
 export interface AddOptions extends JobOptions {
   delay?: Duration;
   at?: Date;
-  /** An idempotency key: for a day, adding the same key and input again returns the same job. */
+  /**
+   * An idempotency key: for a day, adding the same key and input again returns the same job. Inputs
+   * are compared as JSON text, so the order of their properties counts.
+   */
   key?: string;
   /** A ULID from `newId`. Adding the same ID and input again returns the same job. */
   id?: string;

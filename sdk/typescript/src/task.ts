@@ -66,7 +66,7 @@ export abstract class Submittable<In, Out, More> {
   async add(input: In, options?: AddOptions & More): Promise<Job<Out>> {
     const job = this.#prepare(input, this.#template(options), "the input");
     const outcome = await this.#submit(job);
-    if (outcome instanceof FanfoldError) throw outcome;
+    if (outcome instanceof FanfoldError) throw explained(outcome, job);
     return this.#job(job, outcome);
   }
 
@@ -95,7 +95,7 @@ export abstract class Submittable<In, Out, More> {
       const some = await Promise.all(pending);
       outcomes.push(...some);
       const error = some.find((outcome) => outcome instanceof FanfoldError);
-      if (error) throw bulkError(error, all, outcomes);
+      if (error) throw bulkError(explained(error, all[outcomes.indexOf(error)]!), all, outcomes);
     }
     return all.map((job, i) => this.#job(job, outcomes[i] as Exclude<Outcome, FanfoldError>));
   }
@@ -145,6 +145,12 @@ export abstract class Submittable<In, Out, More> {
     // A job with an ID that this call has generated can only come from one of its own tries.
     return new Job(this.#api, id, existing && !(ownId && id === message.id));
   }
+}
+
+/** Objects that look equal conflict if their properties are in another order. Sorting those would change the input. */
+function explained(error: FanfoldError, { message, input, ownId }: Prepared): FanfoldError {
+  if (error.code !== "CONFLICT" || (ownId && !message.key) || !input.includes("{")) return error;
+  return new FanfoldError(error.code, `${error.message} (inputs are compared as JSON text, so the order of properties counts)`);
 }
 
 function bulkError(cause: FanfoldError, jobs: Prepared[], outcomes: Outcome[]): BulkError {

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
+import dns from "node:dns";
+import { once } from "node:events";
 import { describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { inspect } from "node:util";
 import { BulkError, Fanfold, JobCanceled, JobFailed, newId } from "fanfold";
 import { gate, startNode, startRelay, until, unusedAddress } from "./cluster.mjs";
 
@@ -130,6 +134,81 @@ describe("a client", { concurrency: true }, () => {
     assert.deepEqual([...error.unknown.values()], stored.map(({ id }) => id).sort());
   });
 
+  test("keeps an unknown outcome when a later try is rejected", async (t) => {
+    const relay = await startRelay(node.address);
+    const tried = new Set();
+    relay.onRequest = (connection) => {
+      if (tried.has(connection.method)) connection.respond("404 Not Found");
+      connection.loseResponse = true;
+      tried.add(connection.method);
+    };
+    const { ff, ask } = node.client(t, { address: relay.address });
+    const error = await ff.task("t").addBulk([1, 2]).catch((error) => error);
+    assert.deepEqual([error.code, error.cause.cause.code], ["OUTCOME_UNKNOWN", "HTTP"]);
+    assert.deepEqual([...error.unknown.values()], (await until(async () => (await ask("ListJobs")).jobs)).map(({ id }) => id).sort());
+    await assert.rejects(ff.queue("q").pause(), { code: "OUTCOME_UNKNOWN" });
+    await assert.rejects(ff.task("t").add(3), { code: "HTTP" }, "no try of this call was lost");
+  });
+
+  test("gives up early if it has never reached a node, unless the caller has set a timeout", async (t) => {
+    const address = await unusedAddress();
+    const { lookup } = dns;
+    t.mock.method(dns, "lookup", (host, ...rest) => host === "localhost" || lookup(host, ...rest)); // a connection that hangs
+    const [ff, hanging, patient] = [{ address }, { address: address.replace("127.0.0.1", "localhost") }, { address, timeout: "90s" }]
+      .map((options) => new Fanfold(options));
+    const id = newId();
+    const late = sleep(29_000, "late", { ref: false }); // just before the default timeout
+    const waiting = [patient.task("t").add(1), ff.job(id).result({ timeout: "90s" })].map((call) => call.catch((error) => error.code));
+    const calls = [ff.task("t").add(1), ff.task("t").add("x".repeat(1 << 20)), ff.job(id).status(), ff.job(id).result(), hanging.task("t").add(1)];
+    const failed = Promise.all(calls.map((call) => assert.rejects(call, { code: "UNAVAILABLE", message: /^no node responds .*fanfold dev/ })));
+    assert.notEqual(await Promise.race([failed, late]), "late");
+    await startRelay(node.address, address);
+    const [job, code] = await Promise.all(waiting);
+    assert.deepEqual([job.existing, code], [false, "NOT_FOUND"]);
+  });
+
+  test("waits through an outage once it or its worker has reached a node", async (t) => {
+    const address = await unusedAddress();
+    const relay = await startRelay(node.address, address);
+    const [used, working] = [node.client(t, { address }), node.client(t, { address })];
+    await used.ff.task("t").add(1);
+    const worker = working.work([working.ff.task("t", () => {})]);
+    await worker.ready();
+    await worker.close();
+    await relay.close();
+    const added = Promise.all([used, working].map(({ ff }) => ff.task("t").add(2)));
+    await assert.rejects(new Fanfold({ address }).task("t").add(1), { code: "UNAVAILABLE" });
+    await assert.rejects(new Fanfold({ address, timeout: 500 }).task("t").add(1), { code: "UNAVAILABLE" });
+    await startRelay(node.address, address);
+    assert.equal((await added).length, 2);
+  });
+
+  test("explains a conflict between inputs whose properties are in another order", async (t) => {
+    const task = node.client(t).ff.task("t");
+    for (const options of [{ key: "k" }, { id: newId() }]) {
+      await task.add({ a: 1, b: 2 }, options);
+      await assert.rejects(task.add({ b: 2, a: 1 }, options), { code: "CONFLICT", message: /order of properties/ });
+      await assert.rejects(task.addBulk([{ b: 2, a: 1 }], () => options), { code: "CONFLICT", message: /order of properties/ });
+    }
+  });
+
+  test("closes its workers first, whose handlers can still add jobs", async (t) => {
+    const { ff, work, ask } = node.client(t);
+    const started = gate();
+    const task = ff.task("t", async (_, { signal }) => {
+      started.open();
+      await once(signal, "abort");
+      await ff.task("next", { queue: "other" }).add();
+    });
+    work([task]);
+    const { id } = await task.add();
+    await started;
+    await assert.rejects(ff.close({ drian: 1 }), { code: "INVALID" });
+    await ff.close({ drain: "10s" });
+    assert.deepEqual([(await ask("GetJob", { id })).job.state, (await ask("ListJobs")).jobs.length], ["SUCCESS", 2]);
+    assert.throws(() => ff.worker([task]), { code: "CLOSED" });
+  });
+
   test("sends what was added before it closes, and then ends its waits", async (t) => {
     const { ff, ask } = node.client(t);
     const task = ff.task("t");
@@ -158,6 +237,19 @@ describe("a client", { concurrency: true }, () => {
     const mistakes = [(x) => sum.step([x]), (x) => sum.step({ a: [x] }), (x) => square.step(`${x}`), async (x) => square.step(x), (x) => x];
     for (const build of mistakes) assert.throws(() => ff.workflow("bad", build), { code: "INVALID" }, String(build));
     assert.throws(() => square.step(1), { code: "INVALID" });
+  });
+
+  test("rejects a placeholder that is used as its value", (t) => {
+    const { ff } = node.client(t);
+    const echo = ff.task("echo");
+    const uses = [
+      (i) => i.x, ({ x }) => x, (i) => i[0], (i) => i.length, (i) => i.graph, (i) => i.constructor, (i) => i.get("x").y, (i) => echo.step(i).x,
+      (i) => ({ ...i }), (i) => Object.keys(i), (i) => "x" in i, (i) => Object.hasOwn(i, "x"), ([x]) => x, (i) => Array.from(i), (i) => i + 1,
+      (i) => (i.x = 1), (i) => delete i.x, (i) => i.get, (i) => i.get(), (i) => i.get("x", "y"), (i) => i.get(i), (i) => JSON.stringify(i),
+    ];
+    for (const use of uses) assert.throws(() => ff.workflow("bad", (i) => echo.step({ a: use(i) })), { code: "INVALID" }, String(use));
+    assert.throws(() => ff.workflow("bad", (i) => echo.step(i.x)), /use get\("x"\)/);
+    ff.workflow("printed", (i) => echo.step(inspect(i)));
   });
 
   test("sets and removes schedules", async (t) => {

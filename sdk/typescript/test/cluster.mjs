@@ -23,8 +23,8 @@ export function gate() {
   return Object.assign(new Promise((resolve) => (open = resolve)), { open });
 }
 
-async function listen(server) {
-  await once(server.listen(0, "127.0.0.1"), "listening");
+async function listen(server, address = ":0") {
+  await once(server.listen(Number(address.split(":")[1]), "127.0.0.1"), "listening");
   return `127.0.0.1:${server.address().port}`;
 }
 
@@ -74,12 +74,17 @@ export async function startNode({ address, advertise } = {}) {
 }
 
 /** Forwards connections to `to`. Each has the `method` of its latest request, and drops data while it is `frozen`. */
-export async function startRelay(to) {
+export async function startRelay(to, address) {
   const relay = { connections: [], onRequest() {} };
   const server = createServer((near) => {
     const [host, port] = to.split(":");
     const far = connect(Number(port), host);
     const connection = { method: "", frozen: false, loseResponse: false, closed: false };
+    connection.destroy = () => near.destroy();
+    connection.respond = (status) => {
+      connection.frozen = true;
+      near.end(`HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`);
+    };
     relay.connections.push(connection);
     near.on("data", (data) => {
       const [, method] = /^(?:POST|GET) \S*\/(\w+) HTTP/.exec(data.toString("latin1", 0, 100)) ?? [];
@@ -95,6 +100,10 @@ export async function startRelay(to) {
       });
     }
   });
-  relay.address = await listen(server.unref());
+  relay.address = await listen(server.unref(), address);
+  relay.close = () => {
+    for (const connection of relay.connections) connection.destroy();
+    return once(server.close(), "close");
+  };
   return relay;
 }

@@ -101,6 +101,37 @@ describe("a worker", { concurrency: true }, () => {
     assert.ok(contexts.every(({ fence }, i) => i === 0 || fence > contexts[i - 1].fence));
   });
 
+  test("stores the errors within an aggregate, and causes that are no errors", async (t) => {
+    const { ff, work } = node.client(t);
+    const refused = new AggregateError([new Error("no IPv6"), new Error("no IPv4")]);
+    const endless = new AggregateError(range(1000).map((n) => new Error(`${n} ${"x".repeat(20_000)}`)), "many");
+    endless.errors[0] = endless;
+    const cases = [
+      [() => Promise.any([Promise.reject(new RangeError("one")), Promise.reject("two")]), /: one; two$/, /Includes: RangeError: one.*Includes: two/s],
+      [() => Promise.reject(refused), /^no IPv6; no IPv4$/, /Includes: Error: no IPv4/],
+      [() => Promise.reject(new TypeError("fetch failed", { cause: refused })), /^fetch failed$/, /Caused by: AggregateError.*no IPv6.*no IPv4/s],
+      [() => Promise.reject(new Error("outer", { cause: { status: 503 } })), /^outer$/, /Caused by: { status: 503 }/],
+      [() => Promise.reject({ name: "SuppressedError", message: "", error: "disposal", suppressed: "body" }), /^disposal; body$/, /body/],
+      [() => Promise.reject(endless), /^many: many; 1 x/, /Includes: Error: 7 x/],
+    ];
+    const task = ff.task("t", { attempts: 1 }, (i) => cases[i][0]());
+    work([task]);
+    for (const [i, job] of (await task.addBulk(cases.keys())).entries()) {
+      const { error } = await job.result().catch((failed) => failed);
+      assert.match(error.message, cases[i][1]);
+      assert.match(error.stack, cases[i][2]);
+    }
+  });
+
+  test("warns of each task whose queue it does not serve", async (t) => {
+    const { ff, work } = node.client(t);
+    const tasks = [ff.task("send", { queue: "mail" }, () => {}), ff.task("plain", () => {}), ff.task("served", { queue: "q" }, () => {})];
+    const warnings = [];
+    await work(tasks, { concurrency: { q: 2 } }).on("warning", (message) => warnings.push(message)).ready();
+    const unserved = warnings.flatMap((message) => /^task (\w+) is declared for queue (\w+)/.exec(message)?.slice(1) ?? []);
+    assert.deepEqual(unserved, ["send", "mail", "plain", "default"]);
+  });
+
   test("reports the last progress, and keeps the end of a long log", async (t) => {
     const { ff, work } = node.client(t);
     const finish = gate();
@@ -195,12 +226,12 @@ describe("a worker", { concurrency: true }, () => {
     assert.deepEqual(over.map(({ value, reason }) => value ?? reason.code), ["a", "JOB_FAILED", "b"]);
   });
 
-  test("closes without a cluster, and lets the process exit", async () => {
+  test("closes with its client, even without a cluster, and lets the process exit", async () => {
     const address = await unusedAddress();
     const { stdout } = await runWorker("", `
-      const worker = new ff.constructor({ address: "${address}" }).worker([ff.task("t", () => {})]);
-      worker.ready().catch((error) => console.log(error.code));
-      worker.close();`);
+      const nowhere = new ff.constructor({ address: "${address}" });
+      nowhere.worker([ff.task("t", () => {})]).ready().catch((error) => console.log(error.code));
+      nowhere.close();`);
     assert.equal(stdout, "CLOSED\n");
   });
 

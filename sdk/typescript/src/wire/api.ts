@@ -12,11 +12,14 @@ export class Api {
   readonly submitter: Submitter;
   readonly waiter: Waiter;
   readonly namespace: string;
+  readonly timeout: number;
   #version: Promise<number> | undefined;
 
-  constructor(target: Target, readonly timeout: number) {
+  constructor(target: Target, timeout: number | undefined) {
+    this.timeout = timeout ?? 30_000;
     this.nodes = new Nodes(target, target.token);
-    this.submitter = new Submitter(this.nodes, timeout);
+    this.nodes.failsFast = timeout === undefined;
+    this.submitter = new Submitter(this.nodes, this.timeout);
     this.waiter = new Waiter(this.nodes);
     this.namespace = target.namespace;
   }

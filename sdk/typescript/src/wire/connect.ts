@@ -11,6 +11,11 @@ export function isTransient(code: string): boolean {
   return transientCodes.has(code);
 }
 
+/** Reports whether an error judges the request itself, and so holds for its earlier tries too. */
+export function isVerdict(code: string): boolean {
+  return ["INVALID", "CONFLICT", "EXISTS", "NOT_FOUND"].includes(code);
+}
+
 export function errorOf(info: ErrorInfo): FanfoldError {
   return Object.assign(new FanfoldError(info.code, info.message), { leader: info.leader, retryAfter: info.retryAfterMs });
 }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import tls from "node:tls";
 import { now } from "../duration";
 import { FanfoldError } from "../errors";
-import { asFanfoldError, isTransient, readBody, responseError } from "./connect";
+import { asFanfoldError, isTransient, isVerdict, readBody, responseError } from "./connect";
 import { baseUrl, secureContext, type Target } from "./target";
 
 export const service = "/fanfold.v1.Fanfold/";
@@ -14,6 +14,7 @@ export const service = "/fanfold.v1.Fanfold/";
 export const maxRequest = 900 << 10;
 
 const retestAfter = 10_000;
+const firstTimeout = 2500; // of a call, while no node has ever been reached
 const tlsProblem = /CERT|SELF_SIGNED|UNABLE_TO_|UNKNOWN_CA|WRONG_VERSION_NUMBER|^EPROTO$/;
 
 /**
@@ -43,6 +44,8 @@ export class Nodes {
   /** The leader's URL, or "" if it is unknown or cannot be reached directly. */
   leader = "";
   closed = false;
+  /** Calls give up after `firstTimeout` while no node has ever been reached, since the address is probably wrong. */
+  failsFast = false;
   readonly #target: Target;
   readonly #token: string;
   readonly #agents: { http: http.Agent; https: https.Agent };
@@ -53,6 +56,8 @@ export class Nodes {
   #next: number;
   #nextSurvey = 0;
   #answered = false;
+  /** The addresses whose last connection has failed. It is undefined from the first response on. */
+  #unreached: Set<string> | undefined = new Set();
 
   constructor(target: Target, token: string) {
     this.#target = target;
@@ -100,6 +105,7 @@ export class Nodes {
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
       request.on("response", resolve).on("error", (error) => reject(this.#connectionError(node, error)));
     });
+    this.#unreached = undefined;
     if (response.statusCode !== 200) throw responseError(response, await readBody(response));
     this.#answered = true;
     return response;
@@ -112,7 +118,28 @@ export class Nodes {
     // Once the settings have worked, a TLS error concerns one node, or is about to be repaired.
     if (problem && !this.#answered) return new FanfoldError("TLS", `${message}; check FANFOLD_TLS`, { cause });
     const unsent = problem || ["connect", "getaddrinfo"].includes(cause.syscall ?? "") || cause instanceof AggregateError;
+    if (unsent) this.#unreached?.add(node);
+    else this.#unreached?.delete(node);
     return new FanfoldError(unsent ? "UNAVAILABLE" : "OUTCOME_UNKNOWN", message, { cause });
+  }
+
+  get #neverReached(): boolean {
+    return this.#target.urls.every((url) => this.#unreached?.has(url));
+  }
+
+  /** Reports whether a call that began at `started` should give up before its deadline. */
+  unreachable(started: number): boolean {
+    return this.failsFast && this.#neverReached && now() >= started + firstTimeout;
+  }
+
+  /** Returns the error of a call that ends with `last`. `unknown` says that one of its tries may have had an effect. */
+  givenUp(last: FanfoldError, unknown: boolean): FanfoldError {
+    const wrap = (code: string, message: string): FanfoldError => new FanfoldError(code, message, { cause: last });
+    if (unknown && !isVerdict(last.code)) return wrap("OUTCOME_UNKNOWN", `the call may or may not have taken effect: ${last.message}`);
+    if (last.code === "UNAVAILABLE" && this.#neverReached) {
+      return wrap(last.code, `no node responds (${last.message}): start one with \`fanfold dev\`, or set FANFOLD_ADDR or the option address`);
+    }
+    return last.code === "OUTCOME_UNKNOWN" ? wrap("UNAVAILABLE", last.message) : last;
   }
 
   /** Makes one try of a call. It fails when the node has been silent for `timeout`. */
@@ -146,6 +173,7 @@ export class Nodes {
    * that a try without a response may have had an effect.
    */
   async retry<T>(deadline: number, changes: boolean, attempt: (node: string, timeout: number) => Promise<T>): Promise<T> {
+    const started = now();
     let unknown = false;
     for (let tries = 0; ; tries++) {
       const node = this.pick();
@@ -153,10 +181,10 @@ export class Nodes {
         return await attempt(node, Math.max(1, Math.min(tryTimeout(tries), deadline - now())));
       } catch (thrown) {
         const error = asFanfoldError(thrown);
-        if (!isTransient(error.code)) throw error;
+        if (!isTransient(error.code)) throw this.givenUp(error, changes && unknown);
         unknown ||= error.code === "OUTCOME_UNKNOWN";
         await this.backOff(node, error, tries, deadline);
-        if (now() >= deadline) throw givenUp(error, changes && unknown);
+        if (now() >= deadline || this.unreachable(started)) throw this.givenUp(error, changes && unknown);
       }
     }
   }
@@ -230,16 +258,13 @@ export class Nodes {
 
 /** The abort waits one turn, because a response may have arrived while the event loop was blocked. */
 function abortWhenSilent(request: http.ClientRequest, timeout: number): NodeJS.Timeout {
-  const abort = (): void => void request.destroy(new Error(`no response within ${Math.round(timeout)} ms`));
+  const abort = (): void => {
+    const syscall = request.socket?.connecting ? "connect" : undefined; // then nothing was sent
+    request.destroy(Object.assign(new Error(`no ${syscall ? "connection" : "response"} within ${Math.round(timeout)} ms`), { syscall }));
+  };
   return setTimeout(() => setImmediate(abort), timeout).unref();
 }
 
 export function closedError(): FanfoldError {
   return new FanfoldError("CLOSED", "the client is closed");
-}
-
-/** Returns the error of a call whose time is up. */
-export function givenUp(last: FanfoldError, unknown: boolean): FanfoldError {
-  if (unknown) return new FanfoldError("OUTCOME_UNKNOWN", `the call may or may not have taken effect: ${last.message}`, { cause: last });
-  return last.code === "OUTCOME_UNKNOWN" ? new FanfoldError("UNAVAILABLE", last.message, { cause: last }) : last;
 }

@@ -4,7 +4,7 @@ import { now } from "../duration";
 import { FanfoldError } from "../errors";
 import { asFanfoldError, errorOf, isTransient } from "./connect";
 import { type Job, SubmitJobsRequest, SubmitJobsResponse } from "./messages";
-import { givenUp, maxRequest, type Nodes, tryTimeout } from "./nodes";
+import { maxRequest, type Nodes, tryTimeout } from "./nodes";
 
 export const maxBatch = 1000;
 
@@ -51,8 +51,8 @@ export class Submitter {
         continue;
       }
       await this.nodes.backOff(node, error, tries++, this.#queue[0]!.deadline);
-      const late = this.#queue.findIndex((pending) => pending.deadline > now());
-      for (const pending of this.#queue.splice(0, late < 0 ? Infinity : late)) pending.settle(givenUp(error, pending.unknown));
+      const late = this.#queue.findIndex((pending) => pending.deadline > now() && !this.nodes.unreachable(pending.deadline - this.timeout));
+      for (const pending of this.#queue.splice(0, late < 0 ? Infinity : late)) pending.settle(this.nodes.givenUp(error, pending.unknown));
     }
     this.#sending = undefined;
   }
@@ -87,7 +87,7 @@ export class Submitter {
     const left = batch.filter((pending, i) => {
       const outcome = outcomes[i]!;
       if (!(outcome instanceof FanfoldError)) return pending.settle(outcome);
-      if (!isTransient(outcome.code)) return pending.settle(outcome);
+      if (!isTransient(outcome.code)) return pending.settle(this.nodes.givenUp(outcome, pending.unknown));
       pending.unknown ||= outcome.code === "OUTCOME_UNKNOWN";
       error = outcome;
       return true;

@@ -1,4 +1,5 @@
 // Waits for any number of jobs on one stream, or with polls behind a proxy, through any outage.
+import { now } from "../duration";
 import type { FanfoldError } from "../errors";
 import { asFanfoldError, isTransient } from "./connect";
 import { AwaitJobsRequest, AwaitJobsResponse, type JobResult, PollJobsRequest } from "./messages";
@@ -15,6 +16,8 @@ export class Waiter {
   /** Why the cluster cannot be reached, while that is so. */
   outage: FanfoldError | undefined;
   readonly #listeners = new Map<string, Set<Listener>>();
+  /** The listeners that give up if no node has ever been reached, and when they began. */
+  readonly #impatient = new Map<Listener, number>();
   #running = false;
   #stream: Stream | undefined;
   #idle: NodeJS.Timeout | undefined;
@@ -24,8 +27,9 @@ export class Waiter {
 
   constructor(readonly nodes: Nodes) {}
 
-  /** Calls `listener` once, unless the returned function is called first. */
-  watch(id: string, listener: Listener): () => void {
+  /** Calls `listener` once, unless the returned function is called first. That function must be called in any case. */
+  watch(id: string, listener: Listener, patient: boolean): () => void {
+    if (!patient && this.nodes.failsFast) this.#impatient.set(listener, now());
     let listeners = this.#listeners.get(id);
     if (!listeners) {
       this.#listeners.set(id, (listeners = new Set()));
@@ -34,6 +38,7 @@ export class Waiter {
     listeners.add(listener);
     if (!this.#running) void this.#run();
     return () => {
+      this.#impatient.delete(listener);
       if (!listeners.delete(listener) || listeners.size > 0 || this.#listeners.get(id) !== listeners) return;
       this.#listeners.delete(id);
       if (++this.#abandoned > maxIds) this.#stream?.close();
@@ -72,6 +77,10 @@ export class Waiter {
         }
         if (!this.outage) tries = 0;
         this.outage = error;
+        for (const [listener, started] of this.#impatient) {
+          if (!this.nodes.unreachable(started)) break;
+          listener(this.nodes.givenUp(error, false));
+        }
         await this.nodes.backOff(node, error, tries);
       }
     }

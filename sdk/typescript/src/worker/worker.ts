@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Worker as Thread } from "node:worker_threads";
 import { type Duration, millis, now } from "../duration";
 import { FanfoldError, invalid } from "../errors";
-import { checkInteger, checkName, checkText, only, stepOptions } from "../options";
+import { checkInteger, checkName, checkText, only, optional, stepOptions } from "../options";
 import { type Handler, Task } from "../task";
 import type { Failure } from "../wire/messages";
 import type { Target } from "../wire/target";
@@ -44,6 +44,7 @@ export interface WorkerEvents {
 }
 
 const maxWarningsPerMinute = 20;
+const defaultDrain = 25_000;
 
 /** Runs tasks from its creation until `close`. Create it with `Fanfold.worker`. */
 export class Worker extends EventEmitter<WorkerEvents> {
@@ -51,7 +52,9 @@ export class Worker extends EventEmitter<WorkerEvents> {
   readonly #runner: Runner;
   readonly #unacknowledged = new Map<Ticket, { context: Context; value: unknown; failed: boolean }>();
   readonly #connected: Promise<void>;
-  readonly #ended: Promise<void>;
+  /** @internal Resolves when the worker has stopped, for whatever reason. */
+  readonly ended: Promise<void>;
+  #closing = false;
   #onConnected!: { resolve(): void; reject(error: Error): void };
   #error: FanfoldError | undefined;
   #warnings = { count: 0, until: 0 };
@@ -86,7 +89,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
     this.#runner = new Runner(host, new Map([...byName].map(([name, task]) => [name, task.handler!])), slots);
     this.#connected = new Promise((resolve, reject) => (this.#onConnected = { resolve, reject }));
     this.#connected.catch(() => {}); // nobody has to call ready
-    this.#ended = new Promise((resolve) => thread.once("exit", () => resolve()));
+    this.ended = new Promise((resolve) => thread.once("exit", () => resolve()));
     thread.on("message", (message: FromSession) => this.#receive(message));
     thread.on("error", (cause: NodeJS.ErrnoException) => {
       const hint = cause.code === "MODULE_NOT_FOUND" ? "; if you use a bundler, mark fanfold as external" : "";
@@ -97,6 +100,7 @@ export class Worker extends EventEmitter<WorkerEvents> {
       this.#onConnected.reject(this.#error ?? new FanfoldError("CLOSED", "the worker is closed"));
       if (this.#error) this.emit("error", this.#error);
     });
+    process.nextTick(() => this.#warnOfUnserved(byName.values(), slots)); // once the caller has added its listeners
   }
 
   /** Resolves once the worker has connected. A worker keeps trying while the cluster is unavailable. */
@@ -110,8 +114,18 @@ export class Worker extends EventEmitter<WorkerEvents> {
    * without using up an attempt.
    */
   async close(options: { drain?: Duration } = {}): Promise<void> {
-    this.#thread.postMessage(["close", millis(only(options, ["drain"], "close").drain ?? "25s", "drain")] satisfies ToSession);
-    await this.#ended;
+    const drain = drainOf(options);
+    // The default must not shorten a drain that is under way.
+    if (drain !== undefined || !this.#closing) this.#thread.postMessage(["close", drain ?? defaultDrain] satisfies ToSession);
+    this.#closing = true;
+    await this.ended;
+  }
+
+  /** It is no error, because a submission can choose another queue. */
+  #warnOfUnserved(tasks: Iterable<Task<unknown, unknown>>, slots: Map<string, number>): void {
+    for (const { name, options: { queue = "default" } } of tasks) {
+      if (!slots.has(queue)) this.#warn(`task ${name} is declared for queue ${queue}, which this worker does not serve: add the queue to concurrency`);
+    }
   }
 
   #receive(message: FromSession): void {
@@ -160,6 +174,11 @@ export class Worker extends EventEmitter<WorkerEvents> {
     if (count > maxWarningsPerMinute) return;
     console.warn(`fanfold: ${message}${count === maxWarningsPerMinute ? " (more warnings are suppressed for up to a minute)" : ""}`);
   }
+}
+
+/** @internal */
+export function drainOf(options: { drain?: Duration }): number | undefined {
+  return optional(only(options, ["drain"], "close").drain, millis, "drain");
 }
 
 function checkTasks(tasks: readonly AnyTask[]): Map<string, Task<unknown, unknown>> {
