@@ -40,7 +40,7 @@ var inner = map[string]string{
 		"MaxEpoch maxEncodedExprs maxEncodedSteps MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
 	"fsm/internal/lease":      "",
 	"fsm/internal/manage":     "maxCanceledMembers minRecheckMS",
-	"fsm/internal/meter":      "maxMeters maxSamples",
+	"fsm/internal/meter":      "MaxLostTasks maxLostWorkers maxMeters maxSamples",
 	"fsm/internal/payload":    "",
 	"fsm/internal/quarantine": "maxActionsPerEntry maxSuspects",
 	"fsm/internal/submit":     "",
@@ -56,7 +56,9 @@ var inner = map[string]string{
 	"fsm/signals": "maxHintJobs maxPointDeletes",
 	"fsm/tasklog": "LogChunksMax",
 	"fsm/unique":  "drainPollMaxMS drainPollMinMS maxTimersExamined mergedMax",
-	"fsm/view":    "aheadMax maxCaseNames maxJournalPage maxScopeJobs maxScopeSiblings maxShapes",
+	"fsm/view": "aheadMax maxCaseNames maxCounted maxItemsRead maxJournalPage maxLanesOfQueue maxLanesOfRoute maxLongAttempts " +
+		"maxSampledMaps maxScannedLinks maxScopeJobs maxScopeSiblings maxShapes maxSiblings maxTimersRead maxTracedItems " +
+		"maxTracedJobs maxTracedPerTask",
 	"fsm/webhooks": "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin " +
 		"timeoutMinMS",
 	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxFlights maxLogMessage " +
