@@ -19,7 +19,7 @@
 // # Overview
 //
 // A task is a named Go function. A workflow is a typed graph (DAG) of tasks that is built once and
-// stored with each job. There is no replay and there are no determinism rules, and connecting steps
+// stored with each job. A graph is not replayed and has no determinism rules, and connecting steps
 // of different types is a compile error. A job is one run of a task or workflow. The cluster stores
 // jobs and results on a majority of its nodes, so an acknowledged job survives the failure of any
 // worker and of a minority of nodes.
@@ -121,8 +121,8 @@
 //
 // # Related packages
 //
-// Package sdk/data runs map-reduce over files, sdk/sdktest tests workflows without a cluster, and
-// sdk/otel adds OpenTelemetry tracing.
+// Package sdk/durable writes workflows as ordinary Go functions, sdk/data runs map-reduce over
+// files, sdk/sdktest tests workflows without a cluster, and sdk/otel adds OpenTelemetry tracing.
 //
 // This package reads the environment only in [FromEnv], has no side effects on import, and does not
 // import the server.
