@@ -146,7 +146,8 @@ var causes = []cause{
 	}},
 	{"a failing item", func(w *world) (func(ref) ref, truth) {
 		steps, item := w.each(func(odd int) *sdk.Task[int, int] { t, _ := w.blockedBy(only(odd, broken), 3, hourly); return t })
-		return steps, truth{step: "blocked", code: "RETRY", text: []string{fmt.Sprintf("item %d:", *item), "disk on fire"}, worker: "culprit", item: item, since: true}
+		return steps, truth{step: "blocked", code: "RETRY", text: []string{fmt.Sprintf("item %d:", *item), "disk on fire"},
+			worker: "culprit", item: item, since: true}
 	}},
 	{"an item whose worker has left", func(w *world) (func(ref) ref, truth) {
 		var worker *sdktest.Worker
