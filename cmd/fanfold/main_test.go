@@ -109,6 +109,7 @@ func scriptParams(dir string) testscript.Params {
 			"words":   scriptWords,
 			"edits":   scriptEdits,
 			"workers": scriptWorkers,
+			"tally":   scriptTally,
 
 			"receiver":   scriptReceiver,
 			"post":       scriptPost,
