@@ -21,6 +21,11 @@ func scriptAddress(ts *testscript.TestScript, neg bool, args []string) {
 // spike CHART: clicks on the tallest bar of the chart with that title, with the mouse.
 func scriptSpike(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
+	// The chart's script runs only when the page has loaded, and a live update between pressing and
+	// releasing the button would replace the chart.
+	b.until(ts, "the page does not load", "document.readyState", func(got string) bool { return got == "complete" })
+	_, err := b.eval(`document.getElementById("live").click()`)
+	ts.Check(err)
 	var at struct{ X, Y float64 }
 	b.until(ts, "the chart "+args[0]+" has no bar", fmt.Sprintf(`(() => {
 		const svg = document.querySelector('.chart svg[aria-label^=%q]');
