@@ -63,7 +63,8 @@ class Canvas(ABC):
     def on_error(self: C, errback: Signature) -> C:
         """Calls errback(request, exc, traceback, *its arguments) once if this part fails.
 
-        A function with one parameter receives the job's ID, and one from si() only its arguments.
+        A function with one parameter receives the job's ID, and one from si() only its arguments,
+        unless it requires more.
         """
         if not isinstance(errback, Signature):
             raise Invalid("an error callback is a signature: pass task.s()")
@@ -244,7 +245,9 @@ class Signature(Canvas):
 
     def _told(self) -> int:
         """As an error callback: how many arguments about the failure it receives."""
-        return 0 if self.immutable else 1 if self.task._parameters.takes_one else 3
+        if self.immutable:  # it gets all three only if it cannot be called without them
+            return 0 if self.task._parameters.accepts(self.args, self.kwargs) else 3
+        return 1 if self.task._parameters.takes_one else 3
 
     def _as_errback(self, builder: Builder) -> Errback:
         doc = self.task._errback_parameters(self._told()).encode(self.args, self.kwargs)

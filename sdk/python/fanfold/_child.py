@@ -20,7 +20,7 @@ from typing import Any
 from ._context import StopSignal
 from ._event_loop import EventLoop
 from ._forkserver import ignore
-from ._host import context_of
+from ._host import context_of, process_deaths
 from ._pipe import CAUSES, STOP, Pipe
 from ._runner import Caller, Runner
 from ._signals import handling
@@ -58,9 +58,8 @@ class Child(Caller):
         self._stop, self._interrupted = StopSignal(), False
         self._sequence = sequence
         emit = functools.partial(self._emit, sequence)
-        # A task that tests for its first attempt must be able to avoid what killed that attempt.
-        crashes = int(message.get("crashes", 0))
-        context = context_of(self._runner.client, message, session, self._stop, emit, crashes)
+        deaths = process_deaths(self._runner.client, message)
+        context = context_of(self._runner.client, message, session, self._stop, emit, deaths)
         outcome = contextvars.copy_context().run(self._runner.run, message, context, self)
         if os.getpid() != self._pid:  # the task forked, and both processes returned
             os._exit(0)

@@ -108,7 +108,7 @@ class Context:
     step: str
     task: str
     item: int  # of a map
-    attempt: int  # from 1; in the process pool, crashes count too
+    attempt: int  # from 1; in the process pool, runs whose process died count too
     headers: Mapping[str, str]
     _host: Host = field(repr=False)
     _stop: StopSignal = field(repr=False)

@@ -1,37 +1,58 @@
-"""Checks that a step's result can be the next step's argument without changing.
+"""Finds out whether a step's result can be the next step's argument without changing.
 
 The cluster passes JSON on, and the next worker cannot tell that a string was a Decimal. So the two
-type hints are compared when the workflow is built. Only silent changes are rejected here: a result
-that does not fit at all fails the next task, and may never occur.
+type hints are compared when the workflow is built. Only silent changes matter here: a result that
+does not fit at all fails the next task, and may never occur.
+
+Most changes may be intended, as when a task without hints expects a dataclass as a dict. A change
+is wrong only if the parameter's hint turns the result into an unrelated value.
 """
 
 from __future__ import annotations
 
 import contextlib
+import dataclasses
+import typing
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from datetime import timedelta
+from typing import Any, NamedTuple
 
 from ._containers import mapping
 from ._convert import PLAIN
-from ._equality import same
-from ._scalars import Converter, Mismatch
+from ._equality import is_model, same
+from ._records import has_own_constructor
+from ._scalars import SCALARS, Converter, Mismatch
 
 _MAX_DEPTH = 8  # recursive types never end
 _LISTS, _OBJECTS = ("list", "tuple"), ("dict", "typed dict", "record")
+_NONE = SCALARS[type(None)]
+_JSON = (type(None), bool, int, float, str, list, dict)
+_ENCODED = (bytes, bytearray, timedelta)  # their JSON form means something else to every other type
 
 
-def change(sent: Converter, wanted: Converter, depth: int = 0) -> str:
-    """Describes how some value would change on the way, or returns "" if none would."""
+class Change(NamedTuple):
+    """How a value would differ when it arrives."""
+
+    how: str
+    wrong: bool = False  # no task could have intended it
+
+
+def change(sent: Converter, wanted: Converter, depth: int = 0) -> Change | None:
+    """The worst way in which some value would change on the way."""
     sent, wanted = resolved(sent), resolved(wanted)
     # A result without a hint is plain JSON, like any input from another language.
     if sent.form in ("any", "unknown") or wanted.form == "unknown" or depth > _MAX_DEPTH:
-        return ""
+        return None
     if sent.hint is not None and (sent.hint, repr(sent.hint)) == (wanted.hint, repr(wanted.hint)):
-        return ""
+        return None
     if sent.form == "union":
-        return _first(change(member, wanted, depth) for member in sent.parts)
+        return _some((change(m, wanted, depth), m is _NONE) for m in sent.parts)
     if sent.form == "scalar":
-        return _first(_trial(sent, wanted, value) for value in _samples(sent, wanted))
+        found = _worst(_trial(sent, wanted, value) for value in _samples(sent, wanted))
+        if found and found.wrong:  # the task may return only those values that arrive intact
+            typical = _some((_trial(sent, wanted, v), v is None) for v in sent.parts)
+            return typical or found._replace(wrong=False)
+        return found
     forms = _LISTS if sent.form in _LISTS else _OBJECTS
     takers = [m for m in _members(wanted) if m.form in ("any", *forms)]
     if sent.form == "record":
@@ -44,17 +65,17 @@ def change(sent: Converter, wanted: Converter, depth: int = 0) -> str:
             and any(t.of is sent.of for t in takers[1:])
             and _reshapes(sent, taker)
         ):
-            return _becomes(sent.of, taker.of)
+            return _becomes(sent.of, taker.of or list)
         if found := (_list if sent.form in _LISTS else _dict)(sent, taker, depth + 1):
             return found
-    return ""
+    return None
 
 
 def resolved(c: Converter) -> Converter:
     while c.form == "lazy":
         try:
             c = c.of()
-        except Mismatch:  # the hint exists only for the type checker, or only in the worker
+        except Exception:  # the hint exists only for the type checker, or only in the worker
             return c._replace(form="unknown")
     return c
 
@@ -87,12 +108,23 @@ def _members(c: Converter) -> list[Converter]:
     return [m for part in c.parts for m in _members(part)] if c.form == "union" else [c]
 
 
-def _first(findings: Iterable[str]) -> str:
-    return next(filter(None, findings), "")
+def _worst(changes: Iterable[Change | None]) -> Change | None:
+    return max(filter(None, changes), key=lambda c: c.wrong, default=None)
 
 
-def _becomes(before: Any, after: Any) -> str:
-    return f"{before.__name__} would arrive as {after.__name__}"
+def _some(alternatives: Iterable[tuple[Change | None, bool]]) -> Change | None:
+    """The change of a result that is one of several, each paired with whether it is None.
+
+    The hints do not say which of them occur, so it is wrong only if all but None are.
+    """
+    listed = list(alternatives)
+    found = _worst(c for c, _ in listed)
+    certain = all(is_none or (c and c.wrong) for c, is_none in listed)
+    return found and found._replace(wrong=found.wrong and certain)
+
+
+def _becomes(before: Any, after: Any, wrong: bool = False) -> Change:
+    return Change(f"{before.__name__} would arrive as {after.__name__}", wrong)
 
 
 def _samples(sent: Converter, wanted: Converter) -> list[Any]:
@@ -106,40 +138,77 @@ def _samples(sent: Converter, wanted: Converter) -> list[Any]:
     return values
 
 
-def _trial(sent: Converter, wanted: Converter, value: Any) -> str:
+def _trial(sent: Converter, wanted: Converter, value: Any) -> Change | None:
     try:
         arrives = wanted.decode(sent.encode(value))
     except Exception:  # the validators of a model may raise anything
-        return ""
+        return None
     if same(arrives, value):
-        return ""
+        return None
     if isinstance(value, dict):
-        return "a key of type " + _becomes(type(next(iter(value))), type(next(iter(arrives))))
-    return _becomes(type(value), type(arrives))
+        keys = _becomes(type(next(iter(value))), type(next(iter(arrives))))
+        return Change("a key of type " + keys.how)
+    before, after = type(value), type(arrives)
+    if before in _JSON or after in _JSON or is_model(after):
+        return _becomes(before, after)
+    mistaken = any(m.hint is before for m in _members(wanted))
+    return _becomes(before, after, mistaken or before in _ENCODED or after in _ENCODED)
 
 
-def _record(sent: Converter, takers: list[Converter], depth: int) -> str:
+def _record(sent: Converter, takers: list[Converter], depth: int) -> Change | None:
+    expected = any(taker.of is sent.of for taker in takers)
     for taker in takers:
         if taker.of is sent.of:  # perhaps with other type arguments
             wanted = taker.parts or [PLAIN] * len(sent.parts)
-            return _first(change(a, b, depth) for a, b in zip(sent.parts, wanted, strict=False))
+            return _worst(change(a, b, depth) for a, b in zip(sent.parts, wanted, strict=False))
         if taker.form != "record":
             return _becomes(sent.of, dict)
-        if _names(taker.of) == _names(sent.of):
-            return _becomes(sent.of, taker.of)
-    return _becomes(sent.of, takers[0].of) if takers else ""
+        ours, theirs = _fields(sent.of), _fields(taker.of)
+        if ours.keys() == theirs.keys() and not any(_tags(ours[n], theirs[n]) for n in ours):
+            twins = (
+                ours == theirs and not taker.parts and _is_simple(sent.of) and _is_simple(taker.of)
+            )
+            return _becomes(sent.of, taker.of, expected and twins)
+    return _becomes(sent.of, takers[0].of) if takers else None
 
 
-def _names(kind: Any) -> set[str]:
-    sources = ("model_fields", "__dataclass_fields__", "_fields")
-    return {name for source in sources for name in getattr(kind, source, ())}
+def _fields(kind: Any) -> dict[str, Any]:
+    """The hint of each field. One that cannot be resolved equals no other."""
+    if is_model(kind):
+        return {name: field.annotation for name, field in kind.model_fields.items()}
+    try:
+        hints = typing.get_type_hints(kind)
+    except Exception:
+        hints = {}
+    names = [*getattr(kind, "__dataclass_fields__", ()), *getattr(kind, "_fields", ())]
+    return {name: hints.get(name, object()) for name in names}
+
+
+def _tags(a: Any, b: Any) -> bool:
+    """Whether fields with these hints tell their classes apart."""
+    literals = typing.get_origin(a) is typing.get_origin(b) is typing.Literal
+    return literals and set(typing.get_args(a)).isdisjoint(typing.get_args(b))
+
+
+def _is_simple(kind: Any) -> bool:
+    """Whether the hints of its fields alone decide which JSON the class writes and accepts."""
+    if not is_model(kind):
+        return not has_own_constructor(kind)
+    hooks = kind.__pydantic_decorators__
+    return not (
+        kind.model_config
+        or kind.__pydantic_post_init__
+        or kind.__pydantic_custom_init__
+        or any(getattr(hooks, f.name) for f in dataclasses.fields(hooks))
+        or any(f.metadata or f.alias_priority or f.exclude for f in kind.model_fields.values())
+    )
 
 
 def _reshapes(sent: Converter, taker: Converter) -> bool:
     return taker.of is not sent.of and not {sent.of, taker.of} <= {list, tuple}
 
 
-def _list(sent: Converter, taker: Converter, depth: int) -> str:
+def _list(sent: Converter, taker: Converter, depth: int) -> Change | None:
     if taker.form == "any":
         if sent.of not in (list, tuple):
             return _becomes(sent.of, list)
@@ -149,14 +218,14 @@ def _list(sent: Converter, taker: Converter, depth: int) -> str:
     else:
         distinct = {id(part): part for part in sent.parts}.values()
         pairs = [(a, b) for a in distinct for b in taker.parts]
-    return _first(change(a, b, depth) for a, b in pairs)
+    return _worst(change(a, b, depth) for a, b in pairs)
 
 
-def _dict(sent: Converter, taker: Converter, depth: int) -> str:
+def _dict(sent: Converter, taker: Converter, depth: int) -> Change | None:
     items = sent.parts if sent.form == "typed dict" else sent.parts[1:]
     if taker.form == "record":
         plain = sent.form == "dict" and resolved(items[0]).form == "any"
-        return "" if plain else _becomes(dict, taker.of)
+        return None if plain else _becomes(dict, taker.of)
     if taker.form == "typed dict":
         fields = dict(zip(taker.of, taker.parts, strict=True))
         if sent.form == "typed dict":
@@ -167,16 +236,16 @@ def _dict(sent: Converter, taker: Converter, depth: int) -> str:
         pairs = [(a, taker.parts[1] if taker.form == "dict" else PLAIN) for a in items]
     if sent.form == "dict":
         key = taker.parts[0] if taker.form == "dict" else PLAIN
-        if found := _first(_key(m, resolved(key)) for m in _members(sent.parts[0])):
+        if found := _worst(_key(m, resolved(key)) for m in _members(sent.parts[0])):
             return found
-    return _first(change(a, b, depth) for a, b in pairs)
+    return _worst(change(a, b, depth) for a, b in pairs)
 
 
-def _key(sent: Converter, wanted: Converter) -> str:
+def _key(sent: Converter, wanted: Converter) -> Change | None:
     if sent.form != "scalar":  # its text stays text, unless it is parsed again
         stays_text = any(m.form == "any" or m.hint is str for m in _members(wanted))
         if sent.form != "any" and stays_text:
-            return "a key would arrive as str"
+            return Change("a key would arrive as str")
         return change(sent, wanted)
     before, after = mapping(dict, sent, PLAIN), mapping(dict, wanted, PLAIN)
-    return _first(_trial(before, after, {key: 0}) for key in _samples(sent, wanted))
+    return _worst(_trial(before, after, {key: 0}) for key in _samples(sent, wanted))

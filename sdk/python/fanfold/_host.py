@@ -9,12 +9,15 @@ from typing import Any
 
 from ._client import Client
 from ._context import Context, StopSignal
-from ._errors import OverBudget, Unavailable
+from ._errors import Error, OverBudget, Unavailable
 from ._expiry import visible
+from ._outcome import PROCESS_DIED
 from ._values import base
 
 # Passes ("progress", done, total, note) or ("log", level, text) to the worker's stream.
 Emit = Callable[[tuple[Any, ...]], None]
+
+_HISTORY_TIMEOUT = 5.0
 
 
 def context_of(
@@ -40,6 +43,30 @@ def context_of(
         m.get("outcome", {}),
         crashes,
     )
+
+
+def process_deaths(client: Client, message: dict[str, Any]) -> int:
+    """How many of a task's crashes were deaths of its own process rather than of a whole worker.
+
+    They count in Context.attempt, so that a task can avoid what has killed its first attempt. Only
+    the attempt history tells the two apart. If that cannot be read, every crash counts.
+    """
+    if not (crashes := int(message.get("crashes", 0))):
+        return 0
+    ask = {
+        "namespace": client.namespace,
+        "id": message["job"],
+        "step": message["step"],
+        "shard": message["task"].get("shard", 0),
+    }
+    try:
+        history = client.nodes.call("ListAttempts", ask, _HISTORY_TIMEOUT, changes=False)
+    except Error:
+        return crashes
+    attempts = history.get("attempts", [])
+    latest = max((a.get("round", 0) for a in attempts), default=0)
+    lost = [a for a in attempts if (a.get("state"), a.get("round", 0)) == ("WORKER_LOST", latest)]
+    return min(crashes, [a.get("errorType") for a in lost].count(PROCESS_DIED))
 
 
 class _ClusterHost:

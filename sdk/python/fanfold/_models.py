@@ -13,19 +13,13 @@ from ._equality import is_model, same
 from ._numbers import Rounded
 from ._records import misnamed, misspelled
 from ._scalars import Converter, Mismatch, expected
-
-# The member that lists a model's unset fields, for exclude_unset. Their defaults are sent too,
-# because another language would read a missing member as zero.
-_UNSET = "fanfold.unset"
+from ._warnings import warn_once
 
 
 def model(kind: Any) -> Converter:
     def decode(doc: Any) -> Any:
-        text = json.dumps(doc)
-        if _UNSET in text:  # the model may forbid or keep unknown members
-            text = json.dumps(json.loads(text, object_hook=_unmarked))
         try:
-            value = kind.model_validate_json(text)
+            value = kind.model_validate_json(json.dumps(doc))
         except ValueError as e:
             raise Mismatch(str(e)) from None
         for part, members in _pairs(value, doc):
@@ -34,7 +28,6 @@ def model(kind: Any) -> Converter:
                     raise Mismatch("pydantic would round this Decimal: send it as a string")
             else:
                 _check_names(part, members)
-                _restore_unset(part, members)
         return value
 
     def encode(value: Any) -> Any:
@@ -44,40 +37,16 @@ def model(kind: Any) -> Converter:
             doc = json.loads(value.model_dump_json(by_alias=True, round_trip=True))
         except ValueError as e:
             raise Mismatch(str(e)) from None
-        for part, members in list(_pairs(value, doc)):
-            _mark_unset(part, members)
-        if not same(decode(doc), value):
-            raise Mismatch(
-                f"{kind.__name__} changes in JSON, as with a SecretStr, an Any field, a subclass "
-                "of a field's type, or an excluded or private field"
-            )
+        if not same(arrives := decode(doc), value):
+            if not same(arrives, value, unsent=False):
+                raise Mismatch(
+                    f"{kind.__name__} changes in JSON, as with a SecretStr, an Any field, or a "
+                    "subclass of a field's type"
+                )
+            warn_once(f"{kind.__name__} has an excluded or private field whose value is not sent")
         return doc
 
     return Converter(encode, decode, "record", kind)
-
-
-def _unmarked(members: dict[str, Any]) -> dict[str, Any]:
-    members.pop(_UNSET, None)
-    return members
-
-
-def _mark_unset(value: Any, members: dict[str, Any]) -> None:
-    fields = type(value).model_fields
-    unset = [name for name in fields if name not in value.model_fields_set]
-    if unset or any(field.exclude for field in fields.values()):
-        members[_UNSET] = unset
-
-
-def _restore_unset(value: Any, members: dict[str, Any]) -> None:
-    listed = members.get(_UNSET)
-    if not isinstance(listed, list):
-        return
-    for name, field in type(value).model_fields.items():
-        # A task in another language may have changed the member and passed the list on.
-        if name in listed and (field.default_factory or same(getattr(value, name), field.default)):
-            value.model_fields_set.discard(name)
-        elif field.exclude:
-            value.model_fields_set.add(name)
 
 
 def _check_names(value: Any, members: dict[str, Any]) -> None:

@@ -13,6 +13,7 @@ Outcome = dict[str, Any]
 
 RELEASE: Outcome = {"release": True}
 UNSTARTED: Outcome = {"release": True, "lease_lost": False}  # the function was not called
+PROCESS_DIED = "fanfold.ProcessDied"
 DIRECTIVES = (Permanent, Discard, RetryAfter, Snooze)
 
 _DETAILS_MAX = 4 << 10

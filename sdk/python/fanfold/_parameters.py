@@ -21,6 +21,7 @@ from ._errors import BadArguments
 from ._handover import change, is_object, joined
 from ._scalars import Converter
 from ._step import Step, has_step
+from ._warnings import warn_once
 
 Arguments = tuple[Sequence[Any], Mapping[str, Any]]
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
@@ -80,11 +81,14 @@ class Parameters:
         sent = value._type if isinstance(value, Step) else None
         if isinstance(value, dict):
             sent = joined({k: v._type for k, v in value.items() if isinstance(v, Step)}, c)
-        if sent and (how := change(sent, c)):
-            raise BadArguments(
-                f"{self._task}: {name}: in the result of the step before it, {how}: "
+        if sent and (found := change(sent, c)):
+            problem = (
+                f"{self._task}: {name}: in the result of the step before it, {found.how}: "
                 "give the parameter the type hint of that result"
             )
+            if found.wrong:
+                raise BadArguments(problem)
+            warn_once(problem)
         return value
 
     def check_input(self, step: Step) -> None:
@@ -99,6 +103,14 @@ class Parameters:
             places = [str(i) for i in range(len(doc))]
             doc = [doc[i] for i in places] if doc.keys() == set(places) else doc
         return convert(f"{self._task}: {name}", self._converter_of(name).decode, doc)
+
+    def accepts(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+        """Whether the arguments fit the signature, whatever their types."""
+        try:
+            self._signature.bind(*args, **kwargs)
+        except TypeError:
+            return False
+        return True
 
     def encode(self, args: Sequence[Any], kwargs: Mapping[str, Any], steps: bool = False) -> Any:
         """Checks the arguments and returns the input. With `steps`, a Step stays in its place."""

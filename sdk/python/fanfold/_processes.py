@@ -19,7 +19,7 @@ from ._attempt import Attempt
 from ._child import Child
 from ._errors import Error
 from ._forkserver import ForkServer, kill_group
-from ._outcome import RELEASE, UNSTARTED, Outcome, plain_failure
+from ._outcome import PROCESS_DIED, RELEASE, UNSTARTED, Outcome, plain_failure
 from ._pipe import CAUSES, STOP, Pipe
 from ._pool import Events
 from ._runner import Runner
@@ -228,9 +228,7 @@ class ProcessPool:
         # have been a crash, and the policy's backoff may be minutes.
         limit = self._runner.tasks[a.message["kind"]].retry.crash_limit or _CRASH_LIMIT
         runs = int(a.message.get("attempt", 1)) + int(a.message.get("crashes", 0))
-        died = plain_failure(
-            "fanfold.ProcessDied", f"the task's process {how}", permanent=runs >= limit
-        )
+        died = plain_failure(PROCESS_DIED, f"the task's process {how}", permanent=runs >= limit)
         return {"failure": died["failure"] | {"crash": True, "retry_after_ms": _CRASH_DELAY_MS}}
 
 

@@ -9,10 +9,7 @@ from typing import Any
 from ._containers import at
 from ._equality import recreated
 from ._scalars import Converter, Mismatch, expected
-
-# The member that carries fields with init=False, if the constructor does not restore them. They
-# have no members of their own, so that another language's zero values cannot overwrite them.
-_STATE = "fanfold.fields"
+from ._warnings import warn_once
 
 
 def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Converter]) -> Converter:
@@ -20,7 +17,7 @@ def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Conve
     declared = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
     derived = {f.name: f for f in declared if not f.init}
     given = {name: c for name, c in fields.items() if name not in derived}
-    checked = bool(derived) or _has_own_constructor(kind)
+    checked = bool(derived) or has_own_constructor(kind)
 
     def members(value: Any) -> dict[str, Any]:
         return {n: at("." + n, c.encode, getattr(value, n)) for n, c in given.items()}
@@ -35,22 +32,10 @@ def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Conve
         for name, again in members(arrives).items():
             if again != doc[name]:
                 raise Mismatch(f"{kind.__name__}'s constructor would change it").within("." + name)
-        if state := lost_state(value, arrives):
-            doc[_STATE] = state
-        return doc
-
-    def lost_state(value: Any, arrives: Any) -> dict[str, Any]:
-        state = {}
         for name, field in derived.items():
-            ours = getattr(value, name, dataclasses.MISSING)
-            theirs = getattr(arrives, name, dataclasses.MISSING)
-            if ours is not dataclasses.MISSING and not recreated(ours, theirs):
-                try:
-                    state[name] = at("." + name, fields[name].encode, ours)
-                except Mismatch:
-                    if field.compare:  # otherwise the class says that it is no part of the value
-                        raise
-        return state
+            if field.compare and not recreated(*(getattr(v, name, None) for v in (value, arrives))):
+                warn_once(f"{kind.__name__}.{name} has init=False, so its value is not sent")
+        return doc
 
     def decode(doc: Any) -> Any:
         if not isinstance(doc, dict):
@@ -59,18 +44,14 @@ def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Conve
             doc = doc | _in_other_case(doc, given.keys(), fields.keys())
         values = {n: at("." + n, c.decode, doc[n]) for n, c in given.items() if n in doc}
         try:
-            value = kind(**values)
+            return kind(**values)
         except (TypeError, ValueError) as e:
             raise Mismatch(str(e)) from None
-        if derived and isinstance(state := doc.get(_STATE), dict):
-            for name in derived.keys() & state.keys():
-                object.__setattr__(value, name, at("." + name, fields[name].decode, state[name]))
-        return value
 
     return Converter(encode, decode, "record", kind, tuple(arguments))
 
 
-def _has_own_constructor(kind: Any) -> bool:
+def has_own_constructor(kind: Any) -> bool:
     """Whether creating an instance runs code that may do more than store the arguments."""
     if issubclass(kind, tuple):
         return "_fields" not in vars(kind)

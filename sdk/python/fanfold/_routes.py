@@ -12,6 +12,9 @@ from collections.abc import Callable
 from typing import Any
 
 _RETEST_AFTER = 60.0
+_RETEST_GIVEN_AFTER = (
+    2.0  # such an address is known to be right, so its node has probably restarted
+)
 
 
 class Routes:
@@ -28,15 +31,26 @@ class Routes:
 
     def test(self, url: str, given: str, wait: float) -> None:
         """Starts using `url` if it leads to the same cluster as `given`."""
+        self._start(url, lambda: self._test(url, given), _RETEST_AFTER, wait)
+
+    def retest(self, url: str, wait: float) -> None:
+        """Returns to an address that the application gave, if it responds again."""
+        self._start(url, lambda: self._retest(url), _RETEST_GIVEN_AFTER, wait)
+
+    def _start(self, url: str, test: Callable[[], None], pause: float, wait: float) -> None:
         now = time.monotonic()
         if now < self._tried.get(url, now):
             return
-        self._tried[url] = now + _RETEST_AFTER
-        thread = threading.Thread(
-            target=self._test, args=(url, given), name="fanfold-route", daemon=True
-        )
+        self._tried[url] = now + pause
+        thread = threading.Thread(target=test, name="fanfold-route", daemon=True)
         thread.start()
         thread.join(wait)
+
+    def _retest(self, url: str) -> None:
+        if (status := self._status(url)) is not None:
+            self.proxied[url] = bool(status.get("proxied"))
+            self._tried.pop(url, None)
+            self._use(url)
 
     def _test(self, url: str, given: str) -> None:
         known = self.clusters.pop(url, None) or next(iter(self.clusters.values()), None)

@@ -94,6 +94,7 @@ class Nodes:
         self._lock = threading.Lock()
         self._next = random.randrange(len(self._given))
         self._leader = ""
+        self._left: set[str] = set()  # given addresses that have failed since they were last followed
         self._timed_out, self._timeouts = -_SUSPECT_FOR, 0
         self.routes = Routes(self._status, self._use)
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
@@ -109,7 +110,7 @@ class Nodes:
     def follow(self, leader: str, wait: float = 0.0) -> bool:
         """Goes to the leader that a node has named, and says whether that is news.
 
-        An address that was not given is tested first, in the background, for at most `wait`
+        An address that was not given, or has failed, is tested first, in the background, for at most `wait`
         seconds of the caller's time. Who was given https:// goes only to given addresses.
         """
         try:
@@ -120,7 +121,9 @@ class Nodes:
             host = url.partition("://")[2]
             url = next((g for g in self._given if g.partition("://")[2] == host), "")
         before = self.pick()
-        if url in self._given:
+        if url in self._left:
+            self.routes.retest(url, wait)
+        elif url in self._given:
             self._use(url)
         elif url and url != before:
             self.routes.test(url, self._given[self._next], wait)
@@ -129,6 +132,7 @@ class Nodes:
     def _use(self, url: str) -> None:
         with self._lock:
             self._leader = url
+            self._left.discard(url)
 
     def _status(self, node: str) -> dict[str, Any] | None:
         """A node's status: None if it does not respond, and empty if it keeps it from this token."""
@@ -178,6 +182,8 @@ class Nodes:
     def leave(self, node: str) -> None:
         """This node did not answer, or does not lead."""
         with self._lock:
+            if node in self._given:
+                self._left.add(node)
             if self._leader == node:
                 self._leader = ""
             if self._given[self._next] == node:

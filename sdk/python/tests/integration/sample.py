@@ -12,7 +12,7 @@ import sys
 import threading
 import time
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 
@@ -217,6 +217,23 @@ def dies_on_its_last_attempt(self, path: Path) -> int:
     return self.request.retries
 
 
+@app.task(bind=True, max_retries=1, default_retry_delay=0.01, autoretry_for=(ValueError,))
+def dies_before_its_retry(self, explicit: bool) -> tuple[int, int]:
+    if current().attempt == 1:
+        os.kill(os.getpid(), signal.SIGKILL)
+    if current().attempt == 2:
+        raise self.retry() if explicit else ValueError
+    return current().attempt, self.request.retries
+
+
+@app.task
+def outlives_its_worker(path: Path) -> int:
+    if not path.exists():
+        path.touch()
+        time.sleep(600)
+    return current().attempt
+
+
 @app.task(soft_time_limit=600)
 def report(path: Path, catches: str) -> str:
     path.touch()
@@ -309,6 +326,11 @@ def inverse(x: int) -> Decimal:
 @app.task
 def price() -> Decimal:
     return Decimal("2.50")
+
+
+@app.task
+def age() -> timedelta:
+    return timedelta(seconds=1)
 
 
 @app.task

@@ -6,6 +6,7 @@ import pytest
 from sample import (
     add,
     after_file,
+    age,
     events,
     fail,
     insists,
@@ -32,6 +33,7 @@ from fanfold import (
     group,
 )
 from fanfold._values import base
+from fanfold._warnings import warn_once
 
 pytestmark = pytest.mark.usefixtures("fanfold_worker")
 
@@ -191,11 +193,22 @@ def test_error_callbacks_of_other_shapes(fanfold_client, tmp_path, eventually):
     fanfold_client.result(callbacks.id, 60)
     assert (log.read_text(), f"failed {job.id}" in events) == ("x\n", True)
     with pytest.raises(BadArguments):
-        fail.apply_async(link_error=note_error.si("path"))
+        fail.apply_async(link_error=note_error.si())
+    job = fail.apply_async(link_error=note_error.si(str(log)))
+    eventually(lambda: f"{job.id} sample.fail ValueError" in log.read_text())
 
 
-def test_a_result_is_rejected_if_the_next_step_would_see_another_value(fanfold_client):
+def test_a_step_that_expects_the_json_form_of_a_result_gets_it(caplog):
+    warn_once.cache_clear()
     assert (price.s() | same_price.s()).delay().get(60) == Decimal("2.50")
+    assert caplog.messages == []
+    for _ in range(2):
+        assert (price.s() | spread.s()).delay().get(60) == ["2.50"]
+    (warning,) = caplog.messages
+    assert "sample.spread: args" in warning and "Decimal would arrive as str" in warning
+
+
+def test_every_kind_of_step_is_compared_with_the_one_before_it(caplog):
     flow = Workflow("w")
     for build in (
         lambda: (price.s() | mul.s(2)).delay(),
@@ -207,9 +220,16 @@ def test_a_result_is_rejected_if_the_next_step_would_see_another_value(fanfold_c
         lambda: flow.step(fail, {"price": flow.step(price)}),
         lambda: flow.map(fail, flow.map(inverse, [1])),
     ):
-        with pytest.raises(BadArguments, match="Decimal would arrive as str"):
-            build()
-    assert list(fanfold_client.jobs(state="FAILURE")) == []
+        warn_once.cache_clear()
+        caplog.clear()
+        build()
+        assert "Decimal would arrive as str" in caplog.text
+
+
+def test_a_result_that_the_next_step_would_misread_is_rejected(fanfold_client):
+    with pytest.raises(BadArguments, match="timedelta would arrive as Decimal"):
+        (age.s() | same_price.s()).delay()
+    assert list(fanfold_client.jobs()) == []
 
 
 def test_a_number_keeps_its_digits_for_a_decimal(fanfold_client):

@@ -18,6 +18,17 @@ def test_a_killed_process_is_a_crash_and_no_attempt(start_worker, fanfold_client
     assert (once.get(60), last.get(60)) == (2, 2)
     assert states(fanfold_client, once) == ["WORKER_LOST", "SUCCESS"]
     assert states(fanfold_client, last)[2:] == ["WORKER_LOST", "SUCCESS"]
+    jobs = [sample.dies_before_its_retry.delay(explicit) for explicit in (True, False)]
+    assert [job.get(60) for job in jobs] == [(3, 1), (3, 1)]
+
+
+def test_a_lost_worker_does_not_change_the_attempt_number(start_worker, tmp_path, eventually):
+    worker = start_worker("-c", "1", "--lease", "3")
+    job = sample.outlives_its_worker.delay(tmp_path / "started")
+    eventually((tmp_path / "started").exists)
+    worker.kill()
+    start_worker("-c", "1")
+    assert job.get(60) == 1
 
 
 @pytest.mark.parametrize("pool", POOLS)

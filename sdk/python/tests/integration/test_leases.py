@@ -8,6 +8,7 @@ import time
 import pytest
 
 from fanfold import Client, JobFailed, Retry, Stopped, Unique, Worker, current, task
+from fanfold._wire import Lost, Nodes
 from fanfold.testing import Node, running_worker
 
 
@@ -157,3 +158,21 @@ def test_a_stalled_connection_stays_open_until_another_is_attached(
         job.result(60)
         assert abandoned == 0
         assert attempts_of(fanfold_client, job) == [("SUCCESS", "")]
+
+
+def test_a_worker_uses_its_proxy_while_the_leader_is_unreachable(monkeypatch):
+    double = task("double")(lambda n: 2 * n)
+    with Node() as node, node.client() as client, contextlib.closing(Relay(node.address)) as relay:
+        connect = Nodes.connection
+
+        def connection(nodes, url, timeout):
+            if nodes is not client.nodes and url.endswith(node.address):
+                raise Lost(OSError("no route to host"), False)
+            return connect(nodes, url, timeout)
+
+        monkeypatch.setattr(Nodes, "connection", connection)
+        with (
+            Client([node.address, relay.address], token="", certificates="") as own,
+            running_worker(Worker(own, [double])),
+        ):
+            assert client.submit(double, 2).result(30) == 4

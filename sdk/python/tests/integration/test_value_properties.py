@@ -1,12 +1,14 @@
-"""For any type hint, a value arrives unchanged or is rejected: as an argument, and in a chain.
+"""For any type hint, a value arrives unchanged, is rejected or causes a warning, also in a chain.
 
 `describe` is the oracle. It shares nothing with the SDK's own comparison.
 """
 
+import contextlib
 import dataclasses
 import enum
 import itertools
 import json
+import logging.handlers
 import os
 from collections import deque
 from datetime import date, datetime, time, timedelta, timezone
@@ -20,6 +22,7 @@ from hypothesis import HealthCheck, Phase, event, given, settings
 from hypothesis import strategies as st
 
 from fanfold import App, Invalid, Permanent, _app
+from fanfold._warnings import warn_once
 
 EXAMPLES = int(os.environ.get("FANFOLD_EXAMPLES", 0))  # random ones; by default, a fixed hundred
 thorough = settings(
@@ -148,7 +151,7 @@ def dataclass(a, b, style):
         value.b = second
         return value
 
-    plain = a.plain and b.plain and style in ("plain", "no eq", "derived")
+    plain = a.plain and b.plain and style in ("plain", "no eq")
     return Kind(hint, st.builds(make, a.values, b.values), plain)
 
 
@@ -211,11 +214,7 @@ def describe(value):
     """Everything that a task can observe, except what the manual says may be converted."""
     kind = type(value)
     if isinstance(value, pydantic.BaseModel):
-        return (
-            kind,
-            describe(dict(value)),
-            sorted(value.model_fields_set & kind.model_fields.keys()),
-        )
+        return kind, describe(dict(value))
     if dataclasses.is_dataclass(value):
         return kind, [describe(getattr(value, f.name)) for f in dataclasses.fields(value)]
     if isinstance(value, (list, tuple, deque)):
@@ -235,6 +234,17 @@ def tasks(*functions):
     app = App()
     _app.apps.remove(app)
     return [app.task(name=f"t{i}")(function) for i, function in enumerate(functions)]
+
+
+@contextlib.contextmanager
+def warnings():
+    warn_once.cache_clear()
+    handler, log = logging.handlers.BufferingHandler(1000), logging.getLogger("fanfold")
+    log.addHandler(handler)
+    try:
+        yield handler.buffer
+    finally:
+        log.removeHandler(handler)
 
 
 def receiver(hint, seen):
@@ -259,13 +269,18 @@ def test_an_argument_arrives_unchanged_or_is_rejected(data, kind):
     value, seen = data.draw(kind.values), []
     (task,) = tasks(receiver(kind.hint, seen))
     try:
-        done = task.apply((value,))
+        with warnings() as warned:
+            done = task.apply((value,))
     except Invalid:
         event("rejected")
         assert not kind.plain
         return
     done.get()  # what the sender accepts, the receiver does too
-    assert describe(seen) == describe([value])
+    if warned:
+        event("warned")
+        assert not kind.plain and all("is not sent" in w.getMessage() for w in warned)
+    else:
+        assert describe(seen) == describe([value])
 
 
 def similar(kind, other):
@@ -307,9 +322,14 @@ def test_a_result_reaches_the_next_step_unchanged_or_is_rejected(data, kind, oth
     value, seen = data.draw(sent.values), []
     first, second = tasks(sender(sent.hint, value), receiver(wanted.hint, seen))
     try:
-        (first.s() | second.s()).apply().get()
+        with warnings() as warned:
+            (first.s() | second.s()).apply().get()
     except (Invalid, Permanent):
         event("rejected")
+        assert not (sent is wanted and sent.plain)
+        return
+    if warned:
+        event("warned")
         assert not (sent is wanted and sent.plain)
         return
     assert is_conversion(value, seen[0]), json.dumps([repr(value), repr(seen[0])])

@@ -4,6 +4,7 @@ import threading
 from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
+from pathlib import Path
 from typing import Any, Generic, Literal, NamedTuple, TypedDict, TypeVar
 from uuid import UUID
 
@@ -15,6 +16,7 @@ from fanfold._convert import convert, converter
 from fanfold._handover import change
 from fanfold._numbers import exact_value_of
 from fanfold._parameters import Parameters
+from fanfold._warnings import warn_once
 
 T = TypeVar("T")
 
@@ -56,6 +58,14 @@ class Pay(pydantic.BaseModel):
     amount: Decimal = Decimal(0)
 
 
+class Refund(pydantic.BaseModel):
+    amount: Decimal
+
+
+class LargePay(pydantic.BaseModel):
+    amount: Decimal = pydantic.Field(gt=1000)
+
+
 class Card(Pay):
     last4: str
 
@@ -81,6 +91,35 @@ class Scaled:
 
     def __post_init__(self, factor):
         self.size *= factor
+
+
+class Cached(pydantic.BaseModel):
+    _hits: int = 0
+
+
+@dataclass
+class Cat:
+    name: str
+
+
+@dataclass
+class Dog:
+    name: str
+
+
+@dataclass
+class Opened:
+    kind: Literal["opened"]
+
+
+@dataclass
+class Closed:
+    kind: Literal["closed"]
+
+
+class Size(enum.Enum):
+    SMALL = 1
+    LARGE = 2
 
 
 class Seasonal(tzinfo):
@@ -110,7 +149,7 @@ NOON = datetime(2020, 1, 2, 12, tzinfo=timezone.utc)
         (Box[UUID], Box(ID), {"item": str(ID)}),
         (Point, Point(Decimal(1)), {"x": "1"}),
         (Row, {"id": ID}, {"id": str(ID)}),
-        (list[User], [User(Born=DAY, password=None)], [{"Born": str(DAY), "password": None}]),
+        (list[User], [User(Born=DAY)], [{"Born": str(DAY), "password": None}]),
         (float | int | None, 1, 1),
         (int | float, 1.0, 1.0),
         (date | Literal["never"], "never", "never"),
@@ -154,18 +193,20 @@ def sent(hint, value):
     return converter(hint).decode(json.loads(json.dumps(converter(hint).encode(value))))
 
 
-def test_state_beyond_the_arguments_of_the_constructor_arrives():
-    account = Account("ann")
-    assert converter(Account).encode(account) == {"name": "ann", "retry_count": 0}
-    account.seen.append(7)
-    assert sent(Account, account).seen == [7]
-    for order in (Order(pay=Pay()), Order(pay=None, active=True)):
-        assert sent(Order, order).model_dump(exclude_unset=True) == order.model_dump(
-            exclude_unset=True
-        )
-    doc = converter(Order).encode(Order())
-    assert doc["active"] is True  # for Go, where a missing member is false
-    assert converter(Order).decode(doc | {"active": False}).model_fields_set == {"active"}
+def test_fields_that_a_class_keeps_out_of_its_json_are_reported_once(caplog):
+    warn_once.cache_clear()
+    account, cached = Account("ann"), Cached()
+    cases = (
+        (Account, account, {"name": "ann", "retry_count": 0}),
+        (Cached | Crate, cached, {}),
+        (Order, order := Order(), {"pay": None, "active": True}),
+    )
+    for warnings in (0, 3, 3):
+        for hint, value, doc in cases:
+            assert converter(hint).encode(value) == doc
+        assert len(caplog.messages) == warnings
+        account.seen, cached._hits, order.token = [7], 1, "secret"
+    assert "Account.seen" in caplog.messages[0]
 
 
 def test_a_union_consumes_a_generator_once():
@@ -174,31 +215,46 @@ def test_a_union_consumes_a_generator_once():
 
 
 @pytest.mark.parametrize(
-    ("result", "parameter", "changes"),
+    ("result", "parameter", "verdict"),
     [
-        (bytes, str, True),
-        (dict[int, int], Any, True),
-        (int, timedelta, True),
-        (Card, Pay, True),
-        (Crate, Any, True),
-        (set[int], Any, True),
-        (Box[Decimal], Box, True),
-        (list[Row], list[dict], True),
-        (datetime, str | datetime, True),
-        (list[int] | None, list[int], True),
-        (int, float, False),
-        (int | None, int, False),
-        (tuple[int, str], Any, False),
-        (dict[str, list[float]], Any, False),
-        (dict[str, Any], Crate, False),
-        (Any, Decimal, False),
-        (Literal["a"], str, False),
-        (list[Tree], tuple[Tree, ...] | None, False),
-        (Tree, Crate | Tree, False),
+        (bytes, str, "warns"),
+        (dict[int, int], Any, "warns"),
+        (int, timedelta, "warns"),
+        (Card, Pay, "warns"),
+        (Crate, Any, "warns"),
+        (UUID, Any, "warns"),
+        (set[int], Any, "warns"),
+        (Box[Decimal], Box, "warns"),
+        (list[Row], list[dict], "warns"),
+        (datetime, str | datetime, "warns"),
+        (dict | None, dict, "warns"),
+        (Cat, Dog, "warns"),
+        (Size, Color, "warns"),
+        (Cat | Dog, Dog | Cat, "warns"),
+        (Cat, Dog | Cat, "rejects"),
+        (list[Cat | None], list[Dog | Cat | None], "rejects"),
+        (Color, Size | Color, "rejects"),
+        (Pay, Refund | Pay, "rejects"),
+        (Pay, LargePay | Pay, "warns"),
+        (Size, Color | Size, "warns"),
+        (set[int], Any | set[str], "warns"),
+        (timedelta, Decimal, "rejects"),
+        (bytes, Path, "rejects"),
+        (Closed, Opened | Closed, ""),
+        (int, float, ""),
+        (int | None, int, ""),
+        (tuple[int, str], Any, ""),
+        (dict[str, list[float]], Any, ""),
+        (dict[str, Any], Crate, ""),
+        (Any, Decimal, ""),
+        (Literal["a"], str, ""),
+        (list[Tree], tuple[Tree, ...] | None, ""),
+        (Tree, Crate | Tree, ""),
     ],
 )
-def test_the_hints_of_two_steps_are_compared(result, parameter, changes):
-    assert bool(change(converter(result), converter(parameter))) == changes
+def test_the_hints_of_two_steps_are_compared(result, parameter, verdict):
+    found = change(converter(result), converter(parameter))
+    assert (("rejects" if found.wrong else "warns") if found else "") == verdict
 
 
 @pytest.mark.parametrize(
@@ -216,7 +272,6 @@ def test_the_hints_of_two_steps_are_compared(result, parameter, changes):
         (User, User(Born=DAY, password="secret")),
         (complex, 1j),
         (Order, Order(pay=Card(amount=5, last4="4242"))),
-        (Order, Order(token="secret")),
         (Scaled, Scaled(1)),
         (float, 2**53 + 1),
         (time, time(1, tzinfo=Seasonal())),
