@@ -212,7 +212,8 @@ func TestWait_WithOtherPolicies(t *testing.T) {
 		u.Key = "k"
 		return fsmtest.Unique(fsmtest.Submit(name, one, name), u)
 	}
-	l.do(with("1", &fsmpb.Unique{}), with("2", &fsmpb.Unique{OnConflict: fsmpb.Unique_WAIT, PeriodMs: 10_000}), with("3", &fsmpb.Unique{OnConflict: fsmpb.Unique_WAIT}))
+	l.do(with("1", &fsmpb.Unique{}), with("2", &fsmpb.Unique{OnConflict: fsmpb.Unique_WAIT, PeriodMs: 10_000}),
+		with("3", &fsmpb.Unique{OnConflict: fsmpb.Unique_WAIT}))
 	l.Existing(with("x", &fsmpb.Unique{}), "1")
 	l.rejects(with("x", &fsmpb.Unique{OnConflict: fsmpb.Unique_REPLACE}), kernel.CodeExists, "2 jobs are waiting")
 	l.do(queued("4", one)) // the shared scope has other keys than the workflow
@@ -293,7 +294,8 @@ func TestLock_AGrandchildIsNotRetriedWithoutIt(t *testing.T) {
 func TestLock_AChildWithItsAncestorsKeyOrNoneIsRejected(t *testing.T) {
 	l := newLine(t)
 	g := parentOf(t, parentOf(t, fsmtest.OneStep(t, dag.Options{}), locked), dag.Options{Detached: true})
-	l.do(fsmtest.Unique(fsmtest.Submit("same", g, "7"), waitFor("7")), fsmtest.Submit("none", g, "{}"), fsmtest.Unique(fsmtest.Submit("fine", g, "8"), waitFor("7")))
+	l.do(fsmtest.Unique(fsmtest.Submit("same", g, "7"), waitFor("7")), fsmtest.Submit("none", g, "{}"),
+		fsmtest.Unique(fsmtest.Submit("fine", g, "8"), waitFor("7")))
 	l.runs("t 8")
 	for _, c := range [][2]string{{"same", "would wait forever"}, {"none", "no string or number"}} {
 		if j := l.Job(fsmtest.JobID(c[0])); j.State != record.JobFailure || !strings.Contains(j.Error.Err.GetMessage(), c[1]) {

@@ -206,7 +206,9 @@ func TestWait_AKeyOrdersWorkflowsAndChildJobsThroughAFailover(t *testing.T) {
 			return e.N, nil
 		})
 		wrapped := sdk.NewWorkflow("wrapped", func(e sdk.Ref[entry]) sdk.Ref[int] { return sdk.Then(e, book) })
-		parent := sdk.NewWorkflow("parent", func(e sdk.Ref[entry]) sdk.Ref[int] { return sdk.ThenJob(e, wrapped, sdk.LockBy("accounts", "/account")) })
+		parent := sdk.NewWorkflow("parent", func(e sdk.Ref[entry]) sdk.Ref[int] {
+			return sdk.ThenJob(e, wrapped, sdk.LockBy("accounts", "/account"))
+		})
 		c := sdktest.NewCluster(t, 3)
 		c.StartWorker(sdk.WorkerConfig{}, parent)
 		lock := sdk.Unique(sdk.UniqueConfig{Key: "ann", OnConflict: sdk.Wait, SharedScope: "accounts"})
