@@ -23,7 +23,8 @@ func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *kernel.Refusal {
 	case r != nil:
 		return r
 	case (queues(u) || u.SharedScope != "") && (u.Mode != fsmpb.Unique_UNIQUE || u.Scope == fsmpb.Unique_UNTIL_START):
-		return kernel.Refuse(kernel.CodeInvalid, "the conflict policy wait and shared scopes need the mode unique, and a key that is held until the job is done")
+		return kernel.Refuse(kernel.CodeInvalid,
+			"the conflict policy wait and shared scopes need the mode unique, and a key that is held until the job is done")
 	case u.SharedScope != "" && !dag.ValidName(u.SharedScope) && len(o.UndoOf) == 0:
 		return kernel.Refuse(kernel.CodeInvalid, "a shared scope must be 1 to 255 letters, digits and ._/-")
 	// The other policies would return or cancel a job of another workflow.
