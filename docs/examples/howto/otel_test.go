@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/otel"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -189,6 +190,46 @@ func TestTracer_PanicAndFailedSubmitAreErrorsAndSnoozeIsNot(t *testing.T) {
 			if !s.ended || (s.failed != "") != (w.errorType != "") || a["error.type"] != w.errorType ||
 				a["messaging.system"] != "fanfold" || a["messaging.operation.type"] != w.operation || a["messaging.message.id"] != job.ID() {
 				t.Errorf("span %d: ended %v, status %q, attributes %v; want %v", i, s.ended, s.failed, a, w)
+			}
+		}
+	})
+}
+
+// Each step of a durable function has one span, however often the function is replayed.
+func TestTracer_OneSpanForEachStepOfAFunction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := new(recorder)
+		tracer := otel.New(r, otel.Config{})
+		called := sdk.NewTask("called", func(ctx context.Context, n int) (int, error) {
+			_, inner := r.Start(ctx, "query")
+			inner.End()
+			return n, nil
+		})
+		function := durable.New("function", func(ctx context.Context, n int) (int, error) {
+			_, _ = durable.Step(ctx, "first", func(context.Context) (int, error) { return n, nil })
+			durable.Sleep(ctx, time.Hour)
+			return durable.Call(ctx, called, n)
+		})
+		c := sdktest.NewCluster(t, 1)
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.OnSubmit = append(cfg.OnSubmit, tracer.Submit) })
+		w := c.StartWorker(sdk.WorkerConfig{Interceptors: []sdk.Interceptor{tracer.Run}}, function, called)
+		ctx, caller := r.Start(t.Context(), "request")
+		job, err := function.Submit(ctx, c.Client(), 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := job.Await(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		if steps, queries := r.named("first"), r.named("query"); len(steps) != 1 || len(queries) != 1 || !steps[0].ended {
+			t.Errorf("%d spans of the step, %d in the call", len(steps), len(queries))
+		}
+		for _, s := range r.spans {
+			if s.context.TraceID() != caller.SpanContext().TraceID() || s.failed != "" {
+				t.Errorf("span %s: trace %s, failure %q", s.name, s.context.TraceID(), s.failed)
 			}
 		}
 	})
