@@ -253,7 +253,6 @@ func (features) JobReopened(t *kernel.Tx, j *kernel.Job) {
 	schedules.In(t).JobRuns(j)
 	undo.In(t).JobReopened(j)
 	t.WatchTime(j)
-	journal.JobReopened(t, j)
 }
 
 // EndUndone is called before a finished job is purged or retried, while it still has its end time.

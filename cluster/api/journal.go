@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -57,7 +58,8 @@ func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalW
 		return nil
 	}
 	var scope []string
-	if a := authz.FromContext(ctx); a.ScopedToQueues() {
+	a := authz.FromContext(ctx)
+	if a.ScopedToQueues() {
 		scope = a.Scope.Queues
 	}
 	var diskFull *fsm.Refusal
@@ -70,6 +72,9 @@ func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalW
 	for _, write := range writes {
 		f := convert.ParseFence(write.GetFence())
 		cmd, refusal := convert.ParseJournalWrite(w.out.Session(), write, scope, version)
+		if refusal == nil && a != nil && a.Role == fsm.RoleBackup && slices.ContainsFunc(write.GetRecords(), hasGraph) {
+			refusal = convert.Refuse(fsm.CodeInvalid, "a worker with the role backup cannot make calls or register compensations")
+		}
 		if refusal == nil && diskFull != nil && write.SizeVT() > smallResult {
 			refusal = diskFull
 		}
@@ -83,3 +88,5 @@ func (w *workerConn) writeJournals(ctx context.Context, writes []*apiv1.JournalW
 	w.out.Answer(rejected)
 	return w.out.WriteJournals(ctx, cmds, fences)
 }
+
+func hasGraph(r *apiv1.JournalRecord) bool { return len(r.GetGraph()) > 0 }

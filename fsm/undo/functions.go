@@ -28,7 +28,7 @@ func (t Tx) addFunction(j *kernel.Job, i uint32, b *dag.Builder, doc *jsonList, 
 		if e.Undoable || h.Runs(n) {
 			left--
 		}
-		if !e.Undoable || e.Kind == job.EntryCall && !t.callNeedsCompensation(j, i, n, e) {
+		if !e.Undoable && !h.Runs(n) || e.Kind == job.EntryCall && !t.callNeedsCompensation(j, i, n, e) {
 			continue
 		}
 		name := fmt.Sprintf("%s/%.30s.%d", functionPrefix(j, i), stepLabel(e.Name), n)
@@ -52,6 +52,8 @@ func (t Tx) callNeedsCompensation(j *kernel.Job, i uint32, n uint64, e *job.Entr
 	switch child := workflow.Child(&t.Tx.Tx, at); {
 	case child == nil:
 		return e.Finished() && e.Err == nil // collect reports whether it was purged too early
+	case !child.Plan.Graph.Compensable():
+		return false
 	case !child.State.Ended():
 		return true
 	case child.State == record.JobSuccess:

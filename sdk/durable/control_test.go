@@ -215,3 +215,51 @@ func TestCall_WithAKeyIsALock(t *testing.T) {
 		}
 	})
 }
+
+func TestRetry_WaitsForItsKeyBeforeItRetriesCalls(t *testing.T) {
+	inWorld(t, func(w *world) {
+		attempts := 0
+		flaky := sdk.NewTask("flaky", func(_ context.Context, n int) (int, error) {
+			if attempts++; attempts == 1 {
+				return 0, sdk.Permanent(errors.New("not yet"))
+			}
+			return n, nil
+		})
+		f := durable.New("f", func(ctx context.Context, n int) (int, error) {
+			if n == 2 {
+				durable.Sleep(ctx, time.Hour)
+				return n, nil
+			}
+			return durable.Call(ctx, flaky, n)
+		})
+		w.serve(f, flaky)
+		key := sdk.Unique(sdk.UniqueConfig{Key: "k", OnConflict: sdk.Wait})
+		first := submit(w, f, 1, key)
+		wantFailure(w, first, "not yet")
+		second := submit(w, f, 2, key)
+		w.must(first.Retry(w.ctx))
+		wantResult(w, second, 2)
+		wantResult(w, first, 1)
+	})
+}
+
+func TestCall_ByNameIsCompensatedToo(t *testing.T) {
+	inWorld(t, func(w *world) {
+		refunds := 0
+		refund := sdk.NewTask("refund", func(context.Context, int) (int, error) { refunds++; return 0, nil })
+		book := durable.New("book", func(ctx context.Context, n int) (int, error) {
+			durable.Compensate(ctx, "charge", refund, n)
+			return durable.Step(ctx, "charge", func(context.Context) (int, error) { return n, nil })
+		})
+		trip := durable.New("trip", func(ctx context.Context, n int) (int, error) {
+			_, _ = durable.Call(ctx, sdk.Declare[int, int]("book"), n)
+			return 0, errors.New("no flight")
+		})
+		w.serve(trip, book, refund)
+		wantFailure(w, submit(w, trip, 1), "no flight")
+		time.Sleep(time.Minute)
+		if refunds != 1 {
+			t.Errorf("%d refunds", refunds)
+		}
+	})
+}

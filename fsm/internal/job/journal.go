@@ -40,8 +40,8 @@ type Journal struct {
 
 	Running []uint64 // calls that have not finished, ascending
 	Awaited []uint64 // what the latest suspension waits or waited for
-	// Stopped is set from the end of the function's step until a retry. The calls in Running have
-	// been canceled, and their outcomes are ignored.
+	// Stopped is set from the end of the function's step until its first write after a retry. The
+	// calls in Running have been canceled, and their outcomes are ignored.
 	Stopped bool
 }
 

@@ -110,11 +110,11 @@ func (f function) collect(n uint64, c *job.Job) {
 	e := f.entry(n)
 	if c.State != record.JobSuccess {
 		// The child has compensated itself. If that is stuck, the function's compensation reports it.
-		e.Undoable = e.Undoable && job.AwaitsCompensation(f.t, c.ID)
+		e.Undoable = c.Plan.Graph.Compensable() && job.AwaitsCompensation(f.t, c.ID)
 		f.finishCall(n, e, job.Value{}, children.In(f.t).CauseOf(c))
 		return
 	}
-	e.Undoable = e.Undoable && c.NeedsCompensation(f.t)
+	e.Undoable = c.NeedsCompensation(f.t) // a task that was called by name may have proved to be a function
 	v, err := f.copyResult(n, c)
 	if err != nil {
 		f.finishCall(n, e, job.Value{}, callError(fmt.Errorf("cannot record the result of job %s: %w", c.ID, err)))
@@ -206,21 +206,14 @@ func (f function) stop() {
 	}
 }
 
-// JobReopened resumes the calls that a retry of the job has left running or has reopened.
-func JobReopened(t *kernel.Tx, j *job.Job) {
-	each(t, j, func(f function) {
-		h := f.header()
-		if len(h.Running) == 0 || f.task().State.Ended() {
-			return
+// resumeCalls retries the calls that a retry of the job has left running or has reopened. That waits
+// for the function's next write, because until the function runs its job may be queued for a key.
+func (f function) resumeCalls(calls []uint64) {
+	for _, n := range calls {
+		if h := f.header(); h.Runs(n) && !h.Stopped { // retrying one child can end another
+			f.resumeCall(n)
 		}
-		h.Stopped = false
-		f.save(h)
-		for _, n := range h.Running {
-			if f.header().Runs(n) { // retrying one child can end another
-				f.resumeCall(n)
-			}
-		}
-	})
+	}
 }
 
 func (f function) resumeCall(n uint64) {

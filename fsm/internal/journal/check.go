@@ -16,8 +16,8 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 		ref := j.Ref(uint32(i))
 		h := job.ReadJournal(c.M.Stored(), ref)
 		tk := &j.Steps[i].Task
-		checkEntries(c, ref, h, !tk.State.Ended())
-		if len(h.Running) > 0 && (h.Stopped && !tk.State.Ended() || !h.Stopped && j.State.Ended()) {
+		checkEntries(c, ref, h, !tk.State.Ended() && !h.Stopped)
+		if len(h.Running) > 0 && (h.Stopped && tk.State == record.TaskWaiting && tk.Seq != 0 || !h.Stopped && j.State.Ended()) {
 			c.Bad("function %s is %s, and its calls are stopped: %v", ref, tk.State, h.Stopped)
 		}
 		if tk.State == record.TaskWaiting && j.State != record.JobPaused {

@@ -86,7 +86,7 @@ func RunEnded(t *kernel.Tx, j *job.Job) (consumed bool) {
 
 // Rerun prepares the journal of step i for a retry of its job. It removes what was compensated, with
 // all later entries, and forgets the failures that the function has not gone on from, so that they
-// are tried again. JobReopened then retries the calls among them.
+// are tried again. Its next write retries the calls among them.
 func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	f := function{t, j, j.Ref(i)}
 	h := f.header()

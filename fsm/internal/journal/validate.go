@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -14,6 +15,7 @@ import (
 type checkedWrite struct {
 	entries   []*job.Entry
 	calls     []call
+	copied    uint64 // the size of the calls' inputs
 	nextInput job.Value
 	blobs     map[record.BlobID]bool // those that it uses
 }
@@ -92,9 +94,12 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 			e.Value, r = f.checkValue(w, rec.Value)
 		}
 	case job.EntryCall:
+		if w.copied > kernel.BlobMax {
+			return invalid("the inputs of the calls before it exceed %d MiB: send it in another write", kernel.BlobMax>>20)
+		}
 		c := call{number: last + 1, graph: graph, options: rec.Options}
 		c.input, r = f.checkValue(w, rec.Value)
-		w.calls = append(w.calls, c)
+		w.calls, w.copied = append(w.calls, c), w.copied+c.input.Size()
 	case job.EntryTimer:
 		e.DueMS = f.t.Now + rec.DelayMs
 	case job.EntrySignal:

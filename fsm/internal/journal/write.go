@@ -104,6 +104,10 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 		h.ID = a.fence.Index
 	}
 	h.Fence, h.Sequence = a.fence, c.Sequence
+	var stopped []uint64
+	if h.Stopped && c.NextInput == nil {
+		h.Stopped, stopped = false, slices.Clone(h.Running)
+	}
 	for i, e := range w.entries {
 		a.append(h, e)
 		if e.Kind == job.EntryCall {
@@ -122,6 +126,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	if len(c.Replies) > 0 {
 		signals.In(a.t).Reply(a.j, c.Replies)
 	}
+	a.resumeCalls(stopped)
 	for _, call := range w.calls {
 		a.startCall(call, c.Scope)
 	}

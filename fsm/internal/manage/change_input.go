@@ -115,7 +115,8 @@ func mayChangeInput(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 				"step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another",
 				sp.Step.Name, j.ID)
 		}
-		if sp.Step.Compensable() && (begun || began && sp.Plain()) {
+		recorded := sp.Step.Function() && job.ReadJournal(t, j.Ref(i)).Count > 0 // a retry keeps the journal
+		if sp.Step.Compensable() && (begun || recorded || began && sp.Plain()) {
 			return refusal.New(refusal.CodeConflict,
 				"step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one",
 				sp.Step.Name, j.ID)

@@ -136,6 +136,11 @@ func (x *Execution) catchUp(awaited []uint64) {
 	for x.written < now.GetCount() {
 		x.fetch(&apiv1.ListJournalRequest{After: x.written})
 	}
+	x.refresh(stale)
+}
+
+// refresh reads the given entries again, unless they have finished.
+func (x *Execution) refresh(stale []uint64) {
 	for stale = x.unfinished(stale); len(stale) > 0; {
 		stale = stale[x.fetch(&apiv1.ListJournalRequest{Numbers: stale[:min(len(stale), maxAwaited)]}):]
 	}
@@ -201,7 +206,7 @@ func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
 		x.lastGraph = r.Graph
 	}
 	x.pending = append(x.pending, r)
-	x.pendingBytes += len(r.Graph) + len(r.Value.GetInline())
+	x.pendingBytes += len(r.Graph) + len(r.Value.GetInline()) + int(r.Value.GetBlob().GetSize())
 	if len(x.pending) >= maxRecords || x.pendingBytes >= maxPendingBytes {
 		x.flush()
 	}

@@ -40,7 +40,9 @@ func (x *Execution) find(id identity, kind string, sum uint64) *Entry {
 		case x.yield:
 			x.suspend(nil, 0)
 		case kind == kindCall && len(x.running) >= maxRunningCalls:
-			x.suspend(slices.Clone(x.running[:maxRecords]), 0)
+			// The oldest calls may be meant to run until they are canceled.
+			x.suspend(slices.Clone(x.running[len(x.running)-1:]), 0)
+			x.refresh(slices.Clone(x.running))
 		default:
 			x.host().SetReplaying(false)
 			return nil
