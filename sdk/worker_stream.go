@@ -213,7 +213,8 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	// if a heartbeat is due but the last one is unanswered: this process may be too busy to read.
 	due := s.logs.due
 	s.logs.due = false
-	if m.Reports == nil && m.JournalWrites == nil && m.Logs == nil && !(due && m.Progress != nil) && !beat && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
+	news := m.Reports != nil || m.JournalWrites != nil || m.Logs != nil || due && m.Progress != nil
+	if !news && !beat && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
 		for _, p := range m.Progress {
 			s.progress[fenceOf(p.Fence)] = p
 		}

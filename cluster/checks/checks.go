@@ -48,7 +48,8 @@ func WithProblems(s *apiv1.ClusterStatusResponse, ofNamespace []*apiv1.Problem) 
 			continue
 		}
 		p := &apiv1.Problem{
-			Code: Code, Severe: c.Result == Fail, Title: c.Title, Evidence: sentence(c.About + ": " + c.Says), Advice: sentence(c.Next), Command: "fanfold doctor",
+			Code: Code, Severe: c.Result == Fail, Title: c.Title,
+			Evidence: sentence(c.About + ": " + c.Says), Advice: sentence(c.Next), Command: "fanfold doctor",
 		}
 		if p.Severe {
 			severe = append(severe, p)

@@ -48,7 +48,8 @@ func leases(all []event) []evidence.Verdict {
 			same.Count++
 			first, ok := done[e.ref]
 			if !ok || first.fence != e.fence || !bytes.Equal(first.result.GetInline(), e.result.GetInline()) {
-				same.Violate(fmt.Sprintf("index %d: task %s with fencing token %s was acknowledged as a duplicate; the result accepted at index %d has token %s",
+				same.Violate(fmt.Sprintf("index %d: task %s with fencing token %s was acknowledged as a duplicate; "+
+					"the result accepted at index %d has token %s",
 					e.index, e.ref, e.fence, first.index, first.fence))
 			}
 		case failed:

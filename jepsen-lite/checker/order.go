@@ -48,7 +48,8 @@ func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evi
 		case ended:
 			once.Count++
 			if was, ok := ends[e.job]; ok && !(redrives && was.state != fsm.JobSuccess) {
-				once.Violate(fmt.Sprintf("index %d: job %s finished as %s; at index %d it had already finished as %s", e.index, e.job, e.state, was.index, was.state))
+				once.Violate(fmt.Sprintf("index %d: job %s finished as %s; at index %d it had already finished as %s",
+					e.index, e.job, e.state, was.index, was.state))
 			}
 			if reopened[e.job] != e.index { // otherwise the same entry also retried it
 				ends[e.job] = e

@@ -100,7 +100,8 @@ func submissions(ops []history.Op, all []event) ([]evidence.Verdict, evidence.Su
 			n.Refused++
 			untrue.Count++
 			if len(jobs) > 0 {
-				untrue.Violate(fmt.Sprintf("index %d: job %s with key %s was created, but its client got the error: %s", jobs[0].index, jobs[0].job, key, k.refused))
+				untrue.Violate(fmt.Sprintf("index %d: job %s with key %s was created, but its client got the error: %s",
+					jobs[0].index, jobs[0].job, key, k.refused))
 			}
 		}
 	}

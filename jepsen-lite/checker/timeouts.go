@@ -59,7 +59,8 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			if limit := leaseLimit(graph[e.job], e.ref); limit > 0 {
 				over.Count++
 				if late := e.nowMS - leases[e.fence] - limit; late >= 0 {
-					over.Violate(fmt.Sprintf("index %d: a report for task %s is accepted %d ms after the attempt's timeout of %d ms", e.index, e.ref, late, limit))
+					over.Violate(fmt.Sprintf("index %d: a report for task %s is accepted %d ms after the attempt's timeout of %d ms",
+						e.index, e.ref, late, limit))
 				}
 			}
 		case revoked:

@@ -38,7 +38,8 @@ func init() {
 		Strike: transfer, Reachable: true,
 	})
 	register(Nemesis{
-		Name: "restart-worker", About: "restart a random worker gracefully, as in a deploy; it releases its tasks", Least: 100 * time.Millisecond, Most: time.Second,
+		Name: "restart-worker", About: "restart a random worker gracefully, as in a deploy; it releases its tasks",
+		Least: 100 * time.Millisecond, Most: time.Second,
 		Reachable: true,
 		Strike: func(ctx context.Context, s *site.Site, r *rand.Rand) (string, func(context.Context) (string, error), error) {
 			w := s.Workers[r.IntN(len(s.Workers))]

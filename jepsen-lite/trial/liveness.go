@@ -137,7 +137,8 @@ func progress(ops []history.Op, begin, end, bound time.Duration) []evidence.Verd
 	}
 	for _, g := range timeline.Gaps(after, nil, end-first) {
 		if g.Length() > steadyGap {
-			steady.Violate(fmt.Sprintf("no operation succeeded from %v to %v", (g.Begin + first).Round(time.Millisecond), (g.End + first).Round(time.Millisecond)))
+			steady.Violate(fmt.Sprintf("no operation succeeded from %v to %v",
+				(g.Begin + first).Round(time.Millisecond), (g.End + first).Round(time.Millisecond)))
 		}
 	}
 	if end-first < steadyFor {

@@ -123,7 +123,8 @@ func checkLease(e *evidence.Evidence) []evidence.Verdict {
 			last.Count++
 			f := k.CompleteTask.GetFence()
 			if fence := f.GetIndex()<<20 | uint64(f.GetPos()); fence != r.fence {
-				last.Violate(fmt.Sprintf("index %d: key %s has the result of fencing token %d; the store's last write has token %d", entry.Index, key, fence, r.fence))
+				last.Violate(fmt.Sprintf("index %d: key %s has the result of fencing token %d; the store's last write has token %d",
+					entry.Index, key, fence, r.fence))
 			}
 		}
 	}

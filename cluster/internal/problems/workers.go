@@ -50,8 +50,9 @@ func (f *Facts) attemptsNotStopping() (all []found) {
 		}
 		all = append(all, found{about(&apiv1.Problem{
 			Title: "Worker " + a.Worker + " has not stopped task " + a.Task, Worker: a.Worker, Task: a.Task, SinceMs: a.CanceledMS,
-			Evidence: fmt.Sprintf("It still runs %s. The job ended %s ago, and any compensation waits for the handler.", describe(a.Subject), f.age(a.CanceledMS)),
-			Advice:   "Make the handler return when its context ends, or restart the worker.", Command: f.command("explain", a.Top.String()),
+			Evidence: fmt.Sprintf("It still runs %s. The job ended %s ago, and any compensation waits for the handler.",
+				describe(a.Subject), f.age(a.CanceledMS)),
+			Advice: "Make the handler return when its context ends, or restart the worker.", Command: f.command("explain", a.Top.String()),
 		}, a.Subject), a.Task + " on " + a.Worker})
 	}
 	return all
@@ -75,8 +76,9 @@ func (f *Facts) slowAttempts() (all []found) {
 		}
 		p := &apiv1.Problem{
 			Title: "An attempt of " + a.Task + " is slow", Task: a.Task, Worker: a.Worker, SinceMs: a.SinceMS,
-			Evidence: fmt.Sprintf("It has run for %s on worker %s; %s %s. It is %s.", f.age(a.SinceMS), a.Worker, measure, humanize.Millis(usual), describe(a.Subject)),
-			Advice:   "Look at its input and logs. A timeout would retry it.", Command: f.explain(a.Subject),
+			Evidence: fmt.Sprintf("It has run for %s on worker %s; %s %s. It is %s.",
+				f.age(a.SinceMS), a.Worker, measure, humanize.Millis(usual), describe(a.Subject)),
+			Advice: "Look at its input and logs. A timeout would retry it.", Command: f.explain(a.Subject),
 		}
 		if a.Item != "" {
 			p.Title = strings.TrimSuffix(sentence(a.Item), ".") + " of " + a.Task + " is slow"

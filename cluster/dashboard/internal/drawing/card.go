@@ -136,7 +136,8 @@ func (p painter) groupCard(g group) *Card {
 	shown := g.nodes
 	if len(shown) > maxCells {
 		dull := func(n *jobtree.Node) bool { return n.Look() == jobtree.Succeeded || n.Look() == jobtree.Blocked }
-		shown = slices.Concat(slices.DeleteFunc(slices.Clone(shown), dull), slices.DeleteFunc(slices.Clone(shown), func(n *jobtree.Node) bool { return !dull(n) }))
+		notable := slices.DeleteFunc(slices.Clone(shown), dull)
+		shown = slices.Concat(notable, slices.DeleteFunc(slices.Clone(shown), func(n *jobtree.Node) bool { return !dull(n) }))
 		shown, c.What = shown[:maxCells], format.Count(maxCells)+" shown"
 	}
 	columns := int(math.Ceil(math.Sqrt(float64(len(shown)) * 1.6)))
