@@ -169,6 +169,47 @@ _KINDS["TYPE_MISMATCH"] = Conflict
 _KINDS["NOT_LEADER"] = Unavailable
 
 
+class _UnknownInvalid(OutcomeUnknown, Invalid):
+    pass
+
+
+class _UnknownTooLarge(OutcomeUnknown, TooLarge):
+    pass
+
+
+class _UnknownNotEnded(OutcomeUnknown, NotEnded):
+    pass
+
+
+class _UnknownQueueDraining(OutcomeUnknown, QueueDraining):
+    pass
+
+
+class _UnknownOverBudget(OutcomeUnknown, OverBudget):
+    pass
+
+
+_UNKNOWN_KINDS: dict[type[Error], type[OutcomeUnknown]] = {
+    Invalid: _UnknownInvalid,
+    TooLarge: _UnknownTooLarge,
+    NotEnded: _UnknownNotEnded,
+    QueueDraining: _UnknownQueueDraining,
+    OverBudget: _UnknownOverBudget,
+}
+
+
+def is_verdict(error: Error) -> bool:
+    """Whether a node's error judges the request itself, and so holds for its earlier tries too."""
+    return type(error) in (Invalid, Conflict, Exists, NotFound)
+
+
+def after_unknown(method: str, error: Error) -> OutcomeUnknown:
+    """The error of a call whose earlier try may have taken effect. It keeps `error`'s class."""
+    message = f"{method} may or may not have taken effect, and repeating it failed: {error}"
+    kind = _UNKNOWN_KINDS.get(type(error), OutcomeUnknown)
+    return kind(message, retry_after=error.retry_after)
+
+
 def refusal(code: str, message: str, retry_after: float = 0.0) -> Error:
     """The exception of a code of the API."""
     return _KINDS.get(code, Error)(message or code, code, retry_after)

@@ -18,7 +18,7 @@ from typing import Any, Optional, Union
 from urllib.parse import urlsplit
 
 from ._certs import Folder, target
-from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, refusal
+from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, after_unknown, is_verdict, refusal
 from ._routes import Routes
 
 SERVICE = "/fanfold.v1.Fanfold/"
@@ -301,6 +301,8 @@ class Nodes:
                 return attempt(node, left)
             except Refused as e:
                 if not e.passing:
+                    if unknown and changes and not is_verdict(e.error):
+                        raise after_unknown(method, e.error) from e.error
                     raise e.error from None
                 last = e.error
                 unknown = unknown or e.error.code == "OUTCOME_UNKNOWN"
@@ -314,6 +316,10 @@ class Nodes:
                 last = Unavailable(f"{node}: {e}")
                 unknown = unknown or e.sent
                 self.leave(node)
+            except Error as e:  # the client is closed, or does not trust the node
+                if unknown and changes:
+                    raise after_unknown(method, e) from e
+                raise
             tries += 1
             time.sleep(max(0.0, min(pause + random.uniform(0.001, min(0.025 * 2 ** min(tries, 4), 0.4)), end - time.monotonic())))
 

@@ -1,0 +1,96 @@
+"""An error on a later try must not hide that an earlier one may have taken effect."""
+
+import contextlib
+import http.server
+import json
+import pickle
+import threading
+import urllib.request
+
+import pytest
+
+from fanfold import (
+    Client,
+    Conflict,
+    Error,
+    Invalid,
+    NotEnded,
+    NotFound,
+    OutcomeUnknown,
+    OverBudget,
+    QueueDraining,
+    TooLarge,
+)
+
+LOST = None  # the node gets the request, and the client no response
+
+
+@contextlib.contextmanager
+def proxied(node, namespace, *answers):
+    """A client whose requests get these answers in turn: LOST, an HTTP status or an error code."""
+    left = list(answers)
+
+    class Proxy(http.server.BaseHTTPRequestHandler):
+        def do_POST(self):
+            body, answer = self.rfile.read(int(self.headers["Content-Length"])), left.pop(0)
+            if answer is LOST:
+                headers = {"Content-Type": "application/json"}
+                request = urllib.request.Request(f"http://{node.address}{self.path}", body, headers)
+                direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+                with contextlib.suppress(OSError):
+                    direct.open(request).close()
+            elif isinstance(answer, int):
+                self.send_error(answer)
+            else:
+                self.send_response(400)
+                self.end_headers()
+                self.wfile.write(json.dumps({"code": answer}).encode())
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Proxy) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            with Client(f"127.0.0.1:{server.server_port}", namespace=namespace) as client:
+                yield client
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.parametrize(
+    ("answer", "kind"),
+    [
+        (404, Error),
+        ("forbidden", Error),
+        (413, TooLarge),
+        ("over_budget", OverBudget),
+        ("queue_draining", QueueDraining),
+        ("not_ended", NotEnded),
+    ],
+)
+def test_jobs_that_may_exist_are_reported(fanfold_node, fanfold_client, answer, kind):
+    with proxied(fanfold_node, fanfold_client.namespace, answer, LOST, answer) as client:
+        with pytest.raises(kind) as definite:
+            client.submit_many("t", [1, 2])
+        with pytest.raises(kind) as unknown:
+            client.submit_many("t", [1, 2])
+    assert (type(definite.value), definite.value.bulk.unknown) == (kind, {})
+    error = unknown.value
+    assert isinstance(error, OutcomeUnknown) and error.code == "OUTCOME_UNKNOWN"
+    assert error.__cause__.code == definite.value.code
+    assert type(pickle.loads(pickle.dumps(error))) is type(error)
+    assert len(error.bulk.unknown) == 2
+    assert set(error.bulk.unknown.values()) == {job.id for job in fanfold_client.jobs()}
+
+
+@pytest.mark.parametrize(
+    ("answer", "kind"), [("invalid", Invalid), ("conflict", Conflict), ("not_found", NotFound)]
+)
+def test_a_verdict_on_the_request_holds_for_every_try(fanfold_node, answer, kind):
+    with proxied(fanfold_node, "", LOST, answer) as client, pytest.raises(Error) as e:
+        client.cancel("missing")
+    assert type(e.value) is kind
+
+
+def test_a_read_has_no_outcome(fanfold_node):
+    with proxied(fanfold_node, "", LOST, 404) as client, pytest.raises(Error) as e:
+        client.get("missing")
+    assert (type(e.value), e.value.code) == (Error, "HTTP")
