@@ -17,20 +17,20 @@ def is_model(kind: type) -> bool:
     return hasattr(kind, "model_validate_json")
 
 
-def same(a: Any, b: Any, unsent: bool = True) -> bool:
+def same(a: Any, b: Any, private: bool = True) -> bool:
     """Like ==, but it compares the class and every field of a record, whatever its __eq__ does.
 
     Lists and tuples are interchangeable, as they are in JSON. A time zone counts by its offset.
-    Without `unsent`, the excluded and private fields of models do not count.
+    Without `private`, the private attributes of models do not count.
     """
     if a is b:
         return True
     if _is_record(a) or _is_record(b):
-        return type(a) is type(b) and _same_fields(a, b, unsent)
+        return type(a) is type(b) and _same_fields(a, b, private)
     if isinstance(a, (list, tuple)) and isinstance(b, (list, tuple)):
-        return len(a) == len(b) and all(map(same, a, b, repeat(unsent)))
+        return len(a) == len(b) and all(map(same, a, b, repeat(private)))
     if isinstance(a, Mapping) and isinstance(b, Mapping):
-        return len(a) == len(b) and all(map(same, a.items(), b.items(), repeat(unsent)))
+        return len(a) == len(b) and all(map(same, a.items(), b.items(), repeat(private)))
     if isinstance(a, (datetime, time)) and isinstance(b, (datetime, time)):
         zones = (a.tzinfo is None, a.utcoffset()) == (b.tzinfo is None, b.utcoffset())
         return zones and a.replace(tzinfo=None) == b.replace(tzinfo=None)
@@ -57,8 +57,8 @@ def _is_record(value: Any) -> bool:
     return named_tuple or dataclasses.is_dataclass(kind) or is_model(kind)
 
 
-def _same_fields(a: Any, b: Any, unsent: bool) -> bool:
-    alike = functools.partial(same, unsent=unsent)
+def _same_fields(a: Any, b: Any, private: bool) -> bool:
+    alike = functools.partial(same, private=private)
     if isinstance(a, tuple):
         return all(map(alike, a, b))
     if not is_model(type(a)):
@@ -66,11 +66,14 @@ def _same_fields(a: Any, b: Any, unsent: bool) -> bool:
             (alike if f.init else recreated)(getattr(a, f.name, None), getattr(b, f.name, None))
             for f in dataclasses.fields(a)
         )
-    names = [name for name, field in type(a).model_fields.items() if unsent or not field.exclude]
     ours, theirs = a.__pydantic_private__ or {}, b.__pydantic_private__ or {}
-    private = ours.keys() | theirs.keys() if unsent else ()
+    attributes = ours.keys() | theirs.keys() if private else ()
     return (
-        all(alike(a.__dict__.get(name), b.__dict__.get(name)) for name in names)
+        all(
+            alike(x := a.__dict__.get(name), y := b.__dict__.get(name))
+            or (field.exclude and recreated(x, y))
+            for name, field in type(a).model_fields.items()
+        )
         and alike(a.model_extra or {}, b.model_extra or {})
-        and all(recreated(ours.get(name), theirs.get(name)) for name in private)
+        and all(recreated(ours.get(name), theirs.get(name)) for name in attributes)
     )

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from decimal import Decimal
 from typing import Any
 
-from ._equality import is_model, same
+from ._equality import is_model, recreated, same
 from ._numbers import Rounded
 from ._records import misnamed, misspelled
 from ._scalars import Converter, Mismatch, expected
@@ -38,15 +38,23 @@ def model(kind: Any) -> Converter:
         except ValueError as e:
             raise Mismatch(str(e)) from None
         if not same(arrives := decode(doc), value):
-            if not same(arrives, value, unsent=False):
-                raise Mismatch(
-                    f"{kind.__name__} changes in JSON, as with a SecretStr, an Any field, or a "
-                    "subclass of a field's type"
-                )
-            warn_once(f"{kind.__name__} has an excluded or private field whose value is not sent")
+            if not same(arrives, value, private=False):
+                raise _loss(value, arrives)
+            warn_once(f"{kind.__name__} has a private attribute whose value is not sent")
         return doc
 
     return Converter(encode, decode, "record", kind)
+
+
+def _loss(value: Any, arrives: Any) -> Mismatch:
+    for name, field in type(value).model_fields.items():
+        if field.exclude and not recreated(value.__dict__.get(name), arrives.__dict__.get(name)):
+            problem = "an excluded field is not sent, so its value would be lost"
+            return Mismatch(f"{problem}: remove exclude=True").within("." + name)
+    return Mismatch(
+        f"{type(value).__name__} changes in JSON, as with a SecretStr, an Any field, an excluded "
+        "field, or a subclass of a field's type"
+    )
 
 
 def _check_names(value: Any, members: dict[str, Any]) -> None:

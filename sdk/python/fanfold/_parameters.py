@@ -18,7 +18,8 @@ from typing import Any
 from ._containers import collection
 from ._convert import PLAIN, convert, lazy
 from ._errors import BadArguments
-from ._handover import change, is_object, joined
+from ._handover import change, is_object, joined, results
+from ._hints import alternatives, members, spelled
 from ._scalars import Converter
 from ._step import Step, has_step
 from ._warnings import warn_once
@@ -80,13 +81,13 @@ class Parameters:
             return convert(f"{self._task}: {name}", c.encode, value)
         sent = value._type if isinstance(value, Step) else None
         if isinstance(value, dict):
-            sent = joined({k: v._type for k, v in value.items() if isinstance(v, Step)}, c)
+            sent = joined(value)
         if sent and (found := change(sent, c)):
             problem = (
                 f"{self._task}: {name}: in the result of the step before it, {found.how}: "
-                "give the parameter the type hint of that result"
+                f"give the parameter the type hint {spelled(sent)}"
             )
-            if found.wrong:
+            if found.wrong or found.encoded:
                 raise BadArguments(problem)
             warn_once(problem)
         return value
@@ -97,6 +98,25 @@ class Parameters:
             self._encode(self._only.name, step, steps=True)
         elif len(self._required) == 1 and step._type and not is_object(step._type):
             self._encode(self._required[0], step, steps=True)
+        elif step._type and self._all:
+            for sent in alternatives(step._type):
+                for name, part in self._spread(sent).items():
+                    if name in self._named or self._extra:
+                        self._encode(name, Step(step._expr, step._workflow, part), steps=True)
+
+    def _spread(self, sent: Converter) -> Mapping[str, Converter]:
+        """Like _split, for the type of an input."""
+        names = [p.name for p in self._all if p.kind not in _VARIADIC]
+        if sent.form == "dict":
+            return dict.fromkeys([*names, *filter(None, [self._extra])], sent.parts[1])
+        fields = members(sent)
+        if len(self._required) == 1 and self._required[0] not in fields:
+            return {self._required[0]: sent}
+        if sent.form not in ("list", "tuple"):
+            return fields
+        parts = sent.parts * (len(names) + 1) if sent.form == "list" else sent.parts
+        rest = {self._rest: results(parts[len(names) :])} if self._rest else {}
+        return dict(zip(names, parts, strict=False)) | rest
 
     def _decode(self, name: str, doc: Any) -> Any:
         if name == self._rest and isinstance(doc, dict):

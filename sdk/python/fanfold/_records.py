@@ -9,13 +9,12 @@ from typing import Any
 from ._containers import at
 from ._equality import recreated
 from ._scalars import Converter, Mismatch, expected
-from ._warnings import warn_once
 
 
 def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Converter]) -> Converter:
     """A dataclass or named tuple. Unknown members are ignored, so that senders can add some."""
     declared = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
-    derived = {f.name: f for f in declared if not f.init}
+    derived = [f.name for f in declared if not f.init]
     given = {name: c for name, c in fields.items() if name not in derived}
     checked = bool(derived) or has_own_constructor(kind)
 
@@ -32,9 +31,10 @@ def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Conve
         for name, again in members(arrives).items():
             if again != doc[name]:
                 raise Mismatch(f"{kind.__name__}'s constructor would change it").within("." + name)
-        for name, field in derived.items():
-            if field.compare and not recreated(*(getattr(v, name, None) for v in (value, arrives))):
-                warn_once(f"{kind.__name__}.{name} has init=False, so its value is not sent")
+        for name in derived:
+            if not recreated(getattr(value, name, None), getattr(arrives, name, None)):
+                problem = "a field with init=False is not sent, so its value would be lost"
+                raise Mismatch(f"{problem}: remove init=False").within("." + name)
         return doc
 
     def decode(doc: Any) -> Any:
@@ -48,7 +48,7 @@ def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Conve
         except (TypeError, ValueError) as e:
             raise Mismatch(str(e)) from None
 
-    return Converter(encode, decode, "record", kind, tuple(arguments))
+    return Converter(encode, decode, "record", kind, tuple(arguments), fields=given)
 
 
 def has_own_constructor(kind: Any) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import math
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import Path, PurePath, PurePosixPath
@@ -38,6 +38,7 @@ class Converter(NamedTuple):
     of: Any = None
     parts: tuple[Any, ...] = ()
     hint: Any = None  # None if it has type variables
+    fields: Mapping[str, Converter] | None = None  # that a dataclass or named tuple sends
 
     def way(self, decoding: bool) -> Callable[[Any], Any]:
         return self.decode if decoding else self.encode

@@ -33,7 +33,6 @@ from fanfold import (
     group,
 )
 from fanfold._values import base
-from fanfold._warnings import warn_once
 
 pytestmark = pytest.mark.usefixtures("fanfold_worker")
 
@@ -198,17 +197,7 @@ def test_error_callbacks_of_other_shapes(fanfold_client, tmp_path, eventually):
     eventually(lambda: f"{job.id} sample.fail ValueError" in log.read_text())
 
 
-def test_a_step_that_expects_the_json_form_of_a_result_gets_it(caplog):
-    warn_once.cache_clear()
-    assert (price.s() | same_price.s()).delay().get(60) == Decimal("2.50")
-    assert caplog.messages == []
-    for _ in range(2):
-        assert (price.s() | spread.s()).delay().get(60) == ["2.50"]
-    (warning,) = caplog.messages
-    assert "sample.spread: args" in warning and "Decimal would arrive as str" in warning
-
-
-def test_every_kind_of_step_is_compared_with_the_one_before_it(caplog):
+def test_every_kind_of_step_is_compared_with_the_one_before_it(fanfold_client):
     flow = Workflow("w")
     for build in (
         lambda: (price.s() | mul.s(2)).delay(),
@@ -218,12 +207,14 @@ def test_every_kind_of_step_is_compared_with_the_one_before_it(caplog):
         lambda: price.apply_async(link=spread.s()),
         lambda: flow.step(fail, flow.step(price)),
         lambda: flow.step(fail, {"price": flow.step(price)}),
+        lambda: flow.step(fail, {"order": {"price": flow.step(price)}}),
         lambda: flow.map(fail, flow.map(inverse, [1])),
+        lambda: flow.step(mul, flow.map(inverse, [1, 2])),
     ):
-        warn_once.cache_clear()
-        caplog.clear()
-        build()
-        assert "Decimal would arrive as str" in caplog.text
+        with pytest.raises(BadArguments, match=r"Decimal would arrive as str.* hint .*Decimal"):
+            build()
+    assert list(fanfold_client.jobs()) == []
+    assert (price.s() | same_price.s()).delay().get(60) == Decimal("2.50")
 
 
 def test_a_result_that_the_next_step_would_misread_is_rejected(fanfold_client):

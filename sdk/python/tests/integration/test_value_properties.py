@@ -1,4 +1,4 @@
-"""For any type hint, a value arrives unchanged, is rejected or causes a warning, also in a chain.
+"""For any type hint, a value arrives unchanged or is rejected. A chain has a few exceptions.
 
 `describe` is the oracle. It shares nothing with the SDK's own comparison.
 """
@@ -276,11 +276,8 @@ def test_an_argument_arrives_unchanged_or_is_rejected(data, kind):
         assert not kind.plain
         return
     done.get()  # what the sender accepts, the receiver does too
-    if warned:
-        event("warned")
-        assert not kind.plain and all("is not sent" in w.getMessage() for w in warned)
-    else:
-        assert describe(seen) == describe([value])
+    assert not warned
+    assert describe(seen) == describe([value])
 
 
 def similar(kind, other):
@@ -290,6 +287,10 @@ def similar(kind, other):
             (kind, other),
             (kind, kind),
             (kind, Kind(Any, None, True)),
+            (kind, Kind(str, texts, True)),
+            (optional(kind), kind),
+            (named_tuple(kind, other), Kind(dict, None, True)),
+            (named_tuple(kind, other), named_tuple(other, other)),
             (kind, union_of(other, kind)),
             (kind, union_of(kind, other)),
             (union_of(kind, other), kind),
@@ -313,6 +314,37 @@ def is_conversion(sent, arrived):
     return describe(sent) == describe(arrived)
 
 
+def fields_of(value):
+    if isinstance(value, pydantic.BaseModel):
+        fields = type(value).model_fields
+        names = {n: f.alias or n for n, f in fields.items() if not f.exclude}
+        return {names.get(n, n): v for n, v in value if n in names or n not in fields}
+    if dataclasses.is_dataclass(value):
+        return {f.name: getattr(value, f.name) for f in dataclasses.fields(value) if f.init}
+    return value._asdict() if hasattr(value, "_asdict") else value
+
+
+def is_allowed(sent, arrived):
+    """Whether the differences are only those for which the manual promises a warning."""
+    if is_conversion(sent, arrived):
+        return True
+    if sent is None and arrived in ([], (), set(), deque(), {}, b""):  # X | None as X
+        return True
+    a, b = fields_of(sent), fields_of(arrived)
+    if type(a) is type(b) is dict:
+        if b is not arrived:  # a record ignores unknown members
+            return all(is_allowed(a[name], b[name]) for name in a.keys() & b.keys())
+        return len(a) == len(b) and all(map(is_allowed, a.items(), b.items()))
+    if isinstance(a, (list, tuple, set, deque)) and isinstance(b, (list, tuple, set, deque)):
+        if set in (type(a), type(b)):
+            return all(any(is_allowed(x, y) for y in b) for x in a)
+        return len(a) == len(b) and all(map(is_allowed, a, b))
+    if type(sent) is str and type(arrived) in (bool, int, float):  # a key, for dict[int, V]
+        return json.loads(sent) == arrived
+    # JSON's own types are what an encoded value looks like. Only a hint can ask for any other.
+    return type(arrived) not in (type(None), bool, int, float, str, list, dict)
+
+
 @thorough
 @given(st.data(), kinds, kinds)
 def test_a_result_reaches_the_next_step_unchanged_or_is_rejected(data, kind, other):
@@ -330,6 +362,6 @@ def test_a_result_reaches_the_next_step_unchanged_or_is_rejected(data, kind, oth
         return
     if warned:
         event("warned")
-        assert not (sent is wanted and sent.plain)
-        return
-    assert is_conversion(value, seen[0]), json.dumps([repr(value), repr(seen[0])])
+        assert sent is not wanted
+    check = is_allowed if warned else is_conversion
+    assert check(value, seen[0]), json.dumps([repr(value), repr(seen[0])])

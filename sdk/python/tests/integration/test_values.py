@@ -66,6 +66,21 @@ class LargePay(pydantic.BaseModel):
     amount: Decimal = pydantic.Field(gt=1000)
 
 
+class TextPay(pydantic.BaseModel):
+    amount: str
+
+
+class Link(pydantic.BaseModel):
+    url: pydantic.HttpUrl | None
+
+
+class Folder(pydantic.BaseModel):
+    parent: "Folder | None"
+    children: "list[Folder]"
+    data: pydantic.JsonValue
+    created: date = pydantic.Field(date.min, exclude=True)
+
+
 class Card(Pay):
     last4: str
 
@@ -193,20 +208,13 @@ def sent(hint, value):
     return converter(hint).decode(json.loads(json.dumps(converter(hint).encode(value))))
 
 
-def test_fields_that_a_class_keeps_out_of_its_json_are_reported_once(caplog):
+def test_a_private_attribute_is_reported_once(caplog):
     warn_once.cache_clear()
-    account, cached = Account("ann"), Cached()
-    cases = (
-        (Account, account, {"name": "ann", "retry_count": 0}),
-        (Cached | Crate, cached, {}),
-        (Order, order := Order(), {"pay": None, "active": True}),
-    )
-    for warnings in (0, 3, 3):
-        for hint, value, doc in cases:
-            assert converter(hint).encode(value) == doc
+    cached = Cached()
+    for warnings in (0, 1, 1):
+        assert converter(Cached | Crate).encode(cached) == {}
         assert len(caplog.messages) == warnings
-        account.seen, cached._hits, order.token = [7], 1, "secret"
-    assert "Account.seen" in caplog.messages[0]
+        cached._hits = 1
 
 
 def test_a_union_consumes_a_generator_once():
@@ -217,16 +225,34 @@ def test_a_union_consumes_a_generator_once():
 @pytest.mark.parametrize(
     ("result", "parameter", "verdict"),
     [
-        (bytes, str, "warns"),
-        (dict[int, int], Any, "warns"),
+        (bytes, str, "rejects"),
+        (dict[int, int], Any, "rejects"),
+        (Decimal | int | None, Any, "rejects"),
+        (timedelta, int, "rejects"),
+        (Color, Any, "rejects"),
+        (set[UUID], Any, "rejects"),
+        (dict[int, int], dict[str, int], "rejects"),
+        (dict[str, Decimal], Cat, "rejects"),
+        (dict[str, Decimal], dict[int, Any], "rejects"),
+        (Tree, Any, "rejects"),
+        (Point, dict, "rejects"),
+        (Order, dict[str, Any], "rejects"),
+        (Box[Box[Box[date]]], Any, "rejects"),
+        (Pay, TextPay, "rejects"),
+        (Link, Any, "rejects"),
+        (pydantic.RootModel[list[Decimal]], list[str], "rejects"),
+        (Point, dict[str, Decimal], "warns"),
+        (Folder, Any, "warns"),
+        (Box[Crate], dict, "warns"),
+        (str, UUID, "warns"),
         (int, timedelta, "warns"),
         (Card, Pay, "warns"),
         (Crate, Any, "warns"),
-        (UUID, Any, "warns"),
+        (UUID, Any, "rejects"),
         (set[int], Any, "warns"),
-        (Box[Decimal], Box, "warns"),
-        (list[Row], list[dict], "warns"),
-        (datetime, str | datetime, "warns"),
+        (Box[Decimal], Box, "rejects"),
+        (list[Row], list[dict], "rejects"),
+        (datetime, str | datetime, "rejects"),
         (dict | None, dict, "warns"),
         (Cat, Dog, "warns"),
         (Size, Color, "warns"),
@@ -254,7 +280,7 @@ def test_a_union_consumes_a_generator_once():
 )
 def test_the_hints_of_two_steps_are_compared(result, parameter, verdict):
     found = change(converter(result), converter(parameter))
-    assert (("rejects" if found.wrong else "warns") if found else "") == verdict
+    assert (("rejects" if found.wrong or found.encoded else "warns") if found else "") == verdict
 
 
 @pytest.mark.parametrize(

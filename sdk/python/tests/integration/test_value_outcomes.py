@@ -1,0 +1,211 @@
+"""The exact outcome, through a node and a worker, for values that could change silently."""
+
+import threading
+from dataclasses import dataclass, field
+from decimal import Decimal
+from typing import Any
+
+import pydantic
+import pytest
+
+from fanfold import App, BadArguments, JobFailed, Workflow, _app
+from fanfold._values import base
+from fanfold._warnings import warn_once
+from fanfold.testing import running_worker
+
+
+class Pay(pydantic.BaseModel):
+    amount: int
+
+
+class Card(Pay):
+    last4: str
+
+
+class Order(pydantic.BaseModel):
+    pay: Pay
+
+
+class Login(pydantic.BaseModel, arbitrary_types_allowed=True):
+    token: str = pydantic.Field("", exclude=True)
+    done: threading.Event = pydantic.Field(default_factory=threading.Event, exclude=True)
+
+
+class Visit(pydantic.BaseModel):
+    login: Login
+
+
+class Patch(pydantic.BaseModel):
+    name: str | None = None
+    email: str | None = None
+
+
+@dataclass
+class Basket:
+    items: list[int] = field(init=False, default_factory=list)
+    note: str = field(init=False, default="", compare=False)
+
+
+@dataclass
+class Square:
+    side: int
+    area: int = field(init=False)
+
+    def __post_init__(self):
+        self.area = self.side**2
+
+
+@dataclass
+class User:
+    name: str = ""
+    retries: int = 0
+
+
+@dataclass
+class Bill:
+    total: Decimal
+
+
+def basket(**fields):
+    value = Basket()
+    vars(value).update(fields)
+    return value
+
+
+class Tasks:
+    """Makes tasks with given hints. `seen` lists the arguments that have arrived."""
+
+    def __init__(self, client):
+        self.app, self.client, self.seen = App(), client, []
+        _app.apps.remove(self.app)
+        self.app._client = client
+        warn_once.cache_clear()
+
+    def sender(self, hint, value):
+        def send():
+            return value
+
+        send.__annotations__ = {"return": hint}
+        return self.app.task(name="send")(send)
+
+    def receiver(self, *hint):
+        def receive(x):
+            self.seen.append(x)
+
+        receive.__annotations__ = dict(zip("x", hint, strict=False))
+        return self.app.task(name="receive")(receive)
+
+    def finish(self, job):
+        with running_worker(self.app.worker(drain=2)):
+            job.get(60)
+        (value,) = self.seen
+        return value
+
+
+@pytest.fixture
+def tasks(fanfold_client):
+    return Tasks(fanfold_client)
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "parameter", "how", "advice"),
+    [
+        (Decimal, Decimal("2.50"), (), "Decimal would arrive as str", "Decimal"),
+        (Decimal | None, Decimal(1), (Any,), "Decimal would arrive as str", "Decimal | None"),
+        (bytes, b"hi", (str,), "bytes would arrive as str", "bytes"),
+        (dict[int, int], {1: 2}, (), "a key of type int would arrive as str", "dict[int, int]"),
+        (
+            list[Bill],
+            [Bill(Decimal(1))],
+            (),
+            "Decimal would arrive as str in 'total'",
+            "list[Bill]",
+        ),
+    ],
+)
+def test_a_chain_names_the_hint_that_it_needs(tasks, hint, value, parameter, how, advice):
+    send = tasks.sender(hint, value)
+    with pytest.raises(BadArguments) as e:
+        (send.s() | tasks.receiver(*parameter).s()).delay()
+    assert str(e.value) == (
+        f"receive: x: in the result of the step before it, {how}: "
+        f"give the parameter the type hint {advice}"
+    )
+    assert list(tasks.client.jobs()) == []
+    fixed = Tasks(tasks.client)
+    chain = fixed.sender(hint, value).s() | fixed.receiver(hint).s()
+    assert repr(fixed.finish(chain.delay())) == repr(value)
+
+
+def test_a_result_that_is_spread_over_parameters_is_compared(tasks):
+    @tasks.app.task
+    def charge(total, times=1):
+        return total * times
+
+    flow = Workflow("w")
+    with pytest.raises(BadArguments, match=r"total: .* type hint Decimal$"):
+        flow.step(charge, flow.step(tasks.sender(Bill, None)))
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "parameter", "arrives", "warnings"),
+    [
+        (User, User("ann", 3), (), {"name": "ann", "retries": 3}, 1),
+        (Pay, Pay(amount=5), (dict,), {"amount": 5}, 1),
+        (Decimal | None, Decimal("2.50"), (Decimal,), Decimal("2.50"), 0),
+    ],
+)
+def test_chains_that_lose_nothing_work(tasks, caplog, hint, value, parameter, arrives, warnings):
+    chain = tasks.sender(hint, value).s() | tasks.receiver(*parameter).s()
+    assert tasks.finish(chain.delay()) == arrives
+    assert caplog.text.count("would arrive as") == warnings
+
+
+@pytest.mark.parametrize(
+    ("value", "message"),
+    [
+        (Order(pay=Card(amount=5, last4="4242")), "Order changes in JSON"),
+        (Login(token="secret"), r"\.token: an excluded field is not sent"),
+        (Visit(login=Login(token="secret")), "Visit changes in JSON.* an excluded field"),
+        (basket(items=[7]), r"\.items: a field with init=False is not sent"),
+        (basket(note="gift"), r"\.note: a field with init=False is not sent"),
+    ],
+)
+def test_a_value_that_would_lose_a_field_is_rejected(tasks, value, message):
+    with pytest.raises(BadArguments, match=message):
+        tasks.receiver(type(value)).delay(value)
+    assert list(tasks.client.jobs()) == []
+    with pytest.raises(JobFailed, match=message):
+        tasks.finish(tasks.sender(type(value), value).delay())
+
+
+@pytest.mark.parametrize("value", [Login(), Basket(), Square(3)])
+def test_a_field_that_the_receiver_recomputes_is_accepted(tasks, caplog, value):
+    arrives = tasks.finish(tasks.receiver(type(value)).delay(value))
+    assert vars(arrives) | {"done": None} == vars(value) | {"done": None}
+    assert "not sent" not in caplog.text
+
+
+def test_every_field_of_a_model_counts_as_set_when_it_arrives(tasks):
+    arrives = tasks.finish(tasks.receiver(Patch).delay(Patch(name="Ann")))
+    assert arrives.model_dump(exclude_unset=True) == {"name": "Ann", "email": None}
+
+
+@pytest.mark.parametrize(
+    ("hint", "text", "arrives"),
+    [
+        (User, b'{"Name":"ann","Retries":3}', User("ann", 3)),
+        (Decimal, b"12345678901234567.89", Decimal("12345678901234567.89")),
+    ],
+)
+def test_json_from_another_language_arrives_whole(tasks, hint, text, arrives):
+    receive, flow = tasks.receiver(hint), Workflow("w")
+    flow.returns(flow.step(receive, flow.input))
+    job = {"graph": base(flow._graph()), "input": {"inline": base(text)}}
+    (created,) = tasks.client.call("SubmitJobs", {"jobs": [job]})["results"]
+    assert tasks.finish(receive.job(created["id"])) == arrives
+
+
+def test_a_generator_reaches_a_union_whole(tasks):
+    job = tasks.receiver(list[int] | list[str]).delay(letter for letter in "abc")
+    assert tasks.finish(job) == ["a", "b", "c"]
