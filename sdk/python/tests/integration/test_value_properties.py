@@ -339,8 +339,9 @@ def is_allowed(sent, arrived):
         if set in (type(a), type(b)):
             return all(any(is_allowed(x, y) for y in b) for x in a)
         return len(a) == len(b) and all(map(is_allowed, a, b))
-    if type(sent) is str and type(arrived) in (bool, int, float):  # a key, for dict[int, V]
-        return json.loads(sent) == arrived
+    if type(sent) in (bool, int, float, str, Decimal) and type(arrived) in (bool, int, float):
+        # The hint asks for a number: that of a key, or of a field in another model.
+        return float(sent) == float(arrived)
     # JSON's own types are what an encoded value looks like. Only a hint can ask for any other.
     return type(arrived) not in (type(None), bool, int, float, str, list, dict)
 
