@@ -161,7 +161,9 @@ func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
 			}
 			return answers[0].Refusal == nil
 		}
-		for ; accepts(); time.Sleep(3 * peerPollInterval) {
+		// The status follows the last measurement, and a rejection also counts what was written since.
+		for round := 0; accepts() || leader.Status().Disk.Rejecting == "" && round < 100; time.Sleep(3 * peerPollInterval) {
+			round++
 			for accepts() {
 				if len(jobs)*200_000 > tinyDiskBytes*7/8 {
 					t.Fatalf("accepted %d jobs of 200 kB", len(jobs))
