@@ -28,7 +28,7 @@ func (s *server) CreateBatch(
 ) (*connect.Response[apiv1.CreateBatchResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CreateBatchRequest) (*apiv1.CreateBatchResponse, error) {
-			id, c, err := s.createBatchOf(q)
+			id, c, err := s.createBatchOf(q, s.callScope(ctx))
 			if err != nil {
 				return nil, err
 			}
@@ -53,7 +53,7 @@ func batchQueues(e *affectedQueues, msg proto.Message) {
 	e.addBatch(msg.(interface{ GetId() string }).GetId())
 }
 
-func (s *server) createBatchOf(q *apiv1.CreateBatchRequest) (fsm.BatchID, *fsmpb.CreateBatch, error) {
+func (s *server) createBatchOf(q *apiv1.CreateBatchRequest, scope []string) (fsm.BatchID, *fsmpb.CreateBatch, error) {
 	id := fsm.BatchID(ulid.Make())
 	var err error
 	if q.GetId() != "" {
@@ -89,6 +89,7 @@ func (s *server) createBatchOf(q *apiv1.CreateBatchRequest) (fsm.BatchID, *fsmpb
 		if *cb.to, err = s.callbackOf(cb.name, cb.from); err != nil {
 			return id, nil, err
 		}
+		(*cb.to).CallScope = scope
 	}
 	return id, c, nil
 }

@@ -41,6 +41,9 @@ func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJ
 	if err != nil {
 		return nil, err
 	}
+	if scope := s.callScope(ctx); scope != nil {
+		f.Options.CallScope = scope
+	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(f.Options)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 
 	"google.golang.org/protobuf/proto"
 
@@ -153,4 +154,13 @@ func (s *server) pinQueues(a *authz.Actor, namespace string, graph *[]byte) []st
 		}
 	}
 	return s.graphs.queues(*graph)
+}
+
+// callScope returns the queues to which the durable functions of the caller's jobs are limited, or
+// nil. Any task can prove to be a function, so every job gets them.
+func (s *server) callScope(ctx context.Context) []string {
+	if a := authz.FromContext(ctx); a.ScopedToQueues() && s.host.Machine().Version() >= fsm.VersionFunctions {
+		return a.Scope.Queues
+	}
+	return nil
 }

@@ -45,7 +45,7 @@ func (s *server) SetSchedule(
 ) (*connect.Response[apiv1.SetScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
-			set, err := s.scheduleOf(q.GetSchedule())
+			set, err := s.scheduleOf(q.GetSchedule(), s.callScope(ctx))
 			if err != nil {
 				return nil, err
 			}
@@ -301,7 +301,7 @@ func (s *server) ListSchedules(
 }
 
 // scheduleOf validates and converts a schedule. The state machine validates its timing.
-func (s *server) scheduleOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
+func (s *server) scheduleOf(p *apiv1.Schedule, scope []string) (*fsmpb.SetSchedule, error) {
 	set, err := s.timesOf(p)
 	if err != nil {
 		return nil, err
@@ -320,6 +320,7 @@ func (s *server) scheduleOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
 	}
 	set.Graph, set.RetainMs = p.GetGraph(), p.GetRetainMs()
 	set.Options, err = convert.ParseJobOptions(p.GetOptions(), nil, s.host.Machine().Version())
+	set.Options = convert.WithCallScope(set.Options, scope)
 	return set, err
 }
 

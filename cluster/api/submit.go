@@ -61,7 +61,7 @@ func (s *server) submitJobs(
 	jobs := make([]*fsmpb.SubmitJob, 0, len(slab))
 	sent := make([]int, 0, len(slab)) // the index in slab of each element of jobs
 	messages := make([]submitted, len(slab))
-	caller := authz.FromContext(ctx)
+	caller, scope := authz.FromContext(ctx), s.callScope(ctx)
 	var signals sync.WaitGroup
 	failed := false
 	defer func() {
@@ -76,7 +76,7 @@ func (s *server) submitJobs(
 		slab[i].Id = id.String()
 		if err == nil {
 			err = s.authorizeJob(caller, j)
-			job.Graph = j.GetGraph()
+			job.Graph, job.Options = j.GetGraph(), convert.WithCallScope(job.Options, scope)
 		}
 		if err != nil {
 			slab[i].Id, slab[i].Error = convert.Truncate(j.GetId(), convert.NameMax), s.errorInfo(err)

@@ -32,7 +32,7 @@ func (s *server) SetWebhook(
 ) (*connect.Response[apiv1.SetWebhookResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetWebhook,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
-			c, made, err := s.setWebhookOf(q)
+			c, made, err := s.setWebhookOf(q, s.callScope(ctx))
 			if err != nil {
 				return nil, err
 			}
@@ -63,7 +63,7 @@ func setWebhookQueues(e *affectedQueues, msg proto.Message) {
 
 // setWebhookOf converts a request. made is the secret that was generated for a new endpoint or a
 // rotation.
-func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, made string, err error) {
+func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest, scope []string) (c *fsmpb.SetWebhook, made string, err error) {
 	name, err := convert.ParseWebhookName(q.GetName())
 	if err != nil {
 		return nil, "", err
@@ -88,6 +88,7 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 			if options, err = convert.ParseJobOptions(p.GetOptions(), nil, s.host.Machine().Version()); err != nil {
 				return nil, "", err
 			}
+			options = convert.WithCallScope(options, scope)
 		}
 		c.Source = &fsmpb.WebhookSource{Scheme: scheme, ToleranceMs: p.GetToleranceMs(), MaxBytes: p.GetMaxBytes(),
 			Events: p.GetEvents(),

@@ -273,6 +273,9 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		if f := c.GetFailTask(); f.GetStep() != nil && w.s.host.Machine().Version() < fsm.VersionFunctions {
 			f.Step = nil
 		}
+		if done := c.GetCompleteTask(); len(done.GetReplies()) > 0 && w.s.host.Machine().Version() < fsm.VersionRequests {
+			done.Replies = nil
+		}
 		if r := c.GetReleaseTask(); r != nil {
 			supported := w.s.host.Machine().Version() >= fsm.VersionSilence
 			r.LeaseLost = r.LeaseLost && supported

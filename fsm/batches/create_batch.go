@@ -61,7 +61,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 			b.hasCallbacks |= 1 << i
 		}
 	}
-	t.Set(keyBatchCallbacks(id), settings)
+	t.Set(keyBatchCallbacks(id), t.withCallScopes(settings, all))
 	t.setBatch(b)
 	t.Counters().BatchesCreated++
 	return kernel.Answer{Job: id, Batch: b.state}
@@ -70,7 +70,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 // sameSettings reports whether the settings of the command c repeat the stored ones. Graphs count
 // as equal if they differ only in their types, which the first request may have predated.
 func (t Tx) sameSettings(stored, settings []byte, c *fsmpb.CreateBatch) bool {
-	if same := bytes.Equal(stored, settings); same || !t.Since(meta.VersionTypedValues) {
+	if same := bytes.HasPrefix(stored, settings); same || !t.Since(meta.VersionTypedValues) {
 		return same
 	}
 	t.Spend((len(stored) + len(settings)) / graphBytesPerCost)
@@ -86,7 +86,7 @@ func (t Tx) sameSettings(stored, settings []byte, c *fsmpb.CreateBatch) bool {
 			cb.Graph = old[i].GetGraph()
 		}
 	}
-	return bytes.Equal(stored, encodeCallbacks(c, repeated))
+	return bytes.HasPrefix(stored, encodeCallbacks(c, repeated))
 }
 
 // graphBytesPerCost is how many bytes of a graph are decoded and encoded per unit of entry budget.
@@ -133,6 +133,23 @@ func encodeCallbacks(c *fsmpb.CreateBatch, all [numCallbacks]*fsmpb.BatchCallbac
 	return e
 }
 
+// withCallScopes appends the callbacks' scopes to encoded settings, if any has one. They say who
+// created the batch, so a repeated creation is not compared with them.
+func (t Tx) withCallScopes(settings []byte, all [numCallbacks]*fsmpb.BatchCallback) []byte {
+	e, scoped := record.Encoder(settings), false
+	for _, cb := range all {
+		e.Uint(uint64(len(cb.GetCallScope())))
+		for _, queue := range cb.GetCallScope() {
+			e.Str(queue)
+			scoped = true
+		}
+	}
+	if !scoped || !t.Since(meta.VersionFunctions) {
+		return settings
+	}
+	return e
+}
+
 func decodeCallbacks(raw []byte) (all [numCallbacks]*fsmpb.BatchCallback) {
 	d := record.NewDecoder("batch callbacks", raw)
 	d.Str()
@@ -144,6 +161,11 @@ func decodeCallbacks(raw []byte) (all [numCallbacks]*fsmpb.BatchCallback) {
 		cb := &fsmpb.BatchCallback{Graph: d.Bytes(), Data: d.Bytes(), RetainMs: d.Int()}
 		if present {
 			all[i] = cb
+		}
+	}
+	for i := 0; i < len(all) && len(d.B) > 0; i++ {
+		for n := d.Uint(); n > 0 && !d.Bad; n-- {
+			all[i].CallScope = append(all[i].CallScope, d.Str())
 		}
 	}
 	d.End()

@@ -3,6 +3,8 @@ package batches
 import (
 	"encoding/json"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -191,8 +193,10 @@ func (t Tx) advance(b *batch) {
 func (t Tx) submitCallback(b *batch, callback int) {
 	cb := decodeCallbacks(t.MustGet(keyBatchCallbacks(b.id)))[callback]
 	id := kernel.DerivedID(t.Wall, "batch", string(b.id[:]), callbackNames[callback])
+	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(&fsmpb.JobOptions{CallScope: cb.CallScope})
+	record.Must(err)
 	a := kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
-		Job: id[:], Namespace: b.namespace, Graph: cb.Graph, RetainMs: cb.RetainMs,
+		Job: id[:], Namespace: b.namespace, Graph: cb.Graph, RetainMs: cb.RetainMs, Options: options,
 		Input: &fsmpb.Value{Inline: b.callbackInput(callback, cb.Data)},
 	}, kernel.OfCluster)
 	if a.Refusal != nil {

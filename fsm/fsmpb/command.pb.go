@@ -2042,6 +2042,9 @@ type JobOptions struct {
 	// 6. They let a retry respect the key and the schedule of a top-level job that was purged.
 	TopKey      []byte `protobuf:"bytes,92,opt,name=top_key,json=topKey,proto3" json:"top_key,omitempty"`                // 16-byte hash of the top-level job's unique key
 	TopSchedule []byte `protobuf:"bytes,93,opt,name=top_schedule,json=topSchedule,proto3" json:"top_schedule,omitempty"` // schedule_id of the top-level job
+	// The queues of the submitter's token, if it is scoped to queues. The calls and compensations of
+	// the job's durable functions may use no others. From version 6.
+	CallScope []string `protobuf:"bytes,94,rep,name=call_scope,json=callScope,proto3" json:"call_scope,omitempty"`
 	// Managing one job: 100-109.
 	Version       string            `protobuf:"bytes,100,opt,name=version,proto3" json:"version,omitempty"`                                                                                 // worker version that the job is pinned to; "" = any
 	Attributes    map[string]string `protobuf:"bytes,101,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // search attributes
@@ -2225,6 +2228,13 @@ func (x *JobOptions) GetTopKey() []byte {
 func (x *JobOptions) GetTopSchedule() []byte {
 	if x != nil {
 		return x.TopSchedule
+	}
+	return nil
+}
+
+func (x *JobOptions) GetCallScope() []string {
+	if x != nil {
+		return x.CallScope
 	}
 	return nil
 }
@@ -7939,7 +7949,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rnot_before_ms\x18\x05 \x01(\x03R\vnotBeforeMs\x12\x1b\n" +
 	"\tretain_ms\x18\x06 \x01(\x03R\bretainMs\x12\x10\n" +
 	"\x03key\x18\a \x01(\tR\x03key\x12\x18\n" +
-	"\aoptions\x18\b \x01(\fR\aoptions\"\xed\a\n" +
+	"\aoptions\x18\b \x01(\fR\aoptions\"\x8c\b\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -7968,7 +7978,9 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"parentItem\x12\x14\n" +
 	"\x05depth\x18[ \x01(\rR\x05depth\x12\x17\n" +
 	"\atop_key\x18\\ \x01(\fR\x06topKey\x12!\n" +
-	"\ftop_schedule\x18] \x01(\fR\vtopSchedule\x12\x18\n" +
+	"\ftop_schedule\x18] \x01(\fR\vtopSchedule\x12\x1d\n" +
+	"\n" +
+	"call_scope\x18^ \x03(\tR\tcallScope\x12\x18\n" +
 	"\aversion\x18d \x01(\tR\aversion\x12J\n" +
 	"\n" +
 	"attributes\x18e \x03(\v2*.fanfold.fsm.v1.JobOptions.AttributesEntryR\n" +

@@ -399,6 +399,7 @@ type BatchCallback struct {
 	Graph         []byte                 `protobuf:"bytes,1,opt,name=graph,proto3" json:"graph,omitempty"` // dag.Encode
 	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`   // JSON: what the submitter adds to the callback's input
 	RetainMs      int64                  `protobuf:"varint,3,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"`
+	CallScope     []string               `protobuf:"bytes,4,rep,name=call_scope,json=callScope,proto3" json:"call_scope,omitempty"` // as in JobOptions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -452,6 +453,13 @@ func (x *BatchCallback) GetRetainMs() int64 {
 		return x.RetainMs
 	}
 	return 0
+}
+
+func (x *BatchCallback) GetCallScope() []string {
+	if x != nil {
+		return x.CallScope
+	}
+	return nil
 }
 
 type CloseBatch struct {
@@ -682,11 +690,13 @@ const file_fsmpb_unique_proto_rawDesc = "" +
 	"\bon_death\x18\x06 \x01(\v2\x1d.fanfold.fsm.v1.BatchCallbackR\aonDeath\x12\x1d\n" +
 	"\n" +
 	"expires_ms\x18\a \x01(\x03R\texpiresMs\x12\x1b\n" +
-	"\tretain_ms\x18\b \x01(\x03R\bretainMs\"V\n" +
+	"\tretain_ms\x18\b \x01(\x03R\bretainMs\"u\n" +
 	"\rBatchCallback\x12\x14\n" +
 	"\x05graph\x18\x01 \x01(\fR\x05graph\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x1b\n" +
-	"\tretain_ms\x18\x03 \x01(\x03R\bretainMs\"\"\n" +
+	"\tretain_ms\x18\x03 \x01(\x03R\bretainMs\x12\x1d\n" +
+	"\n" +
+	"call_scope\x18\x04 \x03(\tR\tcallScope\"\"\n" +
 	"\n" +
 	"CloseBatch\x12\x14\n" +
 	"\x05batch\x18\x01 \x01(\fR\x05batch\"#\n" +

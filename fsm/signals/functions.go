@@ -36,10 +36,17 @@ func (t Tx) PutBack(j *kernel.Job, name string, seq uint64, doc []byte) {
 	t.saveInbox(j, in)
 }
 
+// maxCarriedRequests is how many unanswered requests a job of several steps keeps when one of its
+// functions continues as new. A later step may still reply to them, but one log entry concludes
+// them all when the job ends.
+const maxCarriedRequests = 1000
+
 // FunctionContinued is called when a function of a job continues as new.
 func (t Tx) FunctionContinued(j *kernel.Job) {
-	if len(j.Steps) == 1 { // otherwise a later step may still reply
+	if len(j.Steps) == 1 {
 		t.abandonConsumed(j)
+	} else {
+		t.abandonOldest(j, maxCarriedRequests)
 	}
 }
 

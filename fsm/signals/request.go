@@ -219,15 +219,18 @@ func endOfRun(j *kernel.Job) string {
 }
 
 // abandonConsumed concludes the requests that a job's ended run has consumed and not answered.
-func (t Tx) abandonConsumed(j *kernel.Job) {
+func (t Tx) abandonConsumed(j *kernel.Job) { t.abandonOldest(j, 0) }
+
+// abandonOldest is abandonConsumed for all but the latest keep requests.
+func (t Tx) abandonOldest(j *kernel.Job, keep uint64) {
 	if !t.Since(meta.VersionRequests) {
 		return
 	}
 	list := t.unanswered(j.ID)
-	if list.count == 0 {
+	if list.count <= keep {
 		return
 	}
-	for list.count > 0 {
+	for list.count > keep {
 		_, b := t.pop(&list, prefixUnanswered(j.ID))
 		id := record.KeyHash(b)
 		q := t.request(id)

@@ -96,6 +96,10 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 		return kernel.No(kernel.CodeExists,
 			"the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
 	}
+	if t.heldForAnother(k, u) {
+		return kernel.No(kernel.CodeExists,
+			"job %s holds the unique key %q as a compensation or child of another job: use the conflict policy wait", k.Holder, u.Key), true
+	}
 	switch u.OnConflict {
 	case fsmpb.Unique_WAIT:
 		return kernel.Answer{}, false
@@ -123,6 +127,17 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 		return kernel.Answer{}, false
 	}
 	return t.deduplicated(c, graph, k.Holder), true
+}
+
+// heldForAnother reports whether a submission would get a compensation job as its own, or would
+// cancel a job that another one depends on.
+func (t Tx) heldForAnother(k *uniqueKey, u *fsmpb.Unique) bool {
+	replaces := u.OnConflict == fsmpb.Unique_REPLACE && !k.draining
+	if !t.Since(meta.VersionKeyOrder) || !replaces && u.OnConflict != fsmpb.Unique_EXISTING {
+		return false
+	}
+	holder := t.Job(k.Holder)
+	return holder != nil && (len(holder.Opts.UndoOf) > 0 || replaces && holder.Derived())
 }
 
 // deduplicated answers a submission with the existing job that has the given ID.

@@ -270,7 +270,8 @@ func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 	switch g := j.Plan.Graph; {
 	case locks(u, k):
 		stopping = t.stoppingBelow(j)
-		busy = g.Parental() && (j.State != record.JobSuccess || g.Races()) && t.cancelingItems(j.ID, t.Now+1) ||
+		cancels := j.State != record.JobSuccess || g.Races() || len(g.FunctionSteps()) > 0
+		busy = g.Parental() && cancels && t.cancelingItems(j.ID, t.Now+1) ||
 			(g.Parental() || j.Derived()) && compensations(t, h) > 0
 	case t.Since(kernel.VersionQueueRules) && t.mayWait(u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
 		stopping = manage.StoppingJobs(&t.Tx.Tx, j.ID)

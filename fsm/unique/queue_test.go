@@ -363,3 +363,29 @@ func TestWait_CostIsLinear(t *testing.T) {
 		}
 	}
 }
+
+func TestLock_ACompensationIsNeitherReplacedNorReturned(t *testing.T) {
+	l := newLine(t)
+	g := fsmtest.Build(t, "tidy", func(b *dag.Builder) {
+		b.Task("tidy", dag.Step{Task: "t", Input: dag.Const([]byte("0")), Finally: true})
+		b.Output(b.Task("a", dag.Step{Task: "t", Input: dag.Input()}))
+	})
+	submit := func(name string, policy fsmpb.Unique_Conflict) *fsmpb.Command {
+		return fsmtest.Unique(fsmtest.Submit(name, g, name), &fsmpb.Unique{Key: "k", OnConflict: policy})
+	}
+	l.do(submit("1", fsmpb.Unique_WAIT), submit("2", fsmpb.Unique_WAIT))
+	l.fail("t 1")
+	l.runs("t 0")
+	l.succeed("t 0")
+	l.runs("t 2")
+	l.do(fsmtest.Retry(fsmtest.JobID("1")), fsmtest.Cancel(fsmtest.JobID("1")))
+	l.succeed("t 2")
+	l.succeed("t 0")
+	l.runs("t 0") // in the compensation job of the first
+	l.rejects(submit("3", fsmpb.Unique_REPLACE), kernel.CodeExists, "as a compensation")
+	l.rejects(submit("3", fsmpb.Unique_EXISTING), kernel.CodeExists, "as a compensation")
+	l.succeed("t 0")
+	l.runs()
+	l.do(submit("3", fsmpb.Unique_EXISTING))
+	l.runs("t 3")
+}

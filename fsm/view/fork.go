@@ -55,6 +55,7 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	f = &Fork{Plan: rerunPlan(p.graph, p.history, p.actions), Options: &fsmpb.JobOptions{
 		Partition: o.GetPartition(), Priority: o.GetPriority(), TimeoutMs: o.GetTimeoutMs(), Headers: o.GetHeaders(),
 		Version: o.GetVersion(), Attributes: o.GetAttributes(), ForkOf: id[:], ForkStep: from, ForkTakes: len(doc.Steps) > 0,
+		CallScope: o.GetCallScope(),
 	}}
 	if v.State.Version >= meta.VersionInheritSchedule {
 		f.Options.Schedule, f.Options.TickMs, f.Options.NoDefaults = o.GetSchedule(), o.GetTickMs(), o.GetNoDefaults()

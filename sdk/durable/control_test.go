@@ -263,3 +263,25 @@ func TestCall_ByNameIsCompensatedToo(t *testing.T) {
 		}
 	})
 }
+
+func TestStart_AtTheLimitContinuesWhenAnyCallEnds(t *testing.T) {
+	inWorld(t, func(w *world) {
+		f := durable.New("f", func(ctx context.Context, _ int) (int, error) {
+			for i := range 1000 {
+				if i == 500 {
+					durable.Start(ctx, nap, 10)
+				} else {
+					durable.Start(ctx, sdk.Declare[int, int]("unserved"), i)
+				}
+			}
+			return durable.Call(ctx, double, 21)
+		})
+		w.serve(f)
+		job := submit(w, f, 0)
+		time.Sleep(5 * time.Minute)
+		if page := w.journal(job.ID()); page.Count != 1000 || page.WaitingFor != "waiting for any of its 1000 running calls, to start another" {
+			w.Errorf("the function has %d entries and is %q", page.Count, page.WaitingFor)
+		}
+		wantResult(w, job, 42)
+	})
+}

@@ -49,8 +49,8 @@ func Call[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...
 }
 
 // Start is like [Call], but does not wait. The child starts when the function next runs a step or
-// waits, and is canceled if the function ends first. If 1,000 calls may still be running, Start first
-// waits for the latest of them.
+// waits, and is canceled if the function ends first. While 1,000 calls are running, Start waits for
+// any of them to end.
 func Start[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...sdk.SubmitOption) *Future[Out] {
 	return newFuture[Out](start(ctx, u, u.Name(), in, opts), "")
 }

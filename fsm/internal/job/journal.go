@@ -43,7 +43,19 @@ type Journal struct {
 	// Stopped is set from the end of the function's step until its first write after a retry. The
 	// calls in Running have been canceled, and their outcomes are ignored.
 	Stopped bool
+	// AwaitsRoom is set if the latest suspension lasts until fewer than MaxRunningCalls calls run.
+	// Awaited is then empty.
+	AwaitsRoom bool
 }
+
+// The bits of a stored header's last byte.
+const (
+	journalStopped = 1 << iota
+	journalAwaitsRoom
+)
+
+// LacksRoom reports whether a suspended function must still wait before it can start a call.
+func (h *Journal) LacksRoom() bool { return h.AwaitsRoom && len(h.Running) >= MaxRunningCalls }
 
 // Runs reports whether entry n is a call that has not finished.
 func (h *Journal) Runs(n uint64) bool {
@@ -62,7 +74,14 @@ func (h *Journal) Encode() []byte {
 	e.Uint(h.Sequence)
 	e.Uints(h.Running)
 	e.Uints(h.Awaited)
-	e.Bool(h.Stopped)
+	var flags byte
+	if h.Stopped {
+		flags |= journalStopped
+	}
+	if h.AwaitsRoom {
+		flags |= journalAwaitsRoom
+	}
+	e.Byte(flags)
 	return e
 }
 
@@ -70,8 +89,10 @@ func DecodeJournal(b []byte) *Journal {
 	d := record.NewDecoder("journal", b)
 	h := &Journal{
 		ID: d.Uint(), Count: d.Uint(), Bytes: d.Uint(), Run: d.Uint(), Undoable: d.Uint(),
-		Fence: d.Fence(), Sequence: d.Uint(), Running: d.Uints(), Awaited: d.Uints(), Stopped: d.Bool(),
+		Fence: d.Fence(), Sequence: d.Uint(), Running: d.Uints(), Awaited: d.Uints(),
 	}
+	flags := d.Byte()
+	h.Stopped, h.AwaitsRoom = flags&journalStopped != 0, flags&journalAwaitsRoom != 0
 	d.End()
 	return h
 }

@@ -89,6 +89,10 @@ const maxWaitNames = 3
 
 // WaitOf describes the wait of a function whose step is WAITING.
 func WaitOf(r Reader, step record.TaskRef) (w Wait) {
+	h := ReadJournal(r, step)
+	if h.LacksRoom() {
+		return Wait{Text: fmt.Sprintf("waiting for any of its %d running calls, to start another", len(h.Running)), Child: ReadEntry(r, step, h.Running[0]).Child}
+	}
 	var names []string
 	separator := " and "
 	add := func(c Case) {
@@ -105,7 +109,7 @@ func WaitOf(r Reader, step record.TaskRef) (w Wait) {
 		}
 		names = append(names, e.Describe())
 	}
-	for _, n := range ReadJournal(r, step).Awaited {
+	for _, n := range h.Awaited {
 		switch e := ReadEntry(r, step, n); {
 		case e.Finished():
 		case e.Kind == EntryFirst:

@@ -32,12 +32,29 @@ type call struct {
 	options []byte
 }
 
-// decodeGraph validates the graph of a call or compensation, and confines it to the queues in
-// scope, if there are any.
-func (f function) decodeGraph(encoded []byte, scope []string) ([]byte, *dag.Graph, error) {
+// scope returns the queues that both the job's submitter and the function's worker may use. It is
+// nil if neither is limited.
+func (f function) scope(ofWorker []string) []string {
+	ofSubmitter := f.j.Opts.GetCallScope()
+	switch {
+	case len(ofWorker) == 0:
+		return ofSubmitter
+	case len(ofSubmitter) == 0:
+		return ofWorker
+	}
+	return slices.DeleteFunc(slices.Clone(ofSubmitter), func(queue string) bool { return !slices.Contains(ofWorker, queue) })
+}
+
+// decodeGraph validates the graph of a call or compensation, and confines it to the queues that
+// scope returns.
+func (f function) decodeGraph(encoded []byte, ofWorker []string) ([]byte, *dag.Graph, error) {
 	f.t.Spend(len(encoded) / txn.PickBytesPerCost)
 	err := job.CheckGraphLists(encoded)
-	if err == nil && len(scope) > 0 {
+	switch scope := f.scope(ofWorker); {
+	case err != nil || scope == nil:
+	case len(scope) == 0:
+		err = errors.New("the tokens of the job's submitter and of the function's worker have no queue in common")
+	default:
 		encoded, err = children.In(f.t).Confine(f.j.Namespace, encoded, scope)
 	}
 	if err != nil {
@@ -86,7 +103,9 @@ func (f function) createChild(c call, scope []string) error {
 	e := f.entry(c.number)
 	e.Child, e.Undoable = all.NewCallID(f.j, at), g.Compensable()
 	f.put(c.number, e)
-	return all.CreateCall(f.j, at, e.Child, graph, input, &fsmpb.JobOptions{TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes})
+	return all.CreateCall(f.j, at, e.Child, graph, input, &fsmpb.JobOptions{
+		TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes, CallScope: f.scope(scope),
+	})
 }
 
 // JobSettled gives a function the outcome of its child job c, which has ended and is not being

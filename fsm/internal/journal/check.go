@@ -62,7 +62,7 @@ func checkRunning(c *kernel.Checker, ref record.TaskRef, e *job.Entry) {
 
 // checkWait checks that a suspended function waits for something, and has a timer if it needs one.
 func checkWait(c *kernel.Checker, ref record.TaskRef, h *job.Journal, tk *job.Task) {
-	if slices.ContainsFunc(h.Awaited, h.Runs) || aboutToAdvance(c, ref) {
+	if h.LacksRoom() || slices.ContainsFunc(h.Awaited, h.Runs) || aboutToAdvance(c, ref) {
 		return
 	}
 	open := false

@@ -32,12 +32,13 @@ func (f function) continueAsNew(input job.Value) {
 	lease.MakePending(&f.t.Tx, f.j, f.ref, tk)
 }
 
-// truncate removes the entries after the first keep. With putBack, the signals that they have
-// consumed return to the job's inbox. The caller saves the header. Precondition: the job is not
-// counted in its queue's usage.
-func (f function) truncate(h *job.Journal, keep uint64, putBack bool) {
+// truncate removes the entries after the first keep, and reports whether they have consumed a
+// signal. With putBack, those signals return to the job's inbox. The caller saves the header.
+// Precondition: the job is not counted in its queue's usage.
+func (f function) truncate(h *job.Journal, keep uint64, putBack bool) (consumed bool) {
 	for ; h.Count > keep; h.Count-- {
 		e := f.entry(h.Count)
+		consumed = consumed || e.Signal() != ""
 		if name := e.Signal(); name != "" && putBack {
 			signals.In(f.t).PutBack(f.j, name, e.Seq, e.Value.Inline)
 		}
@@ -51,6 +52,7 @@ func (f function) truncate(h *job.Journal, keep uint64, putBack bool) {
 	}
 	h.Running = slices.DeleteFunc(h.Running, func(n uint64) bool { return n > keep })
 	h.Awaited, f.j.Dirty = nil, true
+	return consumed
 }
 
 // dropOutcome makes an entry unfinished. The caller stores or deletes it. The precondition of
@@ -74,11 +76,7 @@ func (f function) dropOutcome(h *job.Journal, e *job.Entry) {
 // function has consumed a signal.
 func RunEnded(t *kernel.Tx, j *job.Job) (consumed bool) {
 	each(t, j, func(f function) {
-		h := f.header()
-		for n := h.Count; n > 0 && !consumed; n-- {
-			consumed = f.entry(n).Signal() != ""
-		}
-		f.truncate(h, 0, false)
+		consumed = f.truncate(f.header(), 0, false) || consumed
 		t.Del(job.KeyJournal(f.ref))
 	})
 	return consumed
@@ -111,15 +109,19 @@ func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 		f.reopenIfUnhandled(h, n)
 	}
 	slices.Sort(h.Running)
-	h.ID, h.Awaited, h.Stopped = t.Index, nil, len(h.Running) > 0
+	h.ID, h.Awaited, h.AwaitsRoom, h.Stopped = t.Index, nil, false, len(h.Running) > 0
 	f.save(h)
 }
 
 // uncompensated returns how many entries come before the first one whose effect was compensated.
 func (f function) uncompensated(h *job.Journal) (keep uint64) {
 	keep = h.Count
-	for n := h.Count; n > 0; n-- {
-		switch e := f.entry(n); {
+	for n, left := h.Count, h.Undoable; n > 0 && left > 0; n-- {
+		e := f.entry(n)
+		if e.Undoable && e.Finished() {
+			left--
+		}
+		switch {
 		case e.Kind == job.EntryCompensation && e.Undoes > 0:
 			keep = min(keep, e.Undoes-1)
 		case e.Kind == job.EntryCompensation:

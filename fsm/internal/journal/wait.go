@@ -20,9 +20,15 @@ import (
 // errorSignalTimeout is the error type of a signal entry whose timeout has expired.
 const errorSignalTimeout = "fanfold.SignalTimeout"
 
+// awaitsRoom reports whether a write's list of awaited entries stands for the end of any call.
+func awaitsRoom(await []uint64) bool { return len(await) == 1 && await[0] == 0 }
+
 // suspend makes a function whose lease has ended wait for the given entries.
 func (f function) suspend(await []uint64) {
 	h, tk := f.header(), f.task()
+	if h.AwaitsRoom = awaitsRoom(await); h.AwaitsRoom {
+		await = nil
+	}
 	h.Awaited = await
 	f.save(h)
 	tk.SetState(f.ref, record.TaskWaiting)
@@ -60,7 +66,7 @@ func (f function) advance(h *job.Journal) {
 		return
 	}
 	// The end of a running call comes back here, and nothing else can end the wait before that.
-	waits, due := slices.ContainsFunc(h.Awaited, h.Runs), int64(0)
+	waits, due := h.LacksRoom() || slices.ContainsFunc(h.Awaited, h.Runs), int64(0)
 	if waits {
 		return
 	}

@@ -3,7 +3,6 @@ package journal
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -57,7 +56,7 @@ func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
 		r = a.mayCall()
 	}
 	if r == nil {
-		r = a.promote()
+		r = a.promote(h)
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r, State: a.j.State}
@@ -76,25 +75,6 @@ func (a attempt) mayCall() *refusal.Refusal {
 	case a.t.DiskPaused():
 		return refusal.New(refusal.CodeOverloaded, "the cluster is short of disk space and starts no child jobs: repeat the write later")
 	}
-	return nil
-}
-
-// promote makes the step a function if it is not one. A job that was submitted by name, before any
-// worker had announced the task, has an ordinary task step.
-func (a attempt) promote() *refusal.Refusal {
-	t, j := a.t, a.j
-	if j.Plan.Steps[a.ref.Step].Step.Function() {
-		return nil
-	}
-	encoded := j.Plan.Graph.WithFunction(dag.StepID(a.ref.Step))
-	hash := job.GraphHashOf(encoded)
-	if _, err := t.Graph(hash, encoded); err != nil {
-		return refusal.New(refusal.CodeInvalid, "the task is a durable function: %v", err)
-	}
-	t.SpendSteps(j)
-	t.Refer(hash, encoded)
-	t.Unrefer(j.Graph)
-	j.Graph, j.Plan, j.Dirty = hash, t.Tx.M.PlanOf(t, hash, j.Namespace), true
 	return nil
 }
 
@@ -191,7 +171,7 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 		rec.Error = failure
 	}
 	w, r := a.check(h, &fsmpb.WriteJournal{After: h.Count, Records: []*fsmpb.JournalRecord{rec}})
-	if r != nil || a.promote() != nil {
+	if r != nil || a.promote(h) != nil {
 		return false
 	}
 	if h.ID == 0 {

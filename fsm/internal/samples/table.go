@@ -202,4 +202,6 @@ var Table = []Row{
 		}},
 	}},
 	{Golden: &fsmpb.FailTask{Session: 1, Step: &fsmpb.JournalRecord{Name: "s"}}},
+	{Golden: submitWith(&fsmpb.JobOptions{CallScope: []string{"q"}})},
+	{NotModeled: dispatchOnly, Golden: &fsmpb.CreateBatch{Batch: id, Namespace: "ns", OnDeath: &fsmpb.BatchCallback{CallScope: []string{"q"}}}},
 }

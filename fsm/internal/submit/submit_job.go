@@ -150,6 +150,9 @@ func SubmitDerived(t *txn.Tx, origin *job.Job, id record.JobID, graph, input []b
 	if t.Since(meta.VersionInheritSchedule) {
 		o.Schedule, o.TickMs = origin.Opts.GetSchedule(), origin.Opts.GetTickMs()
 	}
+	if t.Since(meta.VersionFunctions) && o.CallScope == nil { // a call may have a narrower one
+		o.CallScope = origin.Opts.GetCallScope()
+	}
 	detached := len(o.Parent) > 0 && origin.Plan.Steps[o.ParentStep].Opts.Detached
 	if !detached && t.Since(meta.VersionFamilyRetry) {
 		o.TopKey, o.TopSchedule = origin.FamilyKey(), origin.FamilySchedule()

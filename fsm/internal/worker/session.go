@@ -46,7 +46,7 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	announces := t.Since(meta.VersionAnnounce)
-	defaults, r := parseDefaults(c.Announce)
+	defaults, r := parseDefaults(t, c.Announce)
 	if r != nil && announces {
 		return txn.Answer{Refusal: r}
 	}

@@ -3,6 +3,9 @@ package worker
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -30,7 +33,7 @@ func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
 	case s.Announced:
 		return txn.Answer{Session: s.ID}
 	}
-	defaults, r := parseDefaults(c)
+	defaults, r := parseDefaults(t, c)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -39,21 +42,49 @@ func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
 	return txn.Answer{Session: s.ID}
 }
 
-func parseDefaults(c *fsmpb.Announce) (all []dag.Options, r *refusal.Refusal) {
+func parseDefaults(t *txn.Tx, c *fsmpb.Announce) (all []dag.Options, r *refusal.Refusal) {
 	if len(c.GetDefaults()) > maxKinds {
 		return nil, refusal.New(refusal.CodeInvalid, "a worker can announce the defaults of at most %d tasks", maxKinds)
 	}
 	for _, d := range c.GetDefaults() {
 		var o dag.Options
 		if string(d.Options) != "{}" {
+			encoded := d.Options
+			if !t.Since(meta.VersionFunctions) {
+				encoded = withoutVersion6(encoded)
+			}
 			var err error
-			if o, err = dag.ParseDefaults(d.Options); err != nil {
+			if o, err = dag.ParseDefaults(encoded); err != nil {
 				return nil, refusal.New(refusal.CodeInvalid, "the defaults of task %.255q are invalid: %v", d.Task, err)
 			}
 		}
 		all = append(all, o)
 	}
 	return all, nil
+}
+
+// withoutVersion6 blanks out the members of encoded defaults that older releases ignore whatever
+// their values are. It returns a document that they reject unchanged.
+func withoutVersion6(encoded []byte) []byte {
+	if len(encoded) > dag.MaxDefaults || !json.Valid(encoded) {
+		return encoded
+	}
+	d := json.NewDecoder(bytes.NewReader(encoded))
+	if open, _ := d.Token(); open != json.Delim('{') {
+		return encoded
+	}
+	out := bytes.Clone(encoded)
+	for start := d.InputOffset(); d.More(); start = d.InputOffset() {
+		key, _ := d.Token()
+		name, _ := key.(string)
+		_ = d.Decode(new(json.RawMessage)) // the document is valid
+		if slices.ContainsFunc([]string{"durable", "partition_as", "lock_by", "lock_scope"}, func(s string) bool { return strings.EqualFold(s, name) }) {
+			member := out[start:d.InputOffset()]
+			member = member[bytes.IndexByte(member, '"'):]
+			copy(member, `"":0`+strings.Repeat(" ", len(member)))
+		}
+	}
+	return out
 }
 
 // announce stores the defaults of the tasks that a session offers, and marks it as announced. c is

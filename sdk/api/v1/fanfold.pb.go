@@ -4457,7 +4457,7 @@ type JournalWrite struct {
 	Cancel   []uint64               `protobuf:"varint,6,rep,packed,name=cancel,proto3" json:"cancel,omitempty"` // calls whose child jobs are to be canceled
 	Replies  []*Reply               `protobuf:"bytes,7,rep,name=replies,proto3" json:"replies,omitempty"`
 	// Ends the attempt, which needs no report. The task is dispatched again when all entries in await,
-	// at most 1,000, have finished.
+	// at most 1,000, have finished. The list [0] waits until another call may start.
 	Suspend bool     `protobuf:"varint,8,opt,name=suspend,proto3" json:"suspend,omitempty"`
 	Await   []uint64 `protobuf:"varint,9,rep,packed,name=await,proto3" json:"await,omitempty"`
 	// Continue-as-new: ends the attempt, and replaces the journal by one entry with this input.

@@ -245,6 +245,12 @@ func (x *Execution) suspend(await []uint64, atLeast time.Duration) {
 	x.resume(await)
 }
 
+// awaitRoom suspends the function until it may start another call. It can also return earlier.
+func (x *Execution) awaitRoom() {
+	x.park(&apiv1.JournalWrite{Suspend: true, Await: []uint64{0}}, Outcome{Suspended: true}, 0)
+	x.resume(x.running)
+}
+
 // resume begins the turn of an execution that was parked.
 func (x *Execution) resume(awaited []uint64) {
 	before := x.written

@@ -40,9 +40,7 @@ func (x *Execution) find(id identity, kind string, sum uint64) *Entry {
 		case x.yield:
 			x.suspend(nil, 0)
 		case kind == kindCall && len(x.running) >= maxRunningCalls:
-			// The oldest calls may be meant to run until they are canceled.
-			x.suspend(slices.Clone(x.running[len(x.running)-1:]), 0)
-			x.refresh(slices.Clone(x.running))
+			x.awaitRoom()
 		default:
 			x.host().SetReplaying(false)
 			return nil

@@ -61,6 +61,15 @@ func ParseJobOptions(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([
 	return proto.MarshalOptions{Deterministic: true}.Marshal(out)
 }
 
+// WithCallScope adds the queues of a submitter's token to a job's encoded options.
+func WithCallScope(options []byte, queues []string) []byte {
+	if len(queues) == 0 {
+		return options
+	}
+	scope, _ := proto.Marshal(&fsmpb.JobOptions{CallScope: queues}) // the names of queues are valid text
+	return append(options, scope...)
+}
+
 // fillDispatch validates and copies a job's fairness key and priority.
 func fillDispatch(out *fsmpb.JobOptions, o *apiv1.JobOptions) error {
 	if len(o.GetPartition()) > NameMax {

@@ -28,7 +28,8 @@ func ScheduleStatus(v *fsm.ScheduleView, whole bool) *apiv1.ScheduleStatus {
 		out.Schedule.Graph, out.Schedule.Input = c.GetGraph(), &apiv1.Value{Inline: c.GetInput().GetInline()}
 		if len(c.GetOptions()) > 0 {
 			out.Schedule.Options = new(apiv1.JobOptions) // both messages use the same field numbers
-			if proto.Unmarshal(c.GetOptions(), out.Schedule.Options) != nil {
+			err := proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(c.GetOptions(), out.Schedule.Options)
+			if err != nil || proto.Size(out.Schedule.Options) == 0 {
 				out.Schedule.Options = nil
 			}
 		}
