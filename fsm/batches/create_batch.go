@@ -163,9 +163,13 @@ func decodeCallbacks(raw []byte) (all [numCallbacks]*fsmpb.BatchCallback) {
 			all[i] = cb
 		}
 	}
-	for i := 0; i < len(all) && len(d.B) > 0; i++ {
-		for n := d.Uint(); n > 0 && !d.Bad; n-- {
-			all[i].CallScope = append(all[i].CallScope, d.Str())
+	if len(d.B) > 0 {
+		for _, cb := range all {
+			for n := d.Uint(); n > 0 && !d.Bad; n-- {
+				if queue := d.Str(); cb != nil {
+					cb.CallScope = append(cb.CallScope, queue)
+				}
+			}
 		}
 	}
 	d.End()

@@ -91,7 +91,8 @@ const maxWaitNames = 3
 func WaitOf(r Reader, step record.TaskRef) (w Wait) {
 	h := ReadJournal(r, step)
 	if h.LacksRoom() {
-		return Wait{Text: fmt.Sprintf("waiting for any of its %d running calls, to start another", len(h.Running)), Child: ReadEntry(r, step, h.Running[0]).Child}
+		text := fmt.Sprintf("waiting for any of its %d running calls, to start another", len(h.Running))
+		return Wait{Text: text, Child: ReadEntry(r, step, h.Running[0]).Child}
 	}
 	var names []string
 	separator := " and "

@@ -203,5 +203,8 @@ var Table = []Row{
 	}},
 	{Golden: &fsmpb.FailTask{Session: 1, Step: &fsmpb.JournalRecord{Name: "s"}}},
 	{Golden: submitWith(&fsmpb.JobOptions{CallScope: []string{"q"}})},
-	{NotModeled: dispatchOnly, Golden: &fsmpb.CreateBatch{Batch: id, Namespace: "ns", OnDeath: &fsmpb.BatchCallback{CallScope: []string{"q"}}}},
+	{NotModeled: wholeJobs, Golden: &fsmpb.CreateBatch{Batch: id, Namespace: "ns", OnDeath: &fsmpb.BatchCallback{CallScope: []string{"q"}}}},
+	{Golden: &fsmpb.CompleteTask{Session: 1, Replies: []*fsmpb.Reply{{Request: id, Value: emptyJSON}, {Request: id, Rejection: &fsmpb.Error{Type: "test"}}}}},
+	{Golden: &fsmpb.SendSignal{Namespace: "ns", Job: id, Name: "yes", Key: "k", Request: true}},
+	{Golden: submitWith(&fsmpb.JobOptions{Unique: &fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_WAIT, SharedScope: "s"}})},
 }
