@@ -40,6 +40,9 @@ func (m *Machine) Stored() job.Committed { return m.Disk }
 // StoredCounters returns the cluster's counters, for a feature that is being checked.
 func (m *Machine) StoredCounters() meta.Counters { return m.State.Counters }
 
+// StoredNowMS returns the time of the last applied entry.
+func (m *Machine) StoredNowMS() int64 { return m.State.NowMS }
+
 // FeatureMemory returns what a feature keeps in memory under one of the Memory constants.
 func (m *Machine) FeatureMemory(slot int) any { return m.Memory[slot] }
 

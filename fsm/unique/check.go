@@ -40,7 +40,7 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 }
 
 func (c Checker) hasTurnTimer(id record.JobID) (yes bool) {
-	c.M.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(c.M.State.NowMS+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagTimer}, record.KeyTimer(c.M.StoredNowMS()+2, 0, record.TaskRef{}), func(k, _ []byte) bool {
 		_, kind, ref := record.ParseTimer(k)
 		yes = kind == record.DutyKeyTurn && ref.Job == id
 		return !yes
