@@ -84,11 +84,15 @@ func ReadClosed(fs vfs.FS, dir string, key []byte) (value []byte, err error) {
 	return Reader{from: pebbleSource{db}}.Get(key), nil
 }
 
+// retainedBatchBytes is the largest batch whose memory is reused. Pebble's default of 1 MiB is just
+// below the size of a full buffer, so each commit would grow a new batch by doubling.
+const retainedBatchBytes = 4 << 20
+
 // Commit writes a buffer atomically. It waits for the disk only if flushes or compactions are
 // behind.
 func (s *Store) Commit(b *Buffer) error {
 	s.awaitCompactions()
-	batch := pebbleOf(s).NewBatch()
+	batch := pebbleOf(s).NewBatch(pebble.WithMaxRetainedSizeBytes(retainedBatchBytes))
 	for _, r := range b.ranges {
 		record.Must(batch.DeleteRange(r[0], r[1], nil))
 	}

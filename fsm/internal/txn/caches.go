@@ -88,9 +88,8 @@ func (c *GraphCache) Get(r job.Reader, h record.GraphHash) *dag.Graph {
 // TrimJobs evicts jobs from the cache. It must be called after a commit, when no job has unwritten
 // changes.
 //
-// Small jobs are dropped all at once, because evicting them one by one slows bulk submissions by a
-// tenth. At least half a cache of other jobs is loaded between two drops, so decoding a small job
-// again adds only a constant factor.
+// Small jobs are dropped all at once, except for those that are needed soon, because evicting them
+// one by one slows bulk submissions by a tenth.
 func (m *Env) TrimJobs(t *Tx) {
 	for _, j := range t.Loaded {
 		if len(j.Steps) >= largeJobSteps && j.LRU.Steps == 0 {
@@ -108,11 +107,37 @@ func (m *Env) TrimJobs(t *Tx) {
 		m.evictJob(m.LargeJobs.Oldest)
 	}
 	if len(m.Jobs) > maxCachedJobs {
+		needed := m.neededSoon(t)
 		clear(m.Jobs)
+		for _, j := range needed {
+			m.Jobs[j.ID] = j
+		}
 		for j := m.LargeJobs.Oldest; j != nil; j = j.LRU.Newer {
 			m.Jobs[j.ID] = j
 		}
 	}
+}
+
+// neededSoon lists the small cached jobs that the next entries will read: those that have just got a
+// lease, and those that were preloaded for one. Each would cost a lookup in Pebble.
+func (m *Env) neededSoon(t *Tx) (needed []*job.Job) {
+	steps := 0
+	keep := func(j *job.Job) {
+		if j != nil && !j.Purged && len(j.Steps) < largeJobSteps && len(needed) < maxCachedJobs*3/4 && steps < maxCachedSteps/2 {
+			needed, steps = append(needed, j), steps+len(j.Steps)
+		}
+	}
+	for _, l := range t.dirtyLeases {
+		if !l.Ended() {
+			keep(m.Jobs[l.Ref.Job])
+		}
+	}
+	for _, j := range t.Loaded {
+		if j.Plan == nil && m.Jobs[j.ID] == j { // no entry has used it yet
+			keep(j)
+		}
+	}
+	return needed
 }
 
 func (m *Env) evictJob(j *job.Job) {
