@@ -34,6 +34,7 @@ const (
 	rejected  // SubmitJob was rejected because another job holds its unique key
 	continued // a job continued as new, so none of its tasks is done
 	renewed   // after a retry, the step of ref starts clean under a new idempotency key
+	serving   // a new leader started to serve
 )
 
 // event is one effect recorded in the log. Rejected commands produce no event, except for
@@ -60,6 +61,7 @@ type event struct {
 	dates   bool // cluster version 1: start times are dates, not relative delays
 	// progressed is set for saved and released if a durable function has moved on to another step.
 	progressed bool
+	servingMS  int64 // for serving: when the leader started, which is after nowMS
 }
 
 // start returns the wall time at which a submitted job may start, or 0 for immediately.
@@ -203,6 +205,9 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 		}
 	case *fsmpb.Command_TimeOutTask:
 		return task(heartbeatMissed, k.TimeOutTask.Session, k.TimeOutTask.Fence, k.TimeOutTask.Task)
+	case *fsmpb.Command_DetachSessions:
+		e.kind, e.servingMS = serving, max(e.nowMS, k.DetachSessions.ServingMs)
+		return e, true
 	case *fsmpb.Command_SetLimit:
 		e.kind, e.limit = limitSet, k.SetLimit.Limit
 		return e, true

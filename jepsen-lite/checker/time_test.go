@@ -162,6 +162,16 @@ func TestTimeouts_FindWhatIsForged(t *testing.T) {
 			"a result is accepted after the attempt's limit", nil,
 			func(f *forged) { g := f.grant(first, 1, 1, 0); f.at(100).complete(first, 1, g, "1", fsm.Answer{}) }, 1,
 		},
+		{"a result that waited for a new leader is accepted", nil, func(f *forged) {
+			g := f.grant(first, 1, 1, 0)
+			f.at(50).entry(&fsmpb.Command{Kind: &fsmpb.Command_DetachSessions{DetachSessions: &fsmpb.DetachSessions{}}}, fsm.Answer{}, fsm.Result{})
+			f.at(900).complete(first, 1, g, "1", fsm.Answer{})
+		}, 0},
+		{"a result is accepted long after a new leader's start", nil, func(f *forged) {
+			g := f.grant(first, 1, 1, 0)
+			f.at(50).entry(&fsmpb.Command{Kind: &fsmpb.Command_DetachSessions{DetachSessions: &fsmpb.DetachSessions{}}}, fsm.Answer{}, fsm.Result{})
+			f.at(15_050).complete(first, 1, g, "1", fsm.Answer{})
+		}, 1},
 		{"a job starts after it had to", nil, func(f *forged) { f.at(100).grant(first, 1, 1, 0) }, 1},
 		{"a job starts before it had to", nil, func(f *forged) { f.at(99).grant(first, 1, 1, 0) }, 0},
 		{"a job succeeds after its limit", nil, func(f *forged) { f.at(1000).end(job, fsm.JobSuccess) }, 1},

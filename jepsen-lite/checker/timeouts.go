@@ -15,6 +15,13 @@ import (
 // hardGraceMS is how long a lease outlasts the soft timeout if the step has no hard timeout.
 const hardGraceMS = 20_000
 
+// A timeout that falls before reconnectMS into a new term is postponed to at most reportMS into it,
+// because the worker may hold a report that it could not deliver.
+const (
+	reconnectMS = 1_000
+	reportMS    = 15_000
+)
+
 // These are prefixes of the state machine's messages for timed-out jobs.
 const (
 	ranFor     = "the job ran for"
@@ -30,6 +37,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 	limited := map[fsm.JobID]*limitedJob{}
 	graph := graphs(all)
 	leases := map[fsm.Fence]int64{} // grant time of each lease
+	due := map[fsm.Fence]int64{}    // when each lease with a timeout must have ended
 	silent := map[fsm.Fence]bool{}  // attempts that missed a heartbeat deadline
 	for _, e := range all {
 		j := limited[e.job]
@@ -42,8 +50,17 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 			}
 		case heartbeatMissed:
 			silent[e.fence] = true
+		case serving:
+			for f, at := range due {
+				if at < e.servingMS+reconnectMS {
+					due[f] = e.servingMS + reportMS
+				}
+			}
 		case granted:
 			leases[e.fence] = e.nowMS
+			if limit := leaseLimit(graph[e.job], e.ref); limit > 0 {
+				due[e.fence] = e.nowMS + limit
+			}
 			if j == nil {
 				continue
 			}
@@ -58,7 +75,7 @@ func timeouts(all []event, last func(fsm.JobID) *fsm.JobView) []evidence.Verdict
 		case completed, failed:
 			if limit := leaseLimit(graph[e.job], e.ref); limit > 0 {
 				over.Count++
-				if late := e.nowMS - leases[e.fence] - limit; late >= 0 {
+				if late := e.nowMS - due[e.fence]; late >= 0 {
 					over.Violate(fmt.Sprintf("index %d: a report for task %s is accepted %d ms after the attempt's timeout of %d ms",
 						e.index, e.ref, late, limit))
 				}

@@ -139,7 +139,7 @@ func printRows(w io.Writer, o *matrix.Outcome, dir string) {
 	for _, r := range o.Rows {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%.1fs\t%d\n",
 			r.Workload, strings.Join(r.Nemeses, ","), r.LogStore, r.Verdict, r.Runs, r.Operations, r.Unknown, r.Entries,
-			r.Faults, r.LongestGap.Seconds(), r.Seed)
+			r.Faults, max(r.LongestGap, r.Outage).Seconds(), r.Seed)
 	}
 	_ = table.Flush()
 	for _, r := range o.Rows {

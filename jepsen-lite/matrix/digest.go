@@ -35,7 +35,7 @@ func totals(b *strings.Builder, rows []Row, seconds float64) {
 	t := Sum(rows)
 	gap := time.Duration(0)
 	for _, r := range rows {
-		gap = max(gap, r.LongestGap)
+		gap = max(gap, r.LongestGap, r.Outage)
 	}
 	b.WriteString("| | |\n|---|---:|\n")
 	for _, line := range []struct {

@@ -47,6 +47,7 @@ type Row struct {
 	// Submissions counts the submitted keys by outcome.
 	Submissions evidence.Submissions `json:"submissions"`
 	LongestGap  time.Duration        `json:"longest_gap"`
+	Outage      time.Duration        `json:"outage"` // unlike a gap, it may be short
 	// Why explains a verdict of Invalid or Failed.
 	Why   string `json:"why,omitempty"`
 	Again string `json:"again"`
@@ -175,7 +176,7 @@ func (r *Row) take(s *trial.Summary) {
 	r.Seconds = s.Seconds
 	r.Entries = s.Entries
 	r.Faults = len(s.Faults)
-	r.LongestGap = s.LongestGap
+	r.LongestGap, r.Outage = s.LongestGap, s.Outage.Length()
 	r.Again = s.Again
 	r.Submissions = s.Submissions
 	r.Operations = 0
