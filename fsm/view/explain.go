@@ -114,6 +114,9 @@ func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanatio
 	default:
 		err = x.shard(*shard)
 	}
+	if len(x.e.Reasons) == 0 { // as for an item of a map that has lost a race; callers rely on a reason
+		x.add(Reason{Why: WhyUnknown, Text: "step " + x.e.Step + " is " + j.Steps[i].State.String() + ", and its records show nothing more"})
+	}
 	return x.e, err
 }
 

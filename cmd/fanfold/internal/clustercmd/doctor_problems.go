@@ -19,6 +19,9 @@ var problemSubjects = map[string]string{
 	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "NOT_STOPPING": "workers",
 }
 
+// maxNamespaceFailures ends the checks of a cluster that cannot answer, where each costs a timeout.
+const maxNamespaceFailures = 3
+
 // checkNamespaces reports the problems of every namespace. It does not wait for a leader. The
 // evidence can quote the errors and fairness keys of jobs.
 func checkNamespaces(ctx context.Context, client *apiclient.Client, withEvidence bool) (all []Finding) {
@@ -29,10 +32,15 @@ func checkNamespaces(ctx context.Context, client *apiclient.Client, withEvidence
 	if err != nil {
 		return nil // the node checks report the cause, or the token has no read access
 	}
+	failures := 0
 	for _, namespace := range namespaces.GetNamespaces() {
 		problems, err := listProblems(ctx, client, namespace.GetName())
 		if err != nil {
-			return append(all, Finding{"queues", Warn, fmt.Sprintf("cannot check namespace %s: %v", namespace.GetName(), err), "see fanfold queue list"})
+			failures++
+			all = append(all, Finding{"queues", Warn, fmt.Sprintf("cannot check namespace %s: %v", namespace.GetName(), err), "see fanfold queue list"})
+		}
+		if errors.Is(err, errNodeTooOld) || ctx.Err() != nil || failures == maxNamespaceFailures {
+			return all
 		}
 		for _, p := range problems {
 			if !withEvidence {
