@@ -139,7 +139,8 @@ func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue strin
 	}
 	return kernel.Grant{
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
-		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: s.Options.TimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
+		Attempt: tk.Attempts + 1, Crashes: tk.Crashes,
+		TimeoutMS: s.Options.TimeoutMS, HardTimeoutMS: s.Options.HardTimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
 		Saved: tk.Saves > 0, Journal: journal, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
 		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), MayOverlap: overlaps.allow(j, g, queue, kind),
