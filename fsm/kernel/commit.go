@@ -2,9 +2,11 @@ package kernel
 
 import (
 	"fmt"
+	"sync"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -53,8 +55,19 @@ func (m *Machine) begin() {
 	m.uncommitted.Store(true)
 }
 
-// commit writes the buffered changes and the applied index, and makes them visible to readers.
+// commit writes the buffered changes and the applied index.
 func (m *Machine) commit() {
+	record.Must(m.beginCommit().Finish())
+	if m.Opts.CheckInvariants {
+		if err := m.checkInvariants(); err != nil {
+			panic(fmt.Sprintf("fsm: after index %d: %v", m.State.Index, err))
+		}
+	}
+}
+
+// beginCommit ends the transaction and makes its changes visible to readers. The caller must finish
+// the write, for which it does not need m.applying.
+func (m *Machine) beginCommit() *store.Write {
 	t := m.Tx
 	m.Did = meter.Work{}
 	t.Flush()
@@ -62,7 +75,8 @@ func (m *Machine) commit() {
 		t.Result.Work.Add(m.Did)
 	}
 	m.Writes.SetLast(record.KeyState(), m.State.Encode())
-	record.Must(m.Store.Commit(&m.Writes))
+	write, err := m.Store.BeginCommit(&m.Writes)
+	record.Must(err)
 	if f := m.feed.Load(); f != nil {
 		f.addCommitted(t)
 	}
@@ -71,11 +85,7 @@ func (m *Machine) commit() {
 	m.EndTx(2 * maxScale * batchChanges)
 	m.uncommitted.Store(false)
 	m.publish()
-	if m.Opts.CheckInvariants {
-		if err := m.checkInvariants(); err != nil {
-			panic(fmt.Sprintf("fsm: after index %d: %v", m.State.Index, err))
-		}
-	}
+	return write
 }
 
 // bufferFull reports whether the open transaction, or its journal, has the size of n batches.
@@ -141,19 +151,26 @@ func (m *Machine) commitPending() error {
 	if !m.uncommitted.Load() {
 		return nil
 	}
+	// Apply can continue during this wait, but not during the one in beginCommit.
+	if err := m.Store.AwaitCommit(); err != nil {
+		return err
+	}
 	m.applying.Lock()
-	defer m.applying.Unlock()
-	return m.commitPendingLocked()
+	unlock := sync.OnceFunc(m.applying.Unlock)
+	defer unlock()
+	write, err := m.beginPending()
+	if unlock(); write == nil {
+		return err
+	}
+	return write.Finish()
 }
 
-func (m *Machine) commitPendingLocked() (err error) {
-	if m.broken != nil {
-		return m.broken
+// beginPending calls beginCommit if a transaction is open. The caller holds m.applying.
+func (m *Machine) beginPending() (write *store.Write, err error) {
+	if m.broken != nil || m.Tx == nil {
+		return nil, m.broken
 	}
 	defer func() { m.broken = err }()
 	defer record.Catch(&err)
-	if m.Tx != nil {
-		m.commit()
-	}
-	return nil
+	return m.beginCommit(), nil
 }

@@ -31,8 +31,8 @@ func (m *Machine) NewFeed() *Feed {
 	return f
 }
 
-// addCommitted adds the jobs of a committed transaction. It runs after the write, so a caller of
-// Take can read the changes.
+// addCommitted adds the jobs of a committed transaction. It runs once the commit has begun, so a
+// caller of Take can read the changes.
 func (f *Feed) addCommitted(t *txn.Tx) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

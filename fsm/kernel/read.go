@@ -28,8 +28,9 @@ func (m *Machine) JobHead(id record.JobID) (namespace string, s record.JobState,
 }
 
 // Running returns, for each ID, the job's namespace if the job is cached and unfinished, and
-// otherwise "", which means unknown. It neither reads the store nor commits the write buffer. It
-// usually has the answer, because clients mostly wait for jobs that they have just submitted.
+// otherwise "", which means unknown. It neither reads the store nor commits the write buffer.
+//
+// Deprecated: Use Peek.
 func (m *Machine) Running(ids []record.JobID) (namespaces []string) {
 	namespaces = make([]string, len(ids))
 	m.applying.Lock()
@@ -190,9 +191,17 @@ const maxLoadedInputs = 1 << 20
 func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 	defer record.Catch(&err)
 	missing := 0
+	var low, high []byte
 	for i := range grants {
-		if grants[i].Input == nil && grants[i].InputKey != nil {
-			missing++
+		key := grants[i].InputKey
+		if grants[i].Input != nil || key == nil {
+			continue
+		}
+		if missing++; low == nil || bytes.Compare(key, low) < 0 {
+			low = key
+		}
+		if bytes.Compare(key, high) > 0 {
+			high = key
 		}
 	}
 	if missing < minInputsForIterator {
@@ -202,7 +211,7 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 		return err
 	}
 	defer m.Readers.Leave()
-	it := m.reads.Iter([]byte{record.TagData}, []byte{record.TagData + 1})
+	it := m.reads.Iter(low, record.PrefixEnd(high))
 	defer func() { err = errors.Join(err, it.Close()) }()
 	for i, room := 0, m.Opts.Scaled(maxLoadedInputs); i < len(grants) && room > 0; i++ {
 		g := &grants[i]

@@ -128,7 +128,11 @@ func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err erro
 	defer m.Readers.Leave()
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	if err := m.commitPendingLocked(); err != nil {
+	write, err := m.beginPending()
+	if write != nil {
+		err = write.Finish()
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 	return m.View(), m.Meters.Waiting(), nil

@@ -205,7 +205,7 @@ func Preload(t *txn.Tx, items []window.Item) {
 		return
 	}
 	slices.SortFunc(ids, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
-	it := t.M.Disk.Iter(record.KeyJob(ids[0]), []byte{record.TagJob + 1})
+	it := t.M.Disk.Iter(record.KeyJob(ids[0]), record.PrefixEnd(record.KeyJob(ids[len(ids)-1])))
 	for _, id := range slices.Compact(ids) {
 		key := record.KeyJob(id)
 		if !it.SeekGE(key) || !bytes.Equal(it.Key(), key) {

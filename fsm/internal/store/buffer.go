@@ -14,7 +14,7 @@ import (
 // that is created and deleted within one buffer also never reaches Pebble.
 type Buffer struct {
 	changes map[string]*Change
-	order   []*Change // by first write, so that all replicas build the same batch
+	order   []*Change // by first write
 	ranges  [][2][]byte
 	bytes   int
 
@@ -30,10 +30,11 @@ type Buffer struct {
 
 // Change is the last write to a key.
 type Change struct {
-	Key     string
-	Value   []byte
-	Deleted bool
-	created bool // the store did not have the key
+	Key      string
+	Value    []byte
+	Deleted  bool
+	created  bool  // the store did not have the key
+	position int32 // in Buffer.order
 }
 
 // NeedsWrite is false for a key that was created and deleted again, which needs no tombstone.
@@ -50,6 +51,14 @@ func (b *Buffer) HasRanges() bool { return len(b.ranges) > 0 }
 
 // Find returns the change of a key, or nil.
 func (b *Buffer) Find(key []byte) *Change { return b.changes[string(key)] }
+
+// Value returns the buffered value of a key, or nil.
+func (b *Buffer) Value(key []byte) []byte {
+	if c := b.Find(key); c != nil {
+		return c.Value
+	}
+	return nil
+}
 
 // Set writes a key. created promises that the store does not have it.
 func (b *Buffer) Set(key, value []byte, created bool) {
@@ -109,6 +118,7 @@ func (b *Buffer) newChange(key []byte) *Change {
 	}
 	b.keys.Write(key)
 	c.Key = b.keys.String()[b.keys.Len()-len(key):]
+	c.position = int32(len(b.order))
 	b.order = append(b.order, c)
 	return c
 }
@@ -158,25 +168,5 @@ func (b *Buffer) Reset(maxKeys int) {
 		changes = nil
 	}
 	clear(changes)
-	*b = Buffer{changes: changes}
-}
-
-// byTag groups the changes by the first byte of their keys, and otherwise keeps their order. Keys
-// with the same tag are mostly adjacent, and the memtable searches from the previous insertion.
-func (b *Buffer) byTag() []*Change {
-	var next [256]int
-	for _, c := range b.order {
-		next[c.Key[0]]++
-	}
-	total := 0
-	for tag, n := range next {
-		next[tag] = total
-		total += n
-	}
-	grouped := make([]*Change, len(b.order))
-	for _, c := range b.order {
-		grouped[next[c.Key[0]]] = c
-		next[c.Key[0]]++
-	}
-	return grouped
+	*b = Buffer{changes: changes, order: make([]*Change, 0, min(len(b.order), maxKeys))}
 }

@@ -47,10 +47,10 @@ func (p pebbleSource) iterate(low, high []byte) (Iterator, error) {
 
 // WriterReader returns a reader for the goroutine that commits, which never runs concurrently with
 // Close.
-func (s *Store) WriterReader() Reader { return Reader{from: pebbleSource{pebbleOf(s)}} }
+func (s *Store) WriterReader() Reader { return Reader{from: latest{s}} }
 
 // Reader returns a reader for use between Readers.Enter and Readers.Leave.
-func (s *Store) Reader() Reader { return Reader{pebbleSource{pebbleOf(s)}, s.Readers} }
+func (s *Store) Reader() Reader { return Reader{latest{s}, s.Readers} }
 
 // Snapshot is a consistent view of the store. It keeps deleted keys on disk until it is closed.
 type Snapshot struct {
@@ -59,10 +59,14 @@ type Snapshot struct {
 }
 
 // Snapshot opens a snapshot, which counts as a reader until it is closed. If the store is closed,
-// it returns ErrClosed and a snapshot whose every read fails with that error.
+// or a commit has failed, it returns that error and a snapshot whose every read fails with it.
 func (s *Store) Snapshot() (Snapshot, error) {
 	if err := s.Readers.Enter(); err != nil {
 		return Snapshot{Reader: Reader{readers: s.Readers}}, err
+	}
+	if err := s.AwaitCommit(); err != nil {
+		s.Readers.Leave()
+		return Snapshot{Reader: s.Reader()}, err
 	}
 	snapshot := pebbleOf(s).NewSnapshot()
 	return Snapshot{Reader{pebbleSource{snapshot}, s.Readers}, snapshot}, nil

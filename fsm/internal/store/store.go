@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -37,6 +38,7 @@ type Store struct {
 	reclaimer reclaimer
 
 	backpressure *backpressure
+	writing      atomic.Pointer[Write] // the commit that is under way or has failed, or nil
 
 	open context.Context // done when Close begins
 	shut context.CancelFunc
@@ -84,37 +86,12 @@ func ReadClosed(fs vfs.FS, dir string, key []byte) (value []byte, err error) {
 	return Reader{from: pebbleSource{db}}.Get(key), nil
 }
 
-// retainedBatchBytes is the largest batch whose memory is reused. Pebble's default of 1 MiB is just
-// below the size of a full buffer, so each commit would grow a new batch by doubling.
-const retainedBatchBytes = 4 << 20
-
-// Commit writes a buffer atomically. It waits for the disk only if flushes or compactions are
-// behind.
-func (s *Store) Commit(b *Buffer) error {
-	s.awaitCompactions()
-	batch := pebbleOf(s).NewBatch(pebble.WithMaxRetainedSizeBytes(retainedBatchBytes))
-	for _, r := range b.ranges {
-		record.Must(batch.DeleteRange(r[0], r[1], nil))
-	}
-	for _, c := range b.byTag() {
-		switch {
-		case !c.NeedsWrite():
-		case c.Deleted:
-			record.Must(batch.Delete([]byte(c.Key), nil))
-		default:
-			record.Must(batch.Set([]byte(c.Key), c.Value, nil))
-		}
-	}
-	s.pacer.wrote(batch.Len())
-	if err := batch.Commit(pebble.NoSync); err != nil {
-		return fmt.Errorf("fsm: write: %w", err)
-	}
-	return batch.Close()
-}
-
 // Flush makes every commit durable, or returns the first background error, since Pebble itself
 // retries a failed flush forever. The caller must have called Readers.Enter.
 func (s *Store) Flush() error {
+	if err := s.AwaitCommit(); err != nil {
+		return err
+	}
 	done, err := pebbleOf(s).AsyncFlush()
 	if err != nil {
 		return err
@@ -153,5 +130,6 @@ func (s *Store) BeginClose() {
 func (s *Store) Close() error {
 	s.BeginClose()
 	s.Readers.close()
+	_ = s.AwaitCommit() // its caller has the error
 	return pebbleOf(s).Close()
 }
