@@ -19,6 +19,7 @@ type Waiter struct {
 
 	mu       sync.Mutex // guards the fields below
 	finished []fsm.Finished
+	bytes    int // of the results in finished
 	ended    error
 }
 
@@ -64,7 +65,7 @@ func (w *Waiter) Take() ([]fsm.Finished, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f := w.finished
-	w.finished = nil
+	w.finished, w.bytes = nil, 0
 	if len(f) > 0 && w.ended != nil {
 		w.signal()
 		return f, nil
@@ -240,8 +241,22 @@ func (w *Waiter) wake() {
 	}
 }
 
+const (
+	// maxResultBytes limits the results that a waiter holds for a client that reads slowly. The
+	// client's further results are read from the state.
+	maxResultBytes = 4 << 20
+	// smallResult is the size up to which a result is always held. Config.Watched limits their number.
+	smallResult = 1 << 10
+)
+
 func (w *Waiter) notify(f fsm.Finished) {
+	doc, _ := f.Result()
 	w.mu.Lock()
+	if len(doc) > smallResult && w.bytes+len(doc) > w.e.cfg.Machine.CacheSize(maxResultBytes) {
+		f = f.WithoutResult()
+	} else {
+		w.bytes += len(doc)
+	}
 	w.finished = append(w.finished, f)
 	w.mu.Unlock()
 	w.signal()

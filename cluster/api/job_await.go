@@ -205,7 +205,28 @@ func (a *awaitCall) lookUp(ctx context.Context, stream resultSender) error {
 	if _, err := a.eng.ReadIndex(ctx); err != nil {
 		return err
 	}
+	if fresh, err = a.sendSuccesses(stream, fresh); err != nil || len(fresh) == 0 {
+		return err
+	}
 	return a.sendResults(stream, fresh, nil)
+}
+
+// sendSuccesses answers the jobs whose results can be read without a view, and returns the others.
+func (a *awaitCall) sendSuccesses(stream resultSender, ids []fsm.JobID) (rest []fsm.JobID, err error) {
+	out := resultBatcher{stream: stream, target: a.s.messageBytes()}
+	jobs, err := a.s.host.Machine().Peek(ids, out.target)
+	if err != nil {
+		return nil, err
+	}
+	for _, j := range jobs {
+		doc, ok := j.Result()
+		if !ok || !a.claimAndForget(j.Job, j.Namespace) {
+			rest = append(rest, j.Job)
+		} else if err := out.add(&apiv1.JobResult{Id: j.Job.String(), State: j.State.String(), Result: doc}); err != nil {
+			return nil, err
+		}
+	}
+	return rest, out.flush()
 }
 
 // notRunning returns the IDs that are not running jobs of the requested namespace in this node's
@@ -216,30 +237,15 @@ func (a *awaitCall) notRunning(ids []fsm.JobID) (rest []fsm.JobID, err error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	machine := a.s.host.Machine()
-	running := machine.Running(ids)
-	// Share one view. Opening a view waits for the entry that is being applied, so a view per ID
-	// would delay all results of the stream by one entry per ID.
-	var v *fsm.View
+	jobs, err := a.s.host.Machine().Peek(ids, 0)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for i, id := range ids {
-		if running[i] != "" && running[i] == a.pending[id] {
-			continue
-		}
-		if v == nil {
-			v = machine.View()
-			defer v.Close()
-		}
-		ns, state, err := v.JobHead(id)
-		if err != nil && !errors.Is(err, fsm.ErrNotFound) {
-			return nil, err
-		}
-		if err != nil || state.Ended() || ns != a.pending[id] {
-			rest = append(rest, id)
+	for _, j := range jobs {
+		if j.Namespace == "" || j.State.Ended() || j.Namespace != a.pending[j.Job] {
+			rest = append(rest, j.Job)
 		}
 	}
-	return rest, nil
+	return rest, err
 }
 
 // sendFinished answers the jobs that the waiter has reported. Most notifications include the
@@ -329,6 +335,21 @@ func (o *resultBatcher) flush() error {
 func (a *awaitCall) claim(id fsm.JobID, namespace string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.claimLocked(id, namespace)
+}
+
+// claimAndForget is claim for a job that the waiter has not reported, and still watches.
+func (a *awaitCall) claimAndForget(id fsm.JobID, namespace string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	claimed := a.claimLocked(id, namespace)
+	if claimed {
+		a.waiter.Forget(id) // under mu, so that a later request for the ID registers after this
+	}
+	return claimed
+}
+
+func (a *awaitCall) claimLocked(id fsm.JobID, namespace string) bool {
 	if ns, open := a.pending[id]; !open || ns != namespace {
 		return false
 	}

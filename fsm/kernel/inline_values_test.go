@@ -174,7 +174,7 @@ func TestFinished_BringsWhatTheStateSays(t *testing.T) {
 	for _, c := range []struct {
 		steps, out int
 		with       bool
-	}{{1, kernel.CarryResultMax, true}, {1, kernel.CarryResultMax + 1, false}, {2, 10, false}} {
+	}{{1, kernel.CarryResultMax, true}, {1, kernel.CarryResultMax + 1, true}, {2, 10, true}} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, c.steps), `1`))
 		if running := h.M.Running([]record.JobID{fsmtest.JobID("b"), fsmtest.JobID("a")}); running[0] != "" ||

@@ -164,20 +164,37 @@ type Finished struct {
 	State     record.JobState
 	Namespace string
 
-	result []byte // the encoded result, if it is inline in the job's record
+	result []byte // the encoded job.TaskResult, if it was at hand
 }
 
-// FinishedOf returns the notification for the clients that wait for an ended job.
-func FinishedOf(j *job.Job) Finished {
+// FinishedOf returns the notification for the clients that wait for a job with the graph g. It
+// includes the result of a job that has succeeded, if that is a single inline value that is either
+// in the job's record or returned by get.
+func FinishedOf(j *job.Job, g *dag.Graph, get func(key []byte) []byte) Finished {
 	f := Finished{Job: j.ID, State: j.State, Namespace: j.Namespace}
-	if out := &j.Plan.Graph.Output; j.State == record.JobSuccess && out.Op == dag.OpStep && out.StepID() == 0 && !j.Plan.Steps[0].Opts.Settled {
+	if j.State != record.JobSuccess || g.Output.Op != dag.OpStep {
+		return f
+	}
+	switch id := g.Output.StepID(); {
+	case g.Step(id).Options.Settled || !g.Step(id).Single():
+	case j.Result != nil:
 		f.result = j.Result
+	default:
+		if b := get(record.KeyResult(j.Ref(uint32(id)))); b != nil && job.DecodeResult(b).Value.Blob == nil {
+			f.result = b
+		}
 	}
 	return f
 }
 
-// Result returns the job's result if it was stored inline, as it is for nearly every small job.
-// Waiting clients then need no read from the store.
+// WithoutResult returns a copy that does not keep the result in memory.
+func (f Finished) WithoutResult() Finished {
+	f.result = nil
+	return f
+}
+
+// Result returns the job's result if it is included, as it is for nearly every job that has
+// succeeded. Waiting clients then need no read from the store.
 func (f Finished) Result() (doc []byte, ok bool) {
 	if f.result == nil {
 		return nil, false

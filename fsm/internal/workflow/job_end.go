@@ -99,7 +99,7 @@ func End(t *txn.Tx, j *job.Job, s record.JobState) {
 // NotifyEnded tells clients and features that a job has ended.
 func NotifyEnded(t *txn.Tx, j *job.Job) {
 	t.MarkChanged(j)
-	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j))
+	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j, j.Plan.Graph, t.M.Writes.Value))
 	t.M.Hooks.JobEnded(t, j)
 	if !j.Plan.Graph.Compensable() || !job.Unsettled(t, j.ID) {
 		t.M.Hooks.JobSettled(t, j)
