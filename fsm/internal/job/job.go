@@ -54,6 +54,7 @@ type Job struct {
 	Listed       bool            // the job is in txn.Tx.Jobs
 	Begun        bool            // package unique has recorded the job's start
 	Purged       bool            // the job was deleted, but is still in the cache
+	EmptyParts   uint8           // parts of its data that are known to have no keys; see txn/known_keys.go
 	Plan         *Plan           // derived from Graph and Namespace
 	Groups       []*Group        // by step; nil until read
 	DirtyBlocks  map[uint32]bool // the other step blocks that have to be written

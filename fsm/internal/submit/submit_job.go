@@ -113,6 +113,9 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	}
 	t.CountKinds(j, 1)
 	lease.Pin(t, j)
+	if len(graph.FunctionSteps()) > 0 {
+		txn.NoteNewFunction(j)
+	}
 	t.M.Jobs[id] = j
 	t.M.RecentIDs.Add(id)
 	t.Jobs = append(t.Jobs, j)

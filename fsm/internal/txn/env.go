@@ -49,6 +49,7 @@ type memory struct {
 	Jobs      map[record.JobID]*job.Job
 	LargeJobs job.LRU
 	Caches
+	knownKeys knownKeys
 
 	RecentIDs recentJobIDs
 	lastGraph []byte           // the encoded graph of the latest submission

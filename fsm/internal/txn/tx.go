@@ -84,7 +84,11 @@ func (t *Tx) Get(key []byte) []byte {
 	if t.isDropped(key) {
 		return nil
 	}
-	b := t.M.Disk.Get(key)
+	b, known := t.M.known(key)
+	if !known {
+		b = t.M.Disk.Get(key)
+		t.M.learn(key, b)
+	}
 	t.M.Did.BytesRead += len(b)
 	return b
 }
@@ -109,11 +113,13 @@ func (t *Tx) put(key, val []byte, fresh bool) {
 	}
 	t.M.Did.KeysWritten++
 	t.M.Did.BytesWritten += len(val)
+	t.M.learn(key, val)
 	t.M.Writes.Set(key, val, fresh)
 }
 
 func (t *Tx) Del(key []byte) {
 	t.M.Did.KeysWritten++
+	t.M.forget(key)
 	t.M.Writes.Delete(key)
 }
 
@@ -122,6 +128,7 @@ func (t *Tx) Del(key []byte) {
 func (t *Tx) setFinal(key, val []byte) {
 	t.M.Did.KeysWritten++
 	t.M.Did.BytesWritten += len(val)
+	t.M.learn(key, val)
 	t.M.Writes.SetLast(key, val)
 }
 
@@ -150,6 +157,9 @@ func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
 
 // AscendUncharged is Ascend for filling a cache, which must not count as work of the operation.
 func (t *Tx) AscendUncharged(low, high []byte, limit int, f func(key, val []byte)) {
+	if t.M.knownEmpty(low, high) {
+		return
+	}
 	own, visits := t.M.Writes.Between(low, high, limit)
 	t.M.Did.Visits += visits
 	n := 0
@@ -198,7 +208,8 @@ func (t *Tx) scanStored(low, high []byte, f func(key, val []byte) bool) {
 }
 
 // DropPrefix deletes all keys with a prefix, both stored and buffered, with one range tombstone.
-// Apply commits right after the entry, because reads do not see the tombstone until then.
+// Apply commits right after the entry, because reads do not see the tombstone until then. It must
+// not be used for unique keys, which are cached.
 func (t *Tx) DropPrefix(low []byte) {
 	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
 }
