@@ -93,7 +93,8 @@ func (d *Dispatcher) choosePlain(q *Queue, classes []*class, free []*SlotGroup, 
 	if best.lane == nil {
 		return nil
 	}
-	return &best
+	d.picks = append(d.picks[:0], best)
+	return &d.picks[0]
 }
 
 // limitsAdmit reports whether the limits allow starting a task without a fairness key. If they will
@@ -220,29 +221,4 @@ func (d *Dispatcher) firstUnthrottled(q *Queue, k *Kind, first func() (*Lane, bo
 		}
 		d.park(l, f)
 	}
-}
-
-// mayPrefetch reports whether a queue's tasks may be prefetched (see job/plan.go). Tasks under a
-// limit may not be, because they would use its capacity while they wait in a worker.
-func (d *Dispatcher) mayPrefetch(q *Queue) bool {
-	if q.noPrefetchTasks > 0 || len(q.limits) > 0 {
-		return false
-	}
-	if d.crossQueueLimits == 0 {
-		return true
-	}
-	classes := q.classes
-	if x := d.indexOf(q); x != nil {
-		classes = x.limited
-	}
-	d.work.Visits += len(classes)
-	for _, c := range classes {
-		if len(d.names.kindOfLane(c.kind).limits) == 0 {
-			continue
-		}
-		if _, waits := c.plain.first(d); waits || len(c.keyed) > 0 {
-			return false
-		}
-	}
-	return true
 }

@@ -91,6 +91,7 @@ func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Part
 	q := d.names.Queues[l.Queue]
 	g.Session.leases[f] = l
 	d.leaseCount++
+	start := d.latestStart(g)
 	d.useSlot(g)
 	q.Started++
 	q.grants++
@@ -101,7 +102,7 @@ func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Part
 		name = part.Name
 	}
 	d.advanceTags(q, part)
-	d.acquireLimits(q, l.Kind, name)
+	d.acquireLimits(q, l.Kind, name, start)
 }
 
 // RevokeLease voids a lease, which keeps its slot until RemoveLease.
@@ -137,7 +138,7 @@ func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 // MayGrantRange reports whether a slot group may be granted several items at once. That requires
 // that they are all prefetched, and that no fairness key or limit has to count them one by one.
 func (d *Dispatcher) MayGrantRange(q *Queue, g *SlotGroup) bool {
-	return g.Session.Shared == 0 && g.idle() == 0 && len(q.partitions) == 0 && d.crossQueueLimits == 0
+	return g.Session.Shared == 0 && g.idle() == 0 && len(q.partitions)+len(q.limits) == 0 && d.crossQueueLimits == 0
 }
 
 // AddRangeLeases counts the n leases of a new range. Precondition: MayGrantRange.

@@ -181,13 +181,13 @@ func (d *Dispatcher) countLoadedLease(l *Lease) {
 	}
 }
 
-// acquireLimits counts a grant in every limit that applies to it.
-func (d *Dispatcher) acquireLimits(q *Queue, kind uint32, partition string) {
+// acquireLimits counts a grant in every limit that applies to it. Its task begins by start.
+func (d *Dispatcher) acquireLimits(q *Queue, kind uint32, partition string, start int64) {
 	for _, l := range q.limits {
-		d.countAttempt(l.State(partition))
+		d.countAttempt(l.State(partition), start)
 	}
 	for _, l := range d.names.Kinds[kind].limits {
-		d.countAttempt(l.State(partition))
+		d.countAttempt(l.State(partition), start)
 	}
 }
 

@@ -128,14 +128,14 @@ func (s *Limiter) roomInWindow(now int64) (ok bool, until int64) {
 	return true, 0
 }
 
-// countAttempt counts an attempt that starts now in a limiter.
-func (d *Dispatcher) countAttempt(s *Limiter) {
+// countAttempt counts an attempt in a limiter. start is now, unless the attempt is prefetched.
+func (d *Dispatcher) countAttempt(s *Limiter, start int64) {
 	switch s.limit.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
 		s.Held++
 		return
 	case fsmpb.LimitKind_LIMIT_KIND_RATE:
-		s.Tat, s.N = s.arrival(d.state.NowMS)+uint64(s.limit.Period), s.limit.N
+		s.Tat, s.N = s.arrival(start)+uint64(s.limit.Period), s.limit.N
 		d.records.Set(record.KeyLimiter(s.limit.ID, s.Name), EncodeRate(s.Tat, s.N))
 	case fsmpb.LimitKind_LIMIT_KIND_WINDOW:
 		gone := 0
@@ -172,13 +172,17 @@ func newExpiries() ordered.Set[Expiry] {
 
 // SetExpiry schedules the deletion of a RATE or WINDOW limiter for when it stops having any effect.
 func (d *Dispatcher) SetExpiry(s *Limiter) {
-	if s.Expires > 0 {
-		d.Expiries.Delete(Expiry{At: s.Expires, Limit: s.limit.ID, Name: s.Name})
-	}
+	before := s.Expires
 	if s.limit.Kind == fsmpb.LimitKind_LIMIT_KIND_RATE {
 		s.Expires = int64(ceilDiv(s.Tat, s.N))
 	} else {
 		s.Expires = s.Times[len(s.Times)-1].Ms + s.limit.Period
+	}
+	if s.Expires == before {
+		return
+	}
+	if before > 0 {
+		d.Expiries.Delete(Expiry{At: before, Limit: s.limit.ID, Name: s.Name})
 	}
 	d.Expiries.ReplaceOrInsert(Expiry{At: s.Expires, Limit: s.limit.ID, Name: s.Name})
 }

@@ -46,13 +46,13 @@ func (d *Dispatcher) match() {
 			break // this round marked no further queue
 		}
 	}
-	for _, id := range d.marked {
+	d.marked = slices.DeleteFunc(d.marked, func(id uint32) bool {
 		q := d.names.Queues[id]
-		q.marked = false
+		q.marked = q.staysMarked()
 		d.setWake(q, q.wakeMS)
 		q.wakeMS = 0
-	}
-	d.marked = d.marked[:0]
+		return !q.marked
+	})
 }
 
 // matchDedicated fills the dedicated slots of each marked queue. It returns false at the entry's

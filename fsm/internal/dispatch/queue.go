@@ -16,6 +16,7 @@ type Queue struct {
 	Name            string
 	Pending         uint64                  // runnable tasks, including the waiting shards of groups
 	Started         uint64                  // leased tasks
+	awaitsRoom      bool                    // see staysMarked
 	noPrefetchTasks uint64                  // runnable tasks and groups that must not be prefetched (job/plan.go)
 	Paused          bool                    // no tasks are granted
 	AgeingMS        int64                   // 0 = default, -1 = off

@@ -71,6 +71,8 @@ const (
 
 	VersionDiskPause = Version6 // the SetDiskPause command
 
+	VersionLimitPrefetch = Version6 // tasks are prefetched under limits that are far from reached
+
 	VersionProcessCrash = Version6 // FailTask.crash
 
 	VersionGroupTrials = Version6 // tasks that may have crashed workers are isolated in groups, for a bounded time

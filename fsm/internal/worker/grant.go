@@ -103,6 +103,9 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	if input == nil {
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
 	}
+	if t.Result.Grants == nil { // under load, most commands free a slot that is granted again
+		t.Result.Grants = make([]txn.Grant, 0, min(len(t.Result.Answers), 1+int(g.Free())))
+	}
 	t.Result.Grants = append(t.Result.Grants, gr)
 }
 
