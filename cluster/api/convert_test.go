@@ -21,7 +21,7 @@ import (
 func TestValidJSON_IsThatOfEncodingJSON(t *testing.T) {
 	documents := []string{
 		`{"id":1,"at":-0.5e+10,"s":"a\u00e9\n\"\\ \ud83d","n":null,"l":[true,false,[]],"o":{}}`,
-		` [ 1 , 2.0 , "x" , {"a" : {"b" : [ ] } } ] `, `"é\t"`, `-12.5E-3`, `0`, `null`, "",
+		` [ 1 , 2.0 , "x" , {"a" : {"b" : [ ] } } ] `, `"é\t"`, `"a long and plain string"`, `-12.5E-3`, `0`, `null`, "",
 	}
 	valid := 0
 	rapid.Check(t, func(t *rapid.T) {

@@ -15,13 +15,36 @@ func Marshal(t reflect.Type, v any) ([]byte, error) {
 	if t != nil && t.Kind() == reflect.Slice && reflect.ValueOf(v).IsNil() && !IsBytes(t) && !EncodesItself(t) {
 		return []byte("[]"), nil
 	}
+	if text, ok := v.(string); ok {
+		if doc := quotePlain(text); doc != nil {
+			return doc, nil
+		}
+	}
 	return json.Marshal(v)
+}
+
+// quotePlain encodes a string in which encoding/json would escape nothing, and returns nil for some
+// of those and for all others.
+func quotePlain(text string) []byte {
+	for _, c := range []byte("\n\"<>&\xe2") { // the last begins U+2028 and U+2029
+		if strings.IndexByte(text, c) >= 0 {
+			return nil
+		}
+	}
+	doc := append(append(make([]byte, 0, len(text)+2), '"'), text...)
+	if !isPlain(doc[1:]) {
+		return nil
+	}
+	return append(doc, '"')
 }
 
 // Unmarshal is json.Unmarshal without loss of precision in interfaces, as in map[string]any. A
 // number that a float64 would change, such as the ID 9007199254740993, becomes a json.Number. All
 // others are float64, as usual.
 func Unmarshal(data []byte, into any) error {
+	if decodePlain(data, into) {
+		return nil
+	}
 	if !holdsAny(reflect.TypeOf(into)) || !hasLongNumber(data) || !json.Valid(data) {
 		return json.Unmarshal(data, into)
 	}

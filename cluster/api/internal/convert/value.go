@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/json"
 	"runtime"
 	"slices"
@@ -75,7 +76,9 @@ const longDocument = 4 << 10
 // input and result. gjson does not limit the depth, so it is used only for documents with too few
 // brackets to exceed NestingMax.
 func ValidJSON(doc []byte) (valid bool) {
-	if len(doc) <= NestingMax || bytes.Count(doc, []byte{'['})+bytes.Count(doc, []byte{'{'}) <= NestingMax {
+	if isPlainString(doc) {
+		valid = true
+	} else if len(doc) <= NestingMax || bytes.Count(doc, []byte{'['})+bytes.Count(doc, []byte{'{'}) <= NestingMax {
 		valid = gjson.ValidBytes(doc)
 	} else {
 		valid = json.Valid(doc)
@@ -84,6 +87,20 @@ func ValidJSON(doc []byte) (valid bool) {
 		runtime.Gosched()
 	}
 	return valid
+}
+
+// isPlainString reports whether a document is one string without escapes, as an encoded []byte is.
+func isPlainString(doc []byte) bool {
+	if len(doc) < 2 || doc[0] != '"' || bytes.IndexByte(doc[1:], '"') != len(doc)-2 || bytes.IndexByte(doc, '\\') >= 0 {
+		return false
+	}
+	const ones, highBits = 0x0101010101010101, 0x8080808080808080
+	for ; len(doc) >= 8; doc = doc[8:] {
+		if x := binary.LittleEndian.Uint64(doc); (x-' '*ones)&^x&highBits != 0 { // a byte is below ' '
+			return false
+		}
+	}
+	return !slices.ContainsFunc(doc, func(c byte) bool { return c < ' ' })
 }
 
 // InvalidJSON explains why a document failed validation. A well-formed one fails if it is too deep.
