@@ -197,6 +197,9 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 // value prepares a result for its report, uploading it if it is large. The work is already done, so
 // the upload is retried for as long as the lease lasts.
 func (a *attempt) value(result []byte) (*apiv1.Value, error) {
+	if len(result) <= wire.MaxInline {
+		return &apiv1.Value{Inline: result}, nil
+	}
 	ctx := context.WithoutCancel(a.ctx) // a result that arrives after the timeout still counts
 	for {
 		value, err := a.session.worker.client.valueWhile(ctx, result, true, func() bool { return !a.interrupted() })

@@ -101,7 +101,8 @@ type functionAttempt struct {
 	*attempt
 	sequence  uint64 // of the latest write
 	replaying atomic.Bool
-	recorded  atomic.Bool // it has added an entry, which has reset the count of attempts
+	inWrites  atomic.Int64 // nanoseconds
+	recorded  atomic.Bool  // it has added an entry, which has reset the count of attempts
 
 	// How the attempt has ended, whatever an interceptor makes of its error.
 	suspended  atomic.Bool // the cluster has ended the lease
@@ -197,23 +198,23 @@ func (f *functionAttempt) Write(w *apiv1.JournalWrite) (yield bool, err error) {
 	s := f.session
 	f.sequence++
 	w.Fence, w.Task, w.Sequence, w.Replies = f.msg.Fence, f.msg.Task, f.sequence, f.takeReplies()
-	pending := &journalWrite{msg: w, answer: make(chan journalAnswer, 1)}
-	if !s.queueWrite(f.fence, pending) {
+	pending, started := &journalWrite{attempt: f.attempt, msg: w, answered: make(chan struct{})}, time.Now()
+	if !s.queueWrite(pending) {
 		return false, errNoJournals
 	}
-	var answer journalAnswer
 	select {
-	case answer = <-pending.answer:
+	case <-pending.answered:
+		f.inWrites.Add(int64(time.Since(started)))
 	case <-s.over:
 		f.stale.Store(true)
 		return false, ErrDraining
 	}
-	switch ack := answer.ack; {
+	switch ack := pending.ack; {
 	case ack.Accepted:
 		if len(w.Records) > 0 {
 			f.progressed()
 		}
-		return ack.Paused || answer.draining, nil
+		return ack.Paused || pending.yield, nil
 	case ack.Code == "STALE" || ack.Code == "CANCELED":
 		f.stale.Store(true)
 		f.suspended.Store(ack.Paused)
@@ -242,15 +243,29 @@ func (a *attempt) counts() (attempt, crashes int) {
 	return int(a.msg.Attempt), int(a.msg.Crashes)
 }
 
-// journalWrite is a write that has not been answered.
-type journalWrite struct {
-	msg    *apiv1.JournalWrite
-	answer chan journalAnswer // capacity 1
+// timeInWrites returns how long an attempt has waited for its journal writes.
+func (a *attempt) timeInWrites() time.Duration {
+	if f := a.function.Load(); f != nil {
+		return time.Duration(f.inWrites.Load())
+	}
+	return 0
 }
 
-type journalAnswer struct {
+// journalWrite is a write for which a function waits. Until answered is closed, session.mu guards
+// the fields after it.
+type journalWrite struct {
+	attempt  *attempt
+	msg      *apiv1.JournalWrite
+	answered chan struct{}
+	lent     bool // see session.lend
 	ack      *apiv1.Ack
-	draining bool // the worker is shutting down
+	yield    bool // the worker is shutting down, or has no slot for the function
+}
+
+// answerWrite lets the function of an acknowledged write continue. Precondition: mu is held.
+func (s *session) answerWrite(w *journalWrite, withoutSlot bool) {
+	w.yield = withoutSlot || s.draining
+	close(w.answered)
 }
 
 // journalQueue holds a session's unanswered writes, as the session holds its reports. Guarded by
@@ -261,7 +276,7 @@ type journalQueue struct {
 	waiting, later []*apiv1.JournalWrite
 }
 
-func (s *session) queueWrite(f fence, w *journalWrite) (ok bool) {
+func (s *session) queueWrite(w *journalWrite) (ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	q := &s.journals
@@ -271,13 +286,15 @@ func (s *session) queueWrite(f fence, w *journalWrite) (ok bool) {
 	if q.all == nil {
 		q.all = make(map[fence]*journalWrite)
 	}
-	q.all[f], q.waiting = w, append(q.waiting, w.msg)
+	q.all[w.attempt.fence], q.waiting = w, append(q.waiting, w.msg)
+	s.lend(w)
 	s.wakeUp()
 	return true
 }
 
-// resend queues all writes for a new stream.
-func (q *journalQueue) resend(supported bool) {
+// resendWrites queues all writes for a new stream. Precondition: mu is held.
+func (s *session) resendWrites(supported bool) {
+	q := &s.journals
 	q.supported, q.waiting, q.later = supported, nil, nil
 	for f, w := range q.all {
 		if supported {
@@ -285,7 +302,8 @@ func (q *journalQueue) resend(supported bool) {
 			continue
 		}
 		delete(q.all, f)
-		w.answer <- journalAnswer{ack: &apiv1.Ack{Code: "CONFLICT", Message: errNoJournals.Error()}}
+		w.ack = &apiv1.Ack{Code: "CONFLICT", Message: errNoJournals.Error()}
+		s.reclaim(w)
 	}
 }
 
@@ -297,7 +315,7 @@ const maxWriteBytes = 256 << 10
 func (s *session) takeWrites(m *apiv1.WorkRequest) {
 	q := &s.journals
 	n := 0
-	for size := 0; n < len(q.waiting) && n < maxReports && size < maxWriteBytes; n++ {
+	for size, most := 0, s.reportsPerMessage(); n < len(q.waiting) && n < most && size < maxWriteBytes; n++ {
 		w := q.waiting[n]
 		size += w.SizeVT()
 		if !w.Suspend && w.NextInput == nil {
@@ -324,6 +342,7 @@ func (s *session) acknowledgeWrite(ack *apiv1.Ack) {
 		q.later = append(q.later, w.msg)
 	default:
 		delete(q.all, f)
-		w.answer <- journalAnswer{ack, s.draining}
+		w.ack = ack
+		s.reclaim(w)
 	}
 }

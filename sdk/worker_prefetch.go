@@ -35,8 +35,11 @@ type lane struct {
 	limit   int // upper limit of asked
 	busy    int // attempts that hold a slot
 	stuck   int // attempts whose handlers are stuck
+	lent    int // functions that have lent their slots during a journal write
 	waiting []*attempt
-	timer   *time.Timer // fires when waiting[0] is due for release; nil before first use
+	// resuming holds the functions whose writes are answered, and that wait for a slot.
+	resuming []*journalWrite
+	timer    *time.Timer // fires when the longest wait is overdue; nil before first use
 
 	asked   int  // the prefetch count requested from the leader
 	changed bool // asked must be sent
@@ -68,24 +71,30 @@ func (s *session) place(a *attempt) {
 	}
 	a.waitingSince = time.Now()
 	l.waiting = append(l.waiting, a)
-	if len(l.waiting) == 1 {
-		if l.timer == nil {
-			l.timer = time.AfterFunc(prefetchHold, func() { s.overdue(l) })
-		} else {
-			l.timer.Reset(prefetchHold)
-		}
+	s.watchWaits(l)
+}
+
+// watchWaits starts a lane's timer when its first attempt has begun to wait. Precondition: mu is held.
+func (s *session) watchWaits(l *lane) {
+	switch {
+	case len(l.waiting)+len(l.resuming) > 1:
+	case l.timer == nil:
+		l.timer = time.AfterFunc(prefetchHold, func() { s.overdue(l) })
+	default:
+		l.timer.Reset(prefetchHold)
 	}
 }
 
 // take gives a slot to an attempt.
 func (l *lane) take(a *attempt) {
 	a.hasSlot = true
-	a.size = len(a.msg.Input)
 	if a.batch != nil {
 		a.size = a.batch.bytes()
+	} else if a.function.Load() == nil {
+		a.size = len(a.msg.Input)
 	}
 	l.busy++
-	l.full = l.full || l.busy == l.slots
+	l.full = l.full || l.busy+l.lent >= l.slots
 }
 
 // freeSlot frees the slot of a finished attempt, and returns the waiting attempt that inherits it,
@@ -93,13 +102,15 @@ func (l *lane) take(a *attempt) {
 func (s *session) freeSlot(a *attempt, took time.Duration) *attempt {
 	s.unwatch(a)
 	l := a.lane
-	if l == nil || !a.hasSlot {
+	if l == nil || !a.hasSlot && a.function.Load() == nil {
 		return nil
 	}
-	a.hasSlot = false
-	l.busy--
+	if a.hasSlot {
+		a.hasSlot = false
+		l.busy--
+	}
 	l.n++
-	l.took += took
+	l.took += took - a.timeInWrites()
 	l.bytes += a.size
 	if l.n >= max(prefetchSample, min(l.slots, l.limit)) && l.adapt(time.Now()) {
 		s.wakeUp()
@@ -130,9 +141,15 @@ func (s *session) fillVacated() {
 	s.vacant = s.vacant[:0]
 }
 
-// promote gives a free slot to the longest-waiting attempt and returns it, or nil. Precondition: mu
-// is held.
+// promote gives a free slot to the longest-waiting attempt. It returns that attempt if the caller
+// must start it, and otherwise nil. Precondition: mu is held.
 func (s *session) promote(l *lane) *attempt {
+	if len(l.resuming) > 0 && l.busy < l.slots && (len(l.waiting) == 0 || !l.waiting[0].waitingSince.Before(l.resuming[0].attempt.waitingSince)) {
+		w := l.resuming[0]
+		l.resuming[0], l.resuming = nil, l.resuming[1:]
+		l.take(w.attempt)
+		s.answerWrite(w, false)
+	}
 	if len(l.waiting) == 0 || l.busy >= l.slots {
 		return nil
 	}
@@ -183,23 +200,71 @@ func (l *lane) want() int {
 	return want
 }
 
-// overdue releases a lane's prefetched tasks once the oldest has waited for prefetchHold, and
-// suspends prefetching.
+// overdue releases a lane's prefetched tasks once the oldest has waited for prefetchHold, makes its
+// resuming functions yield, and suspends prefetching.
 func (s *session) overdue(l *lane) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(l.waiting) == 0 {
+	var waited time.Duration
+	if len(l.waiting) > 0 {
+		waited = time.Since(l.waiting[0].waitingSince)
+	} else if len(l.resuming) == 0 {
 		return
 	}
-	now := time.Now()
-	if left := l.waiting[0].waitingSince.Add(prefetchHold).Sub(now); left > 0 {
-		l.timer.Reset(left)
+	if len(l.resuming) > 0 {
+		waited = max(waited, time.Since(l.resuming[0].attempt.waitingSince))
+	}
+	if waited < prefetchHold {
+		l.timer.Reset(prefetchHold - waited)
 		return
 	}
+	for _, w := range l.resuming {
+		s.answerWrite(w, true)
+	}
+	l.resuming = nil
 	s.log.Debug("releasing prefetched tasks because the running tasks are slow", "queue", l.queue, "tasks", len(l.waiting))
 	s.releaseWaiting(l)
 	l.suspend()
 	s.checkQuiet()
+}
+
+// A durable function spends most of a short step waiting for the commit of its journal write. It
+// lends its slot for that time, so that prefetched tasks can use it and the writes share log entries.
+
+// lend frees the slot of a function until reclaim. Precondition: mu is held.
+func (s *session) lend(w *journalWrite) {
+	a, l := w.attempt, w.attempt.lane
+	if l == nil || !a.hasSlot {
+		return
+	}
+	a.hasSlot, w.lent = false, true
+	l.busy--
+	l.lent++
+	if b := s.promote(l); b != nil {
+		s.begin(b)
+	}
+}
+
+// reclaim lets a function continue after its write, as soon as it has a slot again. Precondition: mu
+// is held.
+func (s *session) reclaim(w *journalWrite) {
+	a, l := w.attempt, w.attempt.lane
+	if w.lent {
+		l.lent--
+	}
+	switch {
+	case l == nil:
+		s.answerWrite(w, false)
+	case w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil), a.leaseLost.Load(), s.running[a.fence] != a:
+		s.answerWrite(w, true) // the attempt is over
+	case l.busy < l.slots:
+		l.take(a)
+		s.answerWrite(w, false)
+	default:
+		a.waitingSince = time.Now()
+		l.resuming = append(l.resuming, w)
+		s.watchWaits(l)
+	}
 }
 
 // suspend turns prefetching off for an exponentially growing pause.

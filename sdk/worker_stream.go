@@ -96,7 +96,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 	defer s.mu.Unlock()
 	s.link, s.stalledUntil = l, time.Time{}
 	s.resend()
-	s.journals.resend(w.Journals)
+	s.resendWrites(w.Journals)
 	s.ttl = time.Duration(w.TtlMs) * time.Millisecond
 	s.beat = time.Duration(w.HeartbeatMs) * time.Millisecond
 	if s.beat <= 0 {
@@ -185,6 +185,18 @@ const (
 	maxReportBytes = 1 << 20
 )
 
+// reportsPerMessage limits the reports, and the journal writes, of a message. If one message had all
+// of a worker's tasks, they would stay together: in one log entry, one response and the next message.
+// The worker and the cluster would then take turns, instead of working at the same time. A worker
+// that polls waits for each response anyway. Precondition: mu is held.
+func (s *session) reportsPerMessage() int {
+	const parts, least = 4, 32
+	if s.link != nil && s.link.polling {
+		return maxReports
+	}
+	return min(max((len(s.running)+len(s.reports))/parts, least), maxReports)
+}
+
 // take builds the next message, or returns nil if there is nothing to send.
 func (s *session) take(beat bool) *apiv1.WorkRequest {
 	s.mu.Lock()
@@ -238,8 +250,8 @@ func (s *session) addHeartbeat(m *apiv1.WorkRequest) {
 // takeReports moves as many waiting reports to m as fit, each with its task's final log lines.
 // Precondition: mu is held.
 func (s *session) takeReports(m *apiv1.WorkRequest) {
-	n, size := 0, 0
-	for n < len(s.waiting) && n < maxReports && (n == 0 || size < maxReportBytes) {
+	n, size, most := 0, 0, s.reportsPerMessage()
+	for n < len(s.waiting) && n < most && (n == 0 || size < maxReportBytes) {
 		r := s.waiting[n]
 		f := fenceOf(r.Fence)
 		size += len(r.GetResult().GetInline()) + 64
