@@ -126,17 +126,15 @@ func (s *lineSorter) put(line []byte, n int64, sum *lines.Decimal) {
 }
 
 func (s *lineSorter) emptyTable() {
-	room := new([headSize]byte)
 	if t := s.sums; t != nil {
-		for i := range t.entries {
-			e := &t.entries[i]
-			s.put(t.key(e, room), e.value.lines, &e.value.sum)
+		for key, value := range t.all {
+			s.put(key, value.lines, &value.sum)
 		}
 		t.reset()
 	}
 	if t := s.counts; t != nil {
-		for i := range t.entries {
-			s.put(t.key(&t.entries[i], room), t.entries[i].value, nil)
+		for key, n := range t.all {
+			s.put(key, *n, nil)
 		}
 		t.reset()
 		s.counted = 0

@@ -1,0 +1,216 @@
+package data
+
+import (
+	"encoding/binary"
+	"hash/maphash"
+	"math/bits"
+	"reflect"
+	"unsafe"
+)
+
+// combineTable is an open-addressing hash table that holds one combined value for each encoded key.
+// A Go map would need two lookups to update a value. Entries are stored in insertion order, so the
+// frequent keys, which tend to come first, share cache lines.
+type combineTable[V any] struct {
+	combine func(a, b V) V
+	slots   []slot
+	entries []entry[V]
+	// keys holds the keys that are longer than an entry's head.
+	keys []byte
+	size int64
+
+	// In a large table, a lookup misses the CPU's cache twice: for the slot, and for the entry. Records
+	// therefore wait in pending, and flush overlaps the misses of a whole batch.
+	pending     []pendingRecord[V]
+	pendingKeys []byte
+	// mayDefer is false if V has pointers, through which the mapper could change a pending value.
+	mayDefer bool
+	// prefetched keeps the compiler from removing the loads in flush.
+	prefetched uint32
+}
+
+// pendingRecord is a record that has not been combined yet. Its entry's at refers to pendingKeys.
+type pendingRecord[V any] struct {
+	entry[V]
+	hash uint32
+}
+
+const (
+	// minSlotsToDefer is the size of a table that no longer fits a core's own cache.
+	minSlotsToDefer = 1 << 14
+	// A batch ends at this many records, or bytes of their keys.
+	maxPending, maxPendingKeys = 64, 16 << 10
+)
+
+// slot holds the index of an entry and the hash of its key. The slot's position is derived from
+// that hash, so growing the table reads no keys.
+type slot struct{ hash, at uint32 } // hash 0: empty
+
+// entry holds the start of its key, which saves short keys a cache miss.
+type entry[V any] struct {
+	head uint64
+	// at is the offset of a long key in combineTable.keys, and size is the key's length.
+	at, size uint32
+	value    V
+}
+
+const headSize = 8
+
+var (
+	seed     = maphash.MakeSeed()
+	headSeed = maphash.String(seed, "")
+)
+
+func newCombineTable[V any](combine func(a, b V) V) *combineTable[V] {
+	t := &combineTable[V]{combine: combine, slots: make([]slot, 1<<12), mayDefer: isFlat(reflect.TypeFor[V]())}
+	t.reset()
+	return t
+}
+
+// isFlat reports whether a copy of a value of type t shares nothing that can change.
+func isFlat(t reflect.Type) bool {
+	switch k := t.Kind(); k {
+	case reflect.Array:
+		return isFlat(t.Elem())
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if !isFlat(f.Type) {
+				return false
+			}
+		}
+		return true
+	default:
+		return k >= reflect.Bool && k <= reflect.Complex128
+	}
+}
+
+func (t *combineTable[V]) reset() {
+	// Let the garbage collector free what the values point to.
+	clear(t.entries)
+	clear(t.slots)
+	t.entries, t.keys = t.entries[:0], t.keys[:0]
+	t.pending, t.pendingKeys = t.pending[:0], t.pendingKeys[:0]
+	t.size = int64(8 * len(t.slots))
+}
+
+// headOf returns the first eight bytes of a key in little-endian order, padded with zeros.
+func headOf(key []byte) uint64 {
+	switch n := len(key); {
+	case n >= headSize:
+		return binary.LittleEndian.Uint64(key)
+	case n >= 4:
+		return uint64(binary.LittleEndian.Uint32(key)) | uint64(binary.LittleEndian.Uint32(key[n-4:]))<<(8*(n-4)&63)
+	case n > 0:
+		return uint64(key[0]) | uint64(key[n/2])<<(8*(n/2)&63) | uint64(key[n-1])<<(8*(n-1)&63)
+	}
+	return 0
+}
+
+func mix(u uint64) uint64 {
+	hi, lo := bits.Mul64(u, 0xe7037ed1a0b428db)
+	return hi ^ lo
+}
+
+// add combines v with the value of a key.
+func (t *combineTable[V]) add(key []byte, v V) {
+	head, size := headOf(key), uint32(len(key))
+	sum := mix(mix(head^headSeed) + uint64(size))
+	if size > headSize {
+		sum = maphash.Bytes(seed, key)
+	}
+	hash := max(1, uint32(sum>>32))
+	if !t.mayDefer || len(t.slots) < minSlotsToDefer {
+		t.update(hash, head, size, key, v)
+		return
+	}
+	t.pending = append(t.pending, pendingRecord[V]{entry[V]{head, uint32(len(t.pendingKeys)), size, v}, hash})
+	if size > headSize {
+		t.pendingKeys = append(t.pendingKeys, key...)
+	}
+	if len(t.pending) == maxPending || len(t.pendingKeys) >= maxPendingKeys {
+		t.flush()
+	}
+}
+
+// flush combines the pending records, in the order of their arrival.
+func (t *combineTable[V]) flush() {
+	var at [maxPending]uint32
+	mask, sum := uint32(len(t.slots)-1), uint32(0)
+	for i := range t.pending {
+		at[i] = t.slots[t.pending[i].hash&mask].at
+	}
+	if len(t.entries) > 0 {
+		for _, i := range at[:len(t.pending)] {
+			sum += t.entries[i].size
+		}
+	}
+	t.prefetched = sum
+	for i := range t.pending {
+		var key []byte
+		r := &t.pending[i]
+		if r.size > headSize {
+			key = t.pendingKeys[r.at : r.at+r.size]
+		}
+		t.update(r.hash, r.head, r.size, key, r.value)
+	}
+	t.pending, t.pendingKeys = t.pending[:0], t.pendingKeys[:0]
+}
+
+// update combines v with the value of a key. It reads key only if that is longer than its head.
+func (t *combineTable[V]) update(hash uint32, head uint64, size uint32, key []byte, v V) {
+	mask := uint32(len(t.slots) - 1)
+	i := hash & mask
+	for ; t.slots[i].hash != 0; i = (i + 1) & mask {
+		if s := t.slots[i]; s.hash == hash {
+			e := &t.entries[s.at]
+			if e.head == head && e.size == size && (size <= headSize || string(t.keys[e.at:e.at+size]) == string(key)) {
+				e.value = t.combine(e.value, v)
+				return
+			}
+		}
+	}
+	t.slots[i] = slot{hash, uint32(len(t.entries))}
+	t.entries = append(t.entries, entry[V]{head, uint32(len(t.keys)), size, v})
+	t.size += int64(unsafe.Sizeof(entry[V]{}))
+	if size > headSize {
+		t.keys = append(t.keys, key...)
+		t.size += int64(size)
+	}
+	if 2*len(t.entries) > len(t.slots) {
+		t.grow()
+	}
+}
+
+// all iterates over the keys and their combined values. Both are valid only until the next iteration.
+func (t *combineTable[V]) all(yield func(key []byte, value *V) bool) {
+	t.flush()
+	short := make([]byte, headSize)
+	for i := range t.entries {
+		e := &t.entries[i]
+		binary.LittleEndian.PutUint64(short, e.head)
+		key := short[:min(e.size, headSize)]
+		if e.size > headSize {
+			key = t.keys[e.at : e.at+e.size]
+		}
+		if !yield(key, &e.value) {
+			return
+		}
+	}
+}
+
+func (t *combineTable[V]) grow() {
+	t.size += int64(8 * len(t.slots))
+	old := t.slots
+	t.slots = make([]slot, 2*len(old))
+	mask := uint32(len(t.slots) - 1)
+	for _, s := range old {
+		if s.hash == 0 {
+			continue
+		}
+		i := s.hash & mask
+		for t.slots[i].hash != 0 {
+			i = (i + 1) & mask
+		}
+		t.slots[i] = s
+	}
+}
