@@ -11,8 +11,8 @@ import (
 )
 
 type (
-	hue string
-	part  struct {
+	hue  string
+	part struct {
 		ID    int64
 		Shade hue `json:"shade,omitempty"`
 	}
