@@ -7,15 +7,20 @@
 //
 //	submit      64 clients submit single tasks while no worker runs; then batches of 1,000
 //	drain       the time to finish 20,000 queued tasks and store their results
-//	latency     500 tasks, one at a time, from submit to result; then 200 tasks/s for 12 s
-//	chain       200 concurrent chains of 10 steps; then a single chain, 20 times
-//	functions   2,000 durable functions of 10 steps, or 10 calls, against as many graphs
-//	map         a map of 1,000 items and its fold, 5 times (the median); then one of 10,000
+//	latency     500 tasks, one at a time, from submit to result; then 200 tasks/s
+//	chain       200 concurrent chains of 10 steps; 64 clients that each await one; a single chain
+//	functions   2,000 durable functions of 10 steps against as many graphs; then 200 of 10 calls
+//	map         a map of 1,000 items and its fold; then one of 10,000
+//	results     500 awaited tasks that each return 100 kB, as a string and as a struct
 //	signals     a job that continues as new for each signal: 1,000 queued, then 3,000 live
 //	features    drains with limits, priorities, partitions and unique keys, against a plain one
 //	neighbours  latency in one namespace, alone and while another floods the cluster in 4 ways
 //	failover    500 tasks/s while the leader is stopped, killed and frozen, five times each
 //	backlog     drain rate and memory with 10,000 and with 1,000,000 queued tasks
+//
+// A workload that takes less than seconds runs once to warm up, and is then repeated for a part of
+// [Config.Span]. Its figures are the medians of the repetitions. [Config.Against] compares the nodes
+// of two binaries; see compare.go.
 //
 // [RunCurves] measures a workload at many sizes; see curves.go.
 //
@@ -48,8 +53,12 @@ type Config struct {
 	Payload int
 	// Clients is how many goroutines submit, and how many tasks the worker runs at once.
 	Clients int
-	// Span is the duration of workloads that have no fixed amount of work.
+	// Span is how long single submissions are measured. Other figures get a part of it.
 	Span time.Duration
+	// Against is the path of another binary, whose nodes are measured in turn with this one's.
+	Against string
+	// Rounds is how often each binary runs each workload, if Against is set.
+	Rounds int
 	// Dir is the data directory. Each workload gets a temporary subdirectory.
 	Dir string
 	// TLS enables mutual TLS for nodes and clients.
@@ -63,6 +72,8 @@ type Config struct {
 	NodeArgs []string
 	// Note prints a progress message.
 	Note func(format string, args ...any)
+
+	executable string // of the nodes; "" is this binary
 }
 
 // Report holds the results of a run and the conditions under which it ran.
@@ -74,6 +85,7 @@ type Report struct {
 	TLS     bool     `json:"tls,omitempty"`
 	Payload int      `json:"payload_bytes"`
 	Clients int      `json:"clients"`
+	Against string   `json:"against,omitempty"`
 	Started string   `json:"started"`
 	Fsync   float64  `json:"fsync_ms"` // median of 50 fsyncs in Dir
 	Results []Result `json:"results"`
@@ -88,6 +100,8 @@ type Result struct {
 	ClientCPU float64 `json:"client_cpu_seconds"`
 	// ServerRSS is the peak resident size of the largest node in bytes, or negative if unknown.
 	ServerRSS int64 `json:"server_max_rss_bytes"`
+	// Comparisons has an element for each of Values, if Config.Against is set.
+	Comparisons []Comparison `json:"comparisons,omitempty"`
 }
 
 // Value is one measurement.
@@ -101,20 +115,35 @@ type Value struct {
 type workload struct {
 	name string
 	run  func(context.Context, *machine) ([]Value, error)
+	// repeats means that run can be called again on the same cluster, as a warm-up and a comparison
+	// require.
+	repeats bool
 }
 
 var workloads = []workload{
-	{"submit", submit},
-	{"drain", drain},
-	{"latency", latency},
-	{"chain", chain},
-	{"functions", functions},
-	{"map", mapReduce},
-	{"signals", signals},
-	{"features", features},
-	{"neighbours", neighbours},
-	{"failover", failover},
-	{"backlog", backlog},
+	{"submit", submit, true},
+	{"drain", drain, true},
+	{"latency", latency, true},
+	{"chain", chain, true},
+	{"functions", functions, true},
+	{"map", mapReduce, true},
+	{"results", results, true},
+	{"signals", signals, false},
+	{"features", features, true},
+	{"neighbours", neighbours, false},
+	{"failover", failover, false},
+	{"backlog", backlog, false},
+}
+
+// Comparable returns the workloads that can run with Config.Against.
+func Comparable() []string {
+	var names []string
+	for _, w := range workloads {
+		if w.repeats {
+			names = append(names, w.name)
+		}
+	}
+	return names
 }
 
 // Workloads returns the names of all workloads, in the order in which "all" runs them.
@@ -136,7 +165,7 @@ func All() []string {
 func Run(ctx context.Context, config Config, version string) (*Report, error) {
 	report := &Report{
 		Version: version, System: runtime.GOOS + "/" + runtime.GOARCH + " " + runtime.Version(), CPUs: runtime.NumCPU(),
-		Nodes: config.Nodes, TLS: config.TLS, Payload: config.Payload, Clients: config.Clients,
+		Nodes: config.Nodes, TLS: config.TLS, Payload: config.Payload, Clients: config.Clients, Against: config.Against,
 		Started: time.Now().UTC().Format(time.RFC3339),
 	}
 	if !usage.Available() {
@@ -151,7 +180,12 @@ func Run(ctx context.Context, config Config, version string) (*Report, error) {
 		if at < 0 {
 			return report, fmt.Errorf("unknown workload %q", name)
 		}
-		result, err := measure(ctx, config, workloads[at])
+		config.Note("%s on %d node(s)", name, config.Nodes)
+		run := measure
+		if config.Against != "" {
+			run = compare
+		}
+		result, err := run(ctx, config, workloads[at])
 		if err != nil {
 			return report, fmt.Errorf("%s: %w", name, err)
 		}
@@ -162,25 +196,47 @@ func Run(ctx context.Context, config Config, version string) (*Report, error) {
 
 // measure runs one workload on a fresh cluster.
 func measure(ctx context.Context, config Config, w workload) (result *Result, err error) {
+	m, remove, err := warmMachine(ctx, config, w)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, remove()) }()
+	return m.run(ctx, w)
+}
+
+// warmMachine starts a fresh cluster, and warms it up if the workload allows that. A young node
+// touches its heap and its memtable for the first time, and those page faults can cost a third of a
+// task's CPU time. remove stops the cluster and deletes its data.
+func warmMachine(ctx context.Context, config Config, w workload) (m *machine, remove func() error, err error) {
 	dir, err := os.MkdirTemp(config.Dir, w.name+"-")
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	defer os.RemoveAll(dir)
-	config.Note("%s on %d node(s)", w.name, config.Nodes)
-	m, err := newMachine(ctx, config, dir)
-	if err != nil {
-		return nil, err
+	if m, err = newMachine(ctx, config, dir); err != nil {
+		return nil, nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	defer func() { err = errors.Join(err, m.stop()) }()
+	remove = func() error { return errors.Join(m.stop(), os.RemoveAll(dir)) }
+	if w.repeats {
+		m.Span = warmUp(config.Span)
+		if _, err := m.run(ctx, w); err != nil {
+			return nil, nil, errors.Join(err, remove())
+		}
+		m.Span = config.Span
+	}
+	return m, remove, nil
+}
+
+// run runs a workload once.
+func (m *machine) run(ctx context.Context, w workload) (*Result, error) {
 	client := usage.CPU(os.Getpid())
+	m.cpuBefore = m.cpu()
 	values, err := w.run(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	result = &Result{Workload: w.name, Values: values, ServerCPU: -1, ClientCPU: -1, ServerRSS: m.maxRSS()}
+	result := &Result{Workload: w.name, Values: values, ServerCPU: -1, ClientCPU: -1, ServerRSS: m.maxRSS()}
 	if usage.Available() {
 		result.ServerCPU, result.ClientCPU = m.serverCPU(), usage.CPU(os.Getpid())-client
 	}
-	return result, nil
+	return result, m.stopWorker()
 }

@@ -9,10 +9,6 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// featureRounds is how many times each variant is measured. The result is the median ratio to the
-// plain drain of the same round, because a shared machine's speed varies from minute to minute.
-const featureRounds = 3
-
 // variant is a drain with one feature enabled.
 type variant struct {
 	name   string
@@ -56,55 +52,48 @@ var variants = []variant{
 }
 
 // features measures the cost of limits, priorities, partitions and unique keys. It reports each
-// drain rate as a ratio to the plain drain.
+// drain rate as a ratio to the plain drain of the same round, because a shared machine's speed
+// varies from minute to minute.
 func features(ctx context.Context, m *machine) ([]Value, error) {
 	tasks := m.Tasks
 	if tasks == 0 {
 		tasks = 10_000
 	}
 	rates := make(map[string][]float64)
-	if _, err := m.variant(ctx, variants[0], 0, tasks); err != nil { // warm-up; the result is discarded
-		return nil, err
-	}
-	done := tasks
-	for round := range featureRounds {
-		order := slices.Clone(variants)
-		if round%2 == 1 { // alternate the order, so that no variant always runs first
-			slices.Reverse(order)
-		}
+	order := slices.Clone(variants)
+	err := repeat(m.Span, func() (total time.Duration, _ error) {
 		for _, v := range order {
-			m.Note("round %d of %d: %s", round+1, featureRounds, v.name)
-			span, err := m.variant(ctx, v, done, tasks)
+			span, err := m.variant(ctx, v, tasks)
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", v.name, err)
+				return 0, fmt.Errorf("%s: %w", v.name, err)
 			}
-			done += tasks
+			total += span
 			rates[v.name] = append(rates[v.name], rate(tasks, span))
 		}
+		slices.Reverse(order) // so that no variant always runs first
+		return total, nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	values := []Value{{"plain drain", median(rates["plain"]), "tasks/s"}}
 	for _, v := range variants[1:] {
-		ratios := make([]float64, featureRounds)
-		for i := range ratios {
-			ratios[i] = rates[v.name][i] / rates["plain"][i]
-		}
-		values = append(values, Value{v.name + " / plain", median(ratios), "of its rate"})
+		values = append(values, Value{v.name + " / plain", median(ratios(rates[v.name], rates["plain"])), relative})
 	}
 	return values, nil
 }
 
-// variant queues tasks while no worker runs, and returns the time to drain them. done is the number
-// of jobs that have succeeded so far.
-func (m *machine) variant(ctx context.Context, v variant, done, tasks int) (time.Duration, error) {
+// variant queues tasks while no worker runs, and returns the time to drain them.
+func (m *machine) variant(ctx context.Context, v variant, tasks int) (time.Duration, error) {
 	if v.before != nil {
 		if err := v.before(ctx, m); err != nil {
 			return 0, err
 		}
 	}
-	if err := v.submit(ctx, m, done, tasks); err != nil {
+	if err := v.submit(ctx, m, m.newIDs(tasks), tasks); err != nil {
 		return 0, err
 	}
-	span, err := m.drainAll(ctx, done+tasks)
+	span, err := m.drainAll(ctx, tasks)
 	if err != nil {
 		return 0, err
 	}

@@ -10,10 +10,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/durable"
 )
 
-const (
-	functionSteps  = 10
-	functionRounds = 3
-)
+const functionSteps = 10
 
 func advance(_ context.Context, item Item) (Item, error) {
 	item.ID++
@@ -50,46 +47,61 @@ func functions(ctx context.Context, m *machine) ([]Value, error) {
 	if m.Tasks > 0 {
 		jobs = max(m.Tasks/functionSteps, 1)
 	}
-	units := []sdk.Submittable[Item, Item]{graphOfSteps, functionOfSteps, functionOfCalls}
-	m.startWorker(ctx, graphOfSteps, functionOfSteps, functionOfCalls)
-	rates, alone, cpu := make(map[string][]float64), make(map[string][]float64), make(map[string][]float64)
-	var ratios []float64
-	for round := range 1 + functionRounds {
-		for _, u := range units {
-			m.Note("round %d of %d: %s", round, functionRounds, u.Name())
-			before := m.cpu()
-			many, err := m.runAll(ctx, u, jobs)
-			if err != nil {
-				return nil, err
-			}
-			used := m.cpu() - before
-			one, err := m.runAll(ctx, u, 1)
-			if err != nil {
-				return nil, err
-			}
-			if round > 0 { // the first warms up
-				rates[u.Name()] = append(rates[u.Name()], rate(jobs*functionSteps, many))
-				cpu[u.Name()] = append(cpu[u.Name()], used*1e6/float64(jobs*functionSteps))
-				alone[u.Name()] = append(alone[u.Name()], one.Seconds()*1000/functionSteps)
-			}
+	var graphs, steps, calls stepRounds
+	err := repeat(m.Span, func() (time.Duration, error) {
+		started := time.Now()
+		order := []func() error{
+			func() error { return graphs.add(ctx, m, graphOfSteps, jobs) },
+			func() error { return steps.add(ctx, m, functionOfSteps, jobs) },
+			func() error { return calls.add(ctx, m, functionOfCalls, max(jobs/10, 1)) }, // each call is a job
 		}
-		if round > 0 {
-			ratios = append(ratios, rates[functionOfSteps.Name()][round-1]/rates[graphOfSteps.Name()][round-1])
+		if len(graphs.rates)%2 == 1 {
+			slices.Reverse(order)
 		}
-		slices.Reverse(units)
+		err := forAll(order, func(run func() error) error { return run() })
+		return time.Since(started), err
+	})
+	if err != nil {
+		return nil, err
 	}
 	return []Value{
-		{"steps of graphs", median(rates[graphOfSteps.Name()]), "steps/s"},
-		{"recorded steps", median(rates[functionOfSteps.Name()]), "steps/s"},
-		{"recorded / graphs", median(ratios), "of its rate"},
-		{"calls of tasks", median(rates[functionOfCalls.Name()]), "calls/s"},
-		{"server CPU, a graph's step", median(cpu[graphOfSteps.Name()]), "us"},
-		{"server CPU, a recorded step", median(cpu[functionOfSteps.Name()]), "us"},
-		{"server CPU, a call", median(cpu[functionOfCalls.Name()]), "us"},
-		{"a graph's step alone", median(alone[graphOfSteps.Name()]), "ms"},
-		{"a recorded step alone", median(alone[functionOfSteps.Name()]), "ms"},
-		{"a call alone", median(alone[functionOfCalls.Name()]), "ms"},
+		{"steps of graphs", median(graphs.rates), "steps/s"},
+		{"recorded steps", median(steps.rates), "steps/s"},
+		{"recorded / graphs", median(ratios(steps.rates, graphs.rates)), relative},
+		{"calls of tasks", median(calls.rates), "calls/s"},
+		{"server CPU, a graph's step", median(graphs.cpu), "us"},
+		{"server CPU, a recorded step", median(steps.cpu), "us"},
+		{"server CPU, a call", median(calls.cpu), "us"},
+		{"a graph's step alone", median(graphs.alone), "ms"},
+		{"a recorded step alone", median(steps.alone), "ms"},
+		{"a call alone", median(calls.alone), "ms"},
 	}, nil
+}
+
+// stepRounds holds the measurements of one kind of job, with an element for each round.
+type stepRounds struct {
+	rates []float64 // steps per second
+	cpu   []float64 // of the nodes, in microseconds per step
+	alone []float64 // milliseconds per step of a single job
+}
+
+// add measures one round. It starts a new worker, which has learned nothing from other kinds of jobs.
+func (r *stepRounds) add(ctx context.Context, m *machine, u sdk.Submittable[Item, Item], jobs int) error {
+	m.startWorker(ctx, graphOfSteps, functionOfSteps, functionOfCalls)
+	before := m.cpu()
+	many, err := m.runAll(ctx, u, jobs)
+	if err != nil {
+		return err
+	}
+	used := m.cpu() - before
+	one, err := m.runAll(ctx, u, 1)
+	if err != nil {
+		return err
+	}
+	r.rates = append(r.rates, rate(jobs*functionSteps, many))
+	r.cpu = append(r.cpu, used*1e6/float64(jobs*functionSteps))
+	r.alone = append(r.alone, milliseconds(one)/functionSteps)
+	return m.stopWorker()
 }
 
 // runAll submits n jobs, checks their results, and returns how long that has taken.

@@ -21,9 +21,7 @@ import (
 const (
 	startTimeout = time.Minute
 	stopTimeout  = 20 * time.Second
-	// pollEvery is the polling interval, and thus the precision with which the end of a drain is
-	// timed.
-	pollEvery = 2 * time.Millisecond
+	pollEvery    = 2 * time.Millisecond
 )
 
 // machine is the system under test: a local cluster, a client, and optionally a worker.
@@ -40,6 +38,7 @@ type machine struct {
 	balancer     *netem.Balancer // the load balancer for --via http, or nil
 
 	cpuBefore    float64
+	items        int // see newIDs
 	cancelWorker context.CancelFunc
 	workerDone   chan error
 }
@@ -50,6 +49,7 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 		return nil, err
 	}
 	cluster.Args = append([]string{"--log", "warn"}, config.NodeArgs...)
+	cluster.Executable = config.executable
 	m := &machine{Config: config, cluster: cluster, times: newHandlerTimes()}
 	if config.RTT > 0 {
 		if m.relays, err = cluster.Delay(config.RTT); err != nil {
@@ -79,7 +79,8 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	return m, nil
 }
 
-// startWorker starts the worker with the standard tasks and the given ones.
+// startWorker starts the worker with the standard tasks and the given ones. The end of a workload
+// stops it.
 func (m *machine) startWorker(ctx context.Context, more ...sdk.Registrable) {
 	ctx, m.cancelWorker = context.WithCancel(ctx)
 	m.workerDone = make(chan error, 1)
@@ -121,36 +122,10 @@ func (m *machine) counters(ctx context.Context) (*apiv1.Counters, error) {
 	return status.GetCounters(), err
 }
 
-// awaitSucceeded waits until the cluster's total of succeeded jobs reaches jobs.
-func (m *machine) awaitSucceeded(ctx context.Context, jobs uint64) error {
-	ticker := time.NewTicker(pollEvery)
-	defer ticker.Stop()
-	last, moved := uint64(0), time.Now()
-	for {
-		counters, err := m.counters(ctx)
-		if err != nil {
-			return err
-		}
-		if counters.GetJobsFailed() > 0 {
-			return fmt.Errorf("%d jobs failed: see `fanfold job list --state FAILURE`", counters.GetJobsFailed())
-		}
-		switch done := counters.GetJobsSucceeded(); {
-		case done >= jobs:
-			return nil
-		case done != last:
-			last, moved = done, time.Now()
-		case time.Since(moved) > startTimeout:
-			return fmt.Errorf("no progress for %s: %d of %d jobs are done", startTimeout, done, jobs)
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case err := <-m.workerDone:
-			m.cancelWorker, m.workerDone = nil, nil
-			return fmt.Errorf("the worker exited: %w", err)
-		case <-ticker.C:
-		}
-	}
+// newIDs returns the first of n item IDs that no earlier round has used.
+func (m *machine) newIDs(n int) int {
+	m.items += n
+	return m.items - n
 }
 
 // cpu returns the total CPU time of the node processes, in seconds.

@@ -87,6 +87,38 @@ func quantile(spans []time.Duration, q float64) float64 {
 // median returns the middle value, or the upper of the two middle ones.
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
+// relative is the unit of a rate that is divided by another rate.
+const relative = "of its rate"
+
+// ratios divides each element of a by that of b.
+func ratios(a, b []float64) []float64 {
+	all := make([]float64, len(a))
+	for i := range a {
+		all[i] = a[i] / b[i]
+	}
+	return all
+}
+
+// repeat calls round at least once, and until the durations that it returns add up to span.
+func repeat(span time.Duration, round func() (time.Duration, error)) error {
+	for {
+		took, err := round()
+		if span -= took; err != nil || span <= 0 {
+			return err
+		}
+	}
+}
+
+// durations is like repeat, and returns the duration of each round.
+func durations(span time.Duration, round func() (time.Duration, error)) (all []time.Duration, err error) {
+	err = repeat(span, func() (time.Duration, error) {
+		took, err := round()
+		all = append(all, took)
+		return took, err
+	})
+	return all, err
+}
+
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // rate returns n per second.

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -77,14 +78,16 @@ func (p plan) items() []Item {
 
 // handlerTimes records when handlers finish. Each workload has its own.
 type handlerTimes struct {
+	calls atomic.Uint64 // of noop and step
+
 	mu    sync.Mutex
-	ended map[int]time.Time // finish time of noop, by Item.ID
+	ended map[int]time.Time // finish time of noop, by Item.ID; nil unless recordEnds was called
 	last  map[int]time.Time // finish time of the latest step, by Item.Chain
 	steps []time.Duration   // intervals between consecutive steps of a chain
 }
 
 func newHandlerTimes() *handlerTimes {
-	return &handlerTimes{ended: make(map[int]time.Time), last: make(map[int]time.Time)}
+	return &handlerTimes{last: make(map[int]time.Time)}
 }
 
 // tasks returns the worker's standard tasks. The noop and step handlers record their times in p.
@@ -92,8 +95,11 @@ func (p *handlerTimes) tasks() []sdk.Registrable {
 	return []sdk.Registrable{
 		noop.Bind(func(_ context.Context, item Item) (Done, error) {
 			p.mu.Lock()
-			p.ended[item.ID] = time.Now()
+			if p.ended != nil {
+				p.ended[item.ID] = time.Now()
+			}
 			p.mu.Unlock()
+			p.calls.Add(1)
 			return Done{ID: item.ID}, nil
 		}),
 		step.Bind(func(_ context.Context, item Item) (Item, error) {
@@ -102,8 +108,11 @@ func (p *handlerTimes) tasks() []sdk.Registrable {
 			if before, ok := p.last[item.Chain]; ok && item.Step > 0 {
 				p.steps = append(p.steps, now.Sub(before))
 			}
-			p.last[item.Chain] = now
+			if p.last[item.Chain] = now; item.Step == chainSteps-1 {
+				delete(p.last, item.Chain)
+			}
 			p.mu.Unlock()
+			p.calls.Add(1)
 			item.Step++
 			return item, nil
 		}),
@@ -118,6 +127,13 @@ func (p *handlerTimes) takeSteps() []time.Duration {
 	steps := p.steps
 	p.steps = nil
 	return steps
+}
+
+// recordEnds starts a new record of when the noop handler finishes.
+func (p *handlerTimes) recordEnds() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ended = make(map[int]time.Time)
 }
 
 // endOf returns when the noop handler finished for an item.

@@ -38,7 +38,7 @@ func submit(ctx context.Context, m *machine) ([]Value, error) {
 
 	started = time.Now()
 	n := 0
-	for time.Since(started) < m.Span/2 {
+	for n == 0 || time.Since(started) < m.Span/2 {
 		if err := preload(ctx, m, n, batchSize); err != nil {
 			return nil, err
 		}
@@ -75,30 +75,36 @@ func drain(ctx context.Context, m *machine) ([]Value, error) {
 	if tasks == 0 {
 		tasks = 20_000
 	}
-	if err := preload(ctx, m, 0, tasks); err != nil {
-		return nil, err
-	}
-	before := m.cpu()
-	span, err := m.drainAll(ctx, tasks)
+	var rates []float64
+	var cpu float64
+	err := repeat(m.Span/2, func() (time.Duration, error) {
+		if err := preload(ctx, m, m.newIDs(tasks), tasks); err != nil {
+			return 0, err
+		}
+		before := m.cpu()
+		span, err := m.drainAll(ctx, tasks)
+		if err != nil {
+			return 0, err
+		}
+		rates, cpu = append(rates, rate(tasks, span)), cpu+m.cpu()-before
+		return span, m.stopWorker()
+	})
 	if err != nil {
 		return nil, err
 	}
-	values := []Value{{"drain", rate(tasks, span), "tasks/s"}}
+	values := []Value{{"drain", median(rates), "tasks/s"}}
 	if usage.Available() {
-		values = append(values, Value{"server CPU per task", (m.cpu() - before) / float64(tasks) * 1e6, "us"})
+		values = append(values, Value{"server CPU per task", cpu / float64(tasks*len(rates)) * 1e6, "us"})
 	}
 	return values, nil
 }
 
-// drainAll starts the worker, and returns the time until the cluster's total of succeeded jobs
-// reaches jobs.
-func (m *machine) drainAll(ctx context.Context, jobs int) (time.Duration, error) {
-	started := time.Now()
-	m.startWorker(ctx)
-	if err := m.awaitSucceeded(ctx, uint64(jobs)); err != nil {
-		return 0, err
-	}
-	return time.Since(started), nil
+// drainAll starts the worker, and returns the time until that many more tasks have succeeded.
+func (m *machine) drainAll(ctx context.Context, tasks int) (time.Duration, error) {
+	return m.timeWork(ctx, tasks, tasks, func() error {
+		m.startWorker(ctx)
+		return nil
+	})
 }
 
 const smallBacklog = 10_000
@@ -128,19 +134,23 @@ func backlog(ctx context.Context, m *machine) ([]Value, error) {
 	submitting := time.Since(started)
 	waiting, anonymous := m.rss(usage.RSS), m.rss(usage.AnonRSS)
 	m.Note("draining")
-	first, err := m.drainAll(ctx, 2*smallBacklog)
+	all, err := m.progress(ctx)
+	if err != nil {
+		return nil, err
+	}
+	first, err := m.drainAll(ctx, min(tasks, smallBacklog))
 	if err != nil {
 		return nil, err
 	}
 	started = time.Now()
-	if err := m.awaitSucceeded(ctx, uint64(smallBacklog+tasks)); err != nil {
+	if err := m.await(ctx, all.plus(tasks, tasks)); err != nil {
 		return nil, err
 	}
 	rest := time.Since(started)
 	return []Value{
 		{"drain of 10,000, nothing else waiting", rate(smallBacklog, alone), "tasks/s"},
 		{"submit of the backlog", rate(tasks, submitting), "tasks/s"},
-		{"drain of 10,000, the backlog behind them", rate(smallBacklog, first), "tasks/s"},
+		{"drain of 10,000, the backlog behind them", rate(min(tasks, smallBacklog), first), "tasks/s"},
 		{"drain of the rest", rate(max(tasks-smallBacklog, 1), rest), "tasks/s"},
 		{"resident size with the backlog waiting", waiting, "MiB"},
 		{"of that, without pages of files (the log is mapped)", anonymous, "MiB"},
@@ -150,8 +160,6 @@ func backlog(ctx context.Context, m *machine) ([]Value, error) {
 const (
 	closedRounds = 500
 	openRate     = 200 // tasks per second
-	openSpan     = 12 * time.Second
-	openFirstID  = 1_000_000
 )
 
 // latency measures two latencies: from submit to result with one task at a time (closed loop), and
@@ -159,9 +167,9 @@ const (
 func latency(ctx context.Context, m *machine) ([]Value, error) {
 	m.startWorker(ctx)
 	var closed []time.Duration
-	for i := range closedRounds {
+	for range closedRounds {
 		started := time.Now()
-		job, err := noop.Submit(ctx, m.client, padded(Item{ID: i}, m.Payload))
+		job, err := noop.Submit(ctx, m.client, padded(Item{ID: m.newIDs(1)}, m.Payload))
 		if err != nil {
 			return nil, err
 		}
@@ -184,12 +192,18 @@ func (m *machine) openLoop(ctx context.Context) ([]time.Duration, error) {
 	group, inner := errgroup.WithContext(ctx)
 	ticker := time.NewTicker(time.Second / openRate)
 	defer ticker.Stop()
-	tasks := int(openSpan.Seconds() * openRate)
+	tasks := max(int(m.Span.Seconds()*openRate), 1)
+	first := m.newIDs(tasks)
+	m.times.recordEnds()
+	before, err := m.progress(ctx)
+	if err != nil {
+		return nil, err
+	}
 	submitted := make([]time.Time, tasks)
 	for i := range tasks {
 		submitted[i] = time.Now()
 		group.Go(func() error {
-			_, err := noop.Submit(inner, m.client, padded(Item{ID: openFirstID + i}, m.Payload))
+			_, err := noop.Submit(inner, m.client, padded(Item{ID: first + i}, m.Payload))
 			return err
 		})
 		select {
@@ -201,97 +215,16 @@ func (m *machine) openLoop(ctx context.Context) ([]time.Duration, error) {
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
-	if err := m.awaitSucceeded(ctx, uint64(closedRounds+tasks)); err != nil {
+	if err := m.await(ctx, before.plus(tasks, tasks)); err != nil {
 		return nil, err
 	}
 	spans := make([]time.Duration, tasks)
 	for i := range spans {
-		end, ok := m.times.endOf(openFirstID + i)
+		end, ok := m.times.endOf(first + i)
 		if !ok {
 			return nil, fmt.Errorf("task %d finished without running its handler", i)
 		}
 		spans[i] = end.Sub(submitted[i])
 	}
 	return spans, nil
-}
-
-const (
-	manyChains  = 200
-	aloneRounds = 20
-)
-
-// chain measures workflows of ten sequential steps: first many concurrently, then one at a time.
-func chain(ctx context.Context, m *machine) ([]Value, error) {
-	m.startWorker(ctx)
-	inputs := make([]Item, manyChains)
-	for i := range inputs {
-		inputs[i] = padded(Item{ID: i, Chain: i}, m.Payload)
-	}
-	started := time.Now()
-	if _, err := sdk.SubmitBatch(ctx, m.client, tenSteps, inputs); err != nil {
-		return nil, err
-	}
-	if err := m.awaitSucceeded(ctx, manyChains); err != nil {
-		return nil, err
-	}
-	many := time.Since(started)
-	between := m.times.takeSteps()
-
-	var whole []time.Duration
-	for i := range aloneRounds {
-		started := time.Now()
-		job, err := tenSteps.Submit(ctx, m.client, padded(Item{Chain: manyChains + i}, m.Payload))
-		if err != nil {
-			return nil, err
-		}
-		if _, err := job.Await(ctx); err != nil {
-			return nil, err
-		}
-		whole = append(whole, time.Since(started))
-	}
-	alone := m.times.takeSteps()
-	return []Value{
-		{"200 chains of 10", many.Seconds(), "s"},
-		{"200 chains of 10, step to step p50", quantile(between, 0.5), "ms"},
-		{"one chain alone, step to step p50", quantile(alone, 0.5), "ms"},
-		{"one chain alone, step to step p99", quantile(alone, 0.99), "ms"},
-		{"one chain alone, submit to result per step", quantile(whole, 0.5) / chainSteps, "ms"},
-	}, nil
-}
-
-// mapReduce measures a map and the fold over it.
-func mapReduce(ctx context.Context, m *machine) ([]Value, error) {
-	m.startWorker(ctx)
-	var small []time.Duration
-	for range 5 {
-		span, err := m.timeMap(ctx, 1000)
-		if err != nil {
-			return nil, err
-		}
-		small = append(small, span)
-	}
-	large, err := m.timeMap(ctx, 10_000)
-	if err != nil {
-		return nil, err
-	}
-	return []Value{
-		{"map of 1,000 and fold", quantile(small, 0.5) / 1000, "s"},
-		{"map of 10,000 and fold", large.Seconds(), "s"},
-	}, nil
-}
-
-func (m *machine) timeMap(ctx context.Context, n int) (time.Duration, error) {
-	started := time.Now()
-	job, err := mapAndFold.Submit(ctx, m.client, plan{N: n, Bytes: m.Payload})
-	if err != nil {
-		return 0, err
-	}
-	got, err := job.Await(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if got != n {
-		return 0, fmt.Errorf("the fold of %d items counted %d", n, got)
-	}
-	return time.Since(started), nil
 }

@@ -3,6 +3,7 @@ package benchcmd
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,10 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
+// comparisonSpan is the default of --span with --against. Short turns give both binaries the same
+// machine.
+const comparisonSpan = time.Second
+
 func benchCmd(a *cli.App) *cobra.Command {
 	config := bench.Config{}
 	var asJSON bool
@@ -26,20 +31,37 @@ func benchCmd(a *cli.App) *cobra.Command {
 		Short: "Benchmark a temporary cluster on this machine",
 		Long: `Starts nodes as separate processes with empty data directories, runs the workloads, and removes
 the nodes. The client and the worker run in this process, so server CPU time covers only the
-nodes. "all" runs every workload except neighbours, failover and backlog.`,
-		Example: cli.Examples("fanfold bench submit drain --nodes 3"),
+nodes. "all" runs every workload except neighbours, failover and backlog.
+
+--against compares this binary's nodes with those of another, using one client. It also compares
+the other binary with itself, which shows how large a difference the machine's noise can explain.`,
+		Example: cli.Examples("fanfold bench submit drain --nodes 3", "fanfold bench drain chain --against ./fanfold-0.3"),
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
 				args = bench.All()
+				if config.Against != "" {
+					args = bench.Comparable()
+				}
 			}
 			for _, name := range args {
 				if !slices.Contains(bench.Workloads(), name) {
 					return exit.Usagef("unknown workload %q: use %s or all", name, strings.Join(bench.Workloads(), ", "))
 				}
+				if config.Against != "" && !slices.Contains(bench.Comparable(), name) {
+					return exit.Usagef("--against cannot compare %s: use %s", name, strings.Join(bench.Comparable(), ", "))
+				}
 			}
-			if config.Nodes < 1 || config.Clients < 1 || config.Tasks < 0 {
-				return exit.Usagef("--nodes and --clients must be at least 1, and --tasks must not be negative")
+			if config.Nodes < 1 || config.Clients < 1 || config.Rounds < 1 || config.Tasks < 0 {
+				return exit.Usagef("--nodes, --clients and --rounds must be at least 1, and --tasks must not be negative")
+			}
+			if config.Against != "" {
+				if _, err := exec.LookPath(config.Against); err != nil {
+					return exit.Usagef("--against: %v", err)
+				}
+				if !cmd.Flags().Changed("span") {
+					config.Span = comparisonSpan
+				}
 			}
 			config.Workloads = args
 			config.Note = a.Note
@@ -66,7 +88,9 @@ nodes. "all" runs every workload except neighbours, failover and backlog.`,
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
 	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
 	userinput.PositiveDurationVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s",
-		"how long to measure single submissions")
+		"how long to measure single submissions; other figures get a part of it (with --against: 1s a round)")
+	flags.StringVar(&config.Against, "against", "", "another fanfold binary, whose nodes are measured in turn with this one's")
+	flags.IntVar(&config.Rounds, "rounds", 15, "with --against, how often each binary runs each workload")
 	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
 	userinput.PositiveDurationVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay",
 		"add this round-trip time to every connection, between nodes and from clients")
@@ -80,6 +104,10 @@ nodes. "all" runs every workload except neighbours, failover and backlog.`,
 func benchTable(rows *output.Rows, report *bench.Report) {
 	rows.Add(fmt.Sprintf("%d node(s), %d CPUs, %s, fsync %.2f ms, payload %d B, %d clients",
 		report.Nodes, report.CPUs, report.System, report.Fsync, report.Payload, report.Clients))
+	if report.Against != "" {
+		comparisonTable(rows, report)
+		return
+	}
 	rows.Add("WORKLOAD", "MEASURE", "VALUE", "UNIT", "SERVER CPU s", "CLIENT CPU s", "SERVER RSS")
 	for _, result := range report.Results {
 		for i, value := range result.Values {
@@ -91,6 +119,24 @@ func benchTable(rows *output.Rows, report *bench.Report) {
 			rows.Add(cells...)
 		}
 	}
+}
+
+func comparisonTable(rows *output.Rows, report *bench.Report) {
+	rows.Add("WORKLOAD", "MEASURE", "VALUE", "OTHER", "UNIT", "SPEEDUP (QUARTILES)", "CONTROL")
+	for _, result := range report.Results {
+		for i, value := range result.Values {
+			c := result.Comparisons[i]
+			rows.Add(result.Workload, value.Name, formatNumber(value.Value), formatNumber(c.Other), value.Unit,
+				formatRatio(c.Speedup), formatRatio(c.Control))
+		}
+	}
+}
+
+func formatRatio(r *bench.Ratio) string {
+	if r == nil {
+		return "unknown"
+	}
+	return fmt.Sprintf("%.2f (%.2f-%.2f)", r.Median, r.Low, r.High)
 }
 
 // formatNumber prints values below 100 with three decimals, and larger ones with none.

@@ -1,5 +1,5 @@
 // Package localcluster runs a Fanfold cluster on this machine. Each node is a child process that
-// runs the server command of the current executable.
+// runs the server command.
 package localcluster
 
 import (
@@ -33,7 +33,10 @@ type Node struct {
 type Cluster struct {
 	Nodes []*Node
 	// Args are added to every node's command line.
-	Args   []string
+	Args []string
+	// Executable is the binary of the nodes. It defaults to the running one.
+	Executable string
+
 	dir    string
 	remote *apiclient.Client
 }
@@ -95,7 +98,7 @@ func (c *Cluster) Command(node *Node) []string { return append([]string{"fanfold
 func (c *Cluster) args(node *Node) []string { return c.launcher().Args(c.spec(node), c.flags(node)...) }
 
 func (c *Cluster) launcher() child.Cluster {
-	launcher := child.Cluster{Command: []string{"server"}}
+	launcher := child.Cluster{Executable: c.Executable, Command: []string{"server"}}
 	for _, node := range c.Nodes {
 		launcher.Peers = append(launcher.Peers, c.spec(node))
 	}
