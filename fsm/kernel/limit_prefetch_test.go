@@ -57,6 +57,14 @@ func TestPrefetch_OnlyUnderLimitsThatAreFarFromReached(t *testing.T) {
 	}
 }
 
+func TestPrefetch_UnderALimitBeginsInTheEntryThatFinishesTheUpgrade(t *testing.T) {
+	h, before := limitedBacklog(t, 5, &fsmpb.Limit{Kind: concurrencyKind, N: 1000}, 60)
+	if after := h.Apply(kernel.FinishUpgrade(6)).Grants; len(before) != 4 || len(after) != 50 {
+		t.Errorf("%d leases before the upgrade, and %d with it; want 4 and 50", len(before), len(after))
+	}
+	h.CheckColdReplica()
+}
+
 func TestPrefetch_CountsEachItemOfAMapInItsQueuesLimit(t *testing.T) {
 	h, _ := limitedBacklog(t, kernel.Version, &fsmpb.Limit{Kind: concurrencyKind, N: 270}, 0)
 	g := fsmtest.Build(t, "map", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })

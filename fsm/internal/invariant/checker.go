@@ -217,7 +217,7 @@ func (c *Checker) checkIdempotencyKeys() {
 // left work for the next entry. A worker's prefetch allowance counts as free only in queues without
 // limited tasks and without tasks that must not be prefetched.
 func (c *Checker) checkWorkConserving() {
-	if c.M.MarkedQueues() == 0 {
+	if !c.M.HasWorkLeft() {
 		c.M.CheckFreeSlots(c.M.Disk, func(queue uint32) bool { return c.noPrefetch[queue] == 0 && !c.limited[queue] }, c.Bad)
 	}
 }

@@ -38,6 +38,11 @@ func FinishUpgrade(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
 	if before < meta.VersionExactCounts && t.Since(meta.VersionExactCounts) {
 		recount(t)
 	}
+	if before < meta.VersionLimitPrefetch && t.Since(meta.VersionLimitPrefetch) {
+		for _, q := range t.M.Names.Queues[1:] {
+			t.M.Look(q) // its limits may allow prefetch now
+		}
+	}
 	if before < t.M.State.Version {
 		t.M.Hooks.Upgraded(t, before)
 	}
