@@ -81,7 +81,11 @@ func (m *Machine) ThrottleOf(r meter.Route, partition string) Throttle {
 
 // Doing reports the entry and the timer that Apply is processing, to diagnose an Apply that is
 // stuck. It is safe for concurrent use.
-func (m *Machine) Doing() txn.ApplyStatus { return m.Progress.Status() }
+func (m *Machine) Doing() txn.ApplyStatus {
+	at := m.Progress.Status()
+	at.Writing = at.Writing || m.Store.WriterWaits()
+	return at
+}
 
 // StartSampling turns on the meters for the entries after the given index.
 func (m *Machine) StartSampling(after uint64) {

@@ -172,11 +172,26 @@ func (w *Write) first(low []byte) *Change {
 }
 
 // latest is the source that sees every commit that has begun.
-type latest struct{ s *Store }
+type latest struct {
+	s      *Store
+	writer bool // see WriterWaits
+}
+
+func (l latest) await(w *Write) error {
+	if w != nil && l.writer {
+		l.s.writerWaits.Store(true)
+		defer l.s.writerWaits.Store(false)
+	}
+	return w.wait()
+}
+
+// WriterWaits reports whether a read through WriterReader is waiting for a commit. If that lasts, the
+// disk is stuck, and not the code that reads.
+func (s *Store) WriterWaits() bool { return s.writerWaits.Load() }
 
 func (l latest) get(key []byte) ([]byte, io.Closer, error) {
 	if w := l.s.writing.Load(); w.settled() {
-		if err := w.wait(); err != nil {
+		if err := l.await(w); err != nil {
 			return nil, nil, err
 		}
 	} else if c := w.first(key); c != nil && c.Key == string(key) {
@@ -196,7 +211,7 @@ func (l latest) iterate(low, high []byte) (Iterator, error) {
 		wait = c != nil && (high == nil || c.Key < string(high))
 	}
 	if wait {
-		if err := w.wait(); err != nil {
+		if err := l.await(w); err != nil {
 			return nil, err
 		}
 	}

@@ -78,6 +78,9 @@ func TestBeginCommit_IsVisibleBeforeItIsFinished(t *testing.T) {
 				}()
 			}
 			synctest.Wait()
+			if waiting := len(diffs) < len(reads)-1; s.WriterWaits() != waiting { // the snapshot always waits
+				t.Errorf("round %d: WriterWaits is not %t", round, waiting)
+			}
 			early, late = early+len(diffs), late+len(reads)-len(diffs)
 			if err := write.Finish(); err != nil {
 				t.Fatal(err)

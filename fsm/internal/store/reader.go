@@ -47,10 +47,10 @@ func (p pebbleSource) iterate(low, high []byte) (Iterator, error) {
 
 // WriterReader returns a reader for the goroutine that commits, which never runs concurrently with
 // Close.
-func (s *Store) WriterReader() Reader { return Reader{from: latest{s}} }
+func (s *Store) WriterReader() Reader { return Reader{from: latest{s, true}} }
 
 // Reader returns a reader for use between Readers.Enter and Readers.Leave.
-func (s *Store) Reader() Reader { return Reader{latest{s}, s.Readers} }
+func (s *Store) Reader() Reader { return Reader{latest{s, false}, s.Readers} }
 
 // Snapshot is a consistent view of the store. It keeps deleted keys on disk until it is closed.
 type Snapshot struct {

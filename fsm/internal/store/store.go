@@ -39,6 +39,7 @@ type Store struct {
 
 	backpressure *backpressure
 	writing      atomic.Pointer[Write] // the commit that is under way or has failed, or nil
+	writerWaits  atomic.Bool
 
 	open context.Context // done when Close begins
 	shut context.CancelFunc

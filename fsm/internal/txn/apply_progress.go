@@ -10,8 +10,8 @@ type ApplyStatus struct {
 	Index uint64 // the entry being applied, or the last one applied
 	// Timer is the key, in hex, of the timer that the entry fired last, or "" if it has fired none.
 	Timer string
-	// Firing means that Timer is still running. Writing means that the entries are applied and
-	// their changes are being written to the store.
+	// Firing means that Timer is still running. Writing means that Apply waits for changes to be
+	// written to the store.
 	Firing, Writing bool
 	// Progress increases during long but finite work within one entry, which distinguishes that
 	// from a hang.
