@@ -114,7 +114,7 @@ func (w *Worker) writeMetrics(to io.Writer) {
 			tasks[name] = *c
 		}
 		for _, a := range s.running {
-			if a.lane == nil || a.hasSlot {
+			if a.lane == nil || a.hasSlot || a.function.Load() != nil { // a function lends its slot
 				running[a.msg.Kind]++
 			}
 		}

@@ -144,11 +144,10 @@ func (s *session) fillVacated() {
 // promote gives a free slot to the longest-waiting attempt. It returns that attempt if the caller
 // must start it, and otherwise nil. Precondition: mu is held.
 func (s *session) promote(l *lane) *attempt {
-	if len(l.resuming) > 0 && l.busy < l.slots && (len(l.waiting) == 0 || !l.waiting[0].waitingSince.Before(l.resuming[0].attempt.waitingSince)) {
+	for len(l.resuming) > 0 && l.busy < l.slots && (len(l.waiting) == 0 || !l.waiting[0].waitingSince.Before(l.resuming[0].attempt.waitingSince)) {
 		w := l.resuming[0]
 		l.resuming[0], l.resuming = nil, l.resuming[1:]
-		l.take(w.attempt)
-		s.answerWrite(w, false)
+		s.resume(w)
 	}
 	if len(l.waiting) == 0 || l.busy >= l.slots {
 		return nil
@@ -255,16 +254,29 @@ func (s *session) reclaim(w *journalWrite) {
 	switch {
 	case l == nil:
 		s.answerWrite(w, false)
-	case w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil), a.leaseLost.Load(), s.running[a.fence] != a:
-		s.answerWrite(w, true) // the attempt is over
-	case l.busy < l.slots:
-		l.take(a)
-		s.answerWrite(w, false)
+	case l.busy < l.slots || s.isOver(w):
+		s.resume(w)
 	default:
 		a.waitingSince = time.Now()
 		l.resuming = append(l.resuming, w)
 		s.watchWaits(l)
 	}
+}
+
+// resume gives a function a free slot, unless its attempt is over, and lets it continue.
+// Precondition: mu is held.
+func (s *session) resume(w *journalWrite) {
+	over := s.isOver(w)
+	if !over {
+		w.attempt.lane.take(w.attempt)
+	}
+	s.answerWrite(w, over)
+}
+
+// isOver reports whether the attempt of an acknowledged write has ended. Precondition: mu is held.
+func (s *session) isOver(w *journalWrite) bool {
+	a := w.attempt
+	return w.ack.Accepted && (w.msg.Suspend || w.msg.NextInput != nil) || a.leaseLost.Load() || s.running[a.fence] != a
 }
 
 // suspend turns prefetching off for an exponentially growing pause.
