@@ -162,14 +162,28 @@ func decodeMap(s *scanner, v reflect.Value, elem plainDecoder) bool {
 	})
 }
 
+// embedsDeeply reports whether a struct has more than two levels of embedded structs, or an embedded
+// pointer. Members and encoding/json can then disagree about names that occur twice.
+func embedsDeeply(t reflect.Type, level int) bool {
+	for f := range t.Fields() {
+		if k := f.Type.Kind(); f.Anonymous && (k == reflect.Pointer || k == reflect.Struct && (level == 2 || embedsDeeply(f.Type, level+1))) {
+			return true
+		}
+	}
+	return false
+}
+
 // maxPlainFields is the number of bits with which a struct's decoder notices a repeated member.
 const maxPlainFields = 64
 
 func compileStruct(t reflect.Type, above []reflect.Type) plainDecoder {
+	if embedsDeeply(t, 0) {
+		return nil
+	}
 	fields := Members(t)
 	decoders := make([]plainDecoder, len(fields))
 	for i, f := range fields {
-		if i == maxPlainFields || !f.Direct || f.Quoted || !t.FieldByIndex(f.Index).IsExported() {
+		if i == maxPlainFields || f.Quoted || !t.FieldByIndex(f.Index).IsExported() {
 			return nil
 		}
 		if decoders[i] = compilePlain(f.Type, above); decoders[i] == nil {

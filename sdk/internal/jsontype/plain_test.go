@@ -36,6 +36,14 @@ type (
 		Map    map[hue][]string
 	}
 	tree struct{ Children []tree }
+
+	wrapped   struct{ part }
+	leftSide  struct{ wrapped }
+	rightSide struct{ wrapped }
+	diamond   struct {
+		leftSide
+		rightSide
+	}
 )
 
 var plainTypes = []reflect.Type{
@@ -110,7 +118,7 @@ func FuzzDecodePlain(f *testing.F) {
 
 func TestDecodePlain_LeavesOtherTypesAndUsedValuesToEncodingJSON(t *testing.T) {
 	for _, into := range []any{
-		new(any), new([]byte), new([2]int), new(json.Number), new(json.RawMessage), new(netip.Addr), new(map[int]int), new(tree),
+		new(any), new([]byte), new([2]int), new(json.Number), new(json.RawMessage), new(netip.Addr), new(map[int]int), new(tree), new(diamond),
 		new(struct{ *part }), new(struct{ time.Time }), new([]struct{ A netip.Addr }), &part{ID: 1}, (*int)(nil), 1, nil,
 		new(struct {
 			N int `json:",string"`
