@@ -213,7 +213,7 @@ func TestRetry_RevivesNoPartOfASagaThatWasRolledBack(t *testing.T) {
 		input, finish string
 		rolledBack    bool
 	}{
-		"only child": {graph: saga(t), input: `2`, rolledBack: true},
+		"only child": {graph: saga(t), input: `2`},
 		"item":       {graph: parent(t, dag.StepJobs, saga(t), dag.Options{}, false), input: `[1,2]`, finish: "do1 ship1", rolledBack: true},
 		"canceled sibling": {input: `1`, finish: "do1", rolledBack: true,
 			graph: beside(func(b *dag.Builder) { b.Job("sibling", saga(t), dag.Step{Input: dag.Input()}) })},

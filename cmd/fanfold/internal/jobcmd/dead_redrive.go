@@ -30,7 +30,7 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 			"background, oldest first, at --rate. The command prints the redrive's ID; see `fanfold dead " +
 			"redrives`\n" +
 			"and `fanfold dead stop`.\n\n" +
-			"A child job is retried alone, which is rejected if it is part of a saga. With --top-level, the\n" +
+			"A child job is retried alone, unless the rest of its saga was compensated. With --top-level, the\n" +
 			"redrive retries the top-level job of each matching child instead, once.",
 		Example: cli.Examples(
 			"fanfold dead retry 01M84AC5AW7AVHF4PS1D9WG8T9",

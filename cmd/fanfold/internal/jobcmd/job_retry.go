@@ -46,7 +46,7 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
 
 A job cannot be retried while it is being compensated, while another job holds its unique key, or
 while its schedule's overlap policy forbids it. The key and the schedule of a child job are those
-of its top-level job. If the child is part of a saga, retry the top-level job instead.`
+of its top-level job. If the rest of its saga was compensated, retry the top-level job instead.`
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
 }
