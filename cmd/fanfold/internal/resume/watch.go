@@ -167,6 +167,7 @@ func (w *Watch) analyze() shell.Names {
 			all.Paths[path] |= use
 		}
 		all.Variables = append(all.Variables, names.Variables...)
+		all.Required = append(all.Required, names.Required...)
 		all.ReadOnly = all.ReadOnly && names.ReadOnly
 	}
 	for _, path := range w.inputs {

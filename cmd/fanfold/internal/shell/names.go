@@ -30,6 +30,8 @@ const (
 type Names struct {
 	Paths     map[string]Use // cleaned; relative to the working directory, or absolute
 	Variables []string
+	// Required are the Variables that the command uses without giving them a default.
+	Required []string
 	// ReadOnly means that the command starts only programs that are known to write no file.
 	ReadOnly bool
 }
@@ -43,7 +45,7 @@ const (
 )
 
 var (
-	variable = regexp.MustCompile(`\$\{?[#!]?([A-Za-z_]\w*)|ENVIRON\["(\w+)"\]`)
+	variable = regexp.MustCompile(`\$\{?[#!]?([A-Za-z_]\w*)(:?[-=+])?|ENVIRON\["(\w+)"\]`)
 	// quotedName matches a possible file name within program text, with a preceding redirection.
 	quotedName  = regexp.MustCompile(`(>\s*["']?)?([^\s"'()<>;,=|&{}` + "`" + `]+)`)
 	interpreter = regexp.MustCompile(`^(python[\d.]*|pypy\d*|perl|ruby|node|php|lua[\d.]*|Rscript|julia|tclsh|source|\.)$`)
@@ -67,12 +69,21 @@ func Analyze(args []string) Names {
 	a.command(args)
 	for _, arg := range args {
 		for _, m := range variable.FindAllStringSubmatch(arg, -1) {
-			a.Variables = append(a.Variables, m[1]+m[2])
+			name, operator := m[1]+m[3], m[2]
+			a.Variables = append(a.Variables, name)
+			if operator == "" || !strings.HasPrefix(m[0], "${") {
+				a.Required = append(a.Required, name)
+			}
 		}
 	}
-	slices.Sort(a.Variables)
-	a.Variables = slices.DeleteFunc(slices.Compact(a.Variables), func(name string) bool { return slices.Contains(ownVariables, name) })
+	a.Variables, a.Required = inherited(a.Variables), inherited(a.Required)
 	return a.Names
+}
+
+// inherited returns the distinct variables that a shell takes from its environment, in order.
+func inherited(names []string) []string {
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return slices.Contains(ownVariables, name) })
 }
 
 type analyzer struct {

@@ -31,9 +31,9 @@ func Export(flags []string) (env []string, err error) {
 	return env, nil
 }
 
-// SetVariables returns the named variables that have a value in this process.
+// SetVariables returns the required variables that have a value in this process.
 func (n Names) SetVariables() []string {
-	return slices.DeleteFunc(slices.Clone(n.Variables), func(name string) bool { return os.Getenv(name) == "" })
+	return slices.DeleteFunc(slices.Clone(n.Required), func(name string) bool { return os.Getenv(name) == "" })
 }
 
 // CheckVariables returns an error if a remote command would find one of the variables unset that
