@@ -14,8 +14,10 @@ const (
 	// maxDeliveries is how often one attempt is sent to a supervised worker. A repeat is needed
 	// after a lost response, but a worker that cannot report also runs the task each time.
 	maxDeliveries = 5
-	// maxReleases is how often a supervised worker may release one task.
-	maxReleases = 10
+	// A supervised worker may release one task maxReleases times, and any number of times within
+	// maxReleasePeriod, as while a service that the task needs is down.
+	maxReleases      = 10
+	maxReleasePeriod = 24 * time.Hour
 	// maxReleasedTasks limits the tasks whose releases are counted, beyond the session's slots.
 	maxReleasedTasks = 1024
 	// timeoutGrace is how long after its timeout an attempt's result still counts, as in the SDKs.
@@ -30,7 +32,12 @@ const (
 type supervision struct {
 	mu         sync.Mutex // guards the fields below
 	deliveries map[fsm.Fence]*sentAttempt
-	releases   map[fsm.TaskRef]int
+	releases   map[fsm.TaskRef]releaseCount
+}
+
+type releaseCount struct {
+	n     int
+	first time.Duration // by mono
 }
 
 type sentAttempt struct {
@@ -162,9 +169,10 @@ func (s *Stream) Supervise(f fsm.Fence, how Ending) {
 	case EndsWithResult:
 		s.timeOut(f, d, timeoutGrace)
 	case EndsWithRelease:
-		if !s.timeOut(f, d, d.earlyTimer()) && v.countRelease(d.task, sess.slots) > maxReleases {
+		if !s.timeOut(f, d, d.earlyTimer()) && v.releasedTooOften(d.task, sess.slots, s.e.mono()) {
 			s.Fail(fsm.Grant{Session: sess.id, Fence: f, Task: d.task}, &fsmpb.Error{Type: "fanfold.Released", Message: fmt.Sprintf(
-				"the worker released the task more than %d times; it should report an error for a task that it cannot run", maxReleases)}, false)
+				"the worker has kept releasing the task for %.0f hours; it should report an error for a task that it cannot run",
+				maxReleasePeriod.Hours())}, false)
 		}
 		delete(v.deliveries, f) // a repeated request must not count again
 	}
@@ -185,12 +193,18 @@ func (s *Stream) SuperviseGoodbye() {
 // because the worker's timer may be coarse or fast.
 func (d *sentAttempt) earlyTimer() time.Duration { return -d.timeout / 50 }
 
-func (v *supervision) countRelease(task fsm.TaskRef, slots int) int {
-	if v.releases == nil || v.releases[task] == 0 && len(v.releases) >= slots+maxReleasedTasks {
-		v.releases = make(map[fsm.TaskRef]int)
+// releasedTooOften counts a release, and reports whether it is over the limits.
+func (v *supervision) releasedTooOften(task fsm.TaskRef, slots int, now time.Duration) bool {
+	r, counted := v.releases[task]
+	if !counted {
+		r.first = now
+		if v.releases == nil || len(v.releases) >= slots+maxReleasedTasks {
+			v.releases = make(map[fsm.TaskRef]releaseCount)
+		}
 	}
-	v.releases[task]++
-	return v.releases[task]
+	r.n++
+	v.releases[task] = r
+	return r.n > maxReleases && now-r.first >= maxReleasePeriod
 }
 
 // timeOut fails an attempt if it has exceeded its timeout by slack, and reports whether it has. The

@@ -38,33 +38,22 @@ func TestPlain_AMalformedReportFailsItsOwnAttempt(t *testing.T) {
 }
 
 func TestPlain_AWorkerCannotRepeatATaskForever(t *testing.T) {
-	for name, c := range map[string]struct {
-		release   bool
-		runs      int
-		errorType string
-	}{
-		"never reports":   {false, 5, "fanfold.NotReported"},
-		"always releases": {true, 11, "fanfold.Released"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newServerWorld(t)
-			w.upgrade()
-			session := w.poll("0").Session
-			id := w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1}`).ID
-			runs := 0
-			for tasks := w.poll(session).Tasks; len(tasks) > 0 && runs < 30; tasks = w.poll(session).Tasks {
-				runs++
-				w.plainOK("/v1/worker/heartbeat", `{"session":%q,"running":[%q]}`, session, tasks[0].Lease)
-				if c.release {
-					w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{"lease":%q,"release":true}]}`, session, tasks[0].Lease)
-				}
-			}
-			if runs != c.runs {
-				t.Fatalf("%d runs, want %d", runs, c.runs)
-			}
-			w.wantOutcome(id, http.StatusUnprocessableEntity, c.errorType)
-		})
+	w := newServerWorld(t)
+	w.upgrade()
+	session := w.poll("0").Session
+	id := w.plainOK("/v1/jobs", `{"task":"a","maxAttempts":1}`).ID
+	for range 15 { // releases are limited only after a day
+		w.plainOK("/v1/worker/report", `{"session":%q,"reports":[{"lease":%q,"release":true}]}`, session, w.poll(session).Tasks[0].Lease)
 	}
+	runs := 0
+	for tasks := w.poll(session).Tasks; len(tasks) > 0 && runs < 30; tasks = w.poll(session).Tasks {
+		runs++
+		w.plainOK("/v1/worker/heartbeat", `{"session":%q,"running":[%q]}`, session, tasks[0].Lease)
+	}
+	if runs != 5 {
+		t.Fatalf("%d runs without a report, want 5", runs)
+	}
+	w.wantOutcome(id, http.StatusUnprocessableEntity, "fanfold.NotReported")
 }
 
 func TestPlain_ATimeoutIsCanceledAndItsReleaseCounts(t *testing.T) {
