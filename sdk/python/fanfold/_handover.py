@@ -16,7 +16,9 @@ import dataclasses
 import typing
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from datetime import timedelta
+from pathlib import PurePath
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from ._containers import mapping
 from ._convert import PLAIN
@@ -180,6 +182,8 @@ def _trial(sent: Converter, wanted: Converter, value: Any) -> Change | None:
         encoded = after is str or (before not in _JSON and after in _JSON)
         return Change("a key of type " + _becomes(before, after).how, encoded=encoded)
     before, after = type(value), type(arrives)
+    if after is str and isinstance(value, (UUID, PurePath)):  # tasks commonly take these as text
+        return _becomes(before, after)
     if before not in _JSON and after in _JSON:
         return _stays_encoded(before, after)
     if before in _JSON or is_model(after):

@@ -3,7 +3,9 @@
 import threading
 from dataclasses import dataclass, field
 from decimal import Decimal
+from pathlib import Path
 from typing import Any
+from uuid import UUID
 
 import pydantic
 import pytest
@@ -152,6 +154,8 @@ def test_a_result_that_is_spread_over_parameters_is_compared(tasks):
     [
         (User, User("ann", 3), (), {"name": "ann", "retries": 3}, 1),
         (Pay, Pay(amount=5), (dict,), {"amount": 5}, 1),
+        (UUID, UUID(int=1), (str,), str(UUID(int=1)), 1),
+        (Path, Path("a/b"), (), "a/b", 1),
         (Decimal | None, Decimal("2.50"), (Decimal,), Decimal("2.50"), 0),
     ],
 )

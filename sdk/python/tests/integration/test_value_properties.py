@@ -330,6 +330,8 @@ def is_allowed(sent, arrived):
         return True
     if sent is None and arrived in ([], (), set(), deque(), {}, b""):  # X | None as X
         return True
+    if isinstance(sent, (UUID, Path)) and arrived == str(sent):
+        return True
     a, b = fields_of(sent), fields_of(arrived)
     if type(a) is type(b) is dict:
         if b is not arrived:  # a record ignores unknown members
