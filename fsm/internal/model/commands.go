@@ -81,8 +81,9 @@ func (w *world) apply(c *Command) {
 			p := a.parent.job
 			current := slices.ContainsFunc(a.parent.tasks, func(t *task) bool { return t.child == a })
 			may = may && current && !(p.unwind && (p.compensating() || p.stuck())) && (p.unwind || a.parent.state != dropped)
-			// The effects of j would outlast the rollback of its ancestor.
-			may = may && !(p.ended() && slices.ContainsFunc(j.steps, func(s *step) bool { return s.Undo != nil }))
+			// It would revive one part of a saga that was rolled back.
+			compensated := func(t *task) bool { return t.child != nil && t.child != a && t.child.reverted }
+			may = may && !(p.ended() && slices.ContainsFunc(a.parent.tasks, compensated))
 		}
 		if top := j.topLevel(); top != j && top.entity != nil && top.ended() && !top.compensating() && !w.hasRetried(top) {
 			may = may && w.holder() == nil
