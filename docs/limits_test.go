@@ -45,7 +45,7 @@ var inner = map[string]string{
 	"fsm/internal/quarantine": "maxActionsPerEntry maxSuspects",
 	"fsm/internal/submit":     "",
 	"fsm/internal/txn": "MaxRangeBytes MaxRangeItems MaxTimerWork MaxTimersPerEntry maxCachedJobs maxCachedSteps " +
-		"maxFloors maxHeldTasks maxIdle maxOperationCost maxRecentIDs maxRecentIncidents maxReleasedJobs",
+		"maxFloors maxHeldTasks maxIdle maxKnownUniqueBytes maxKnownUniqueKeys maxOperationCost maxRecentIDs maxRecentIncidents maxReleasedJobs",
 	"fsm/internal/worker":   "maxGrants maxPauseMS maxQueues maxReportMS maxSpeculationItems maxTTLMS minTTLMS minTrialMS",
 	"fsm/internal/workflow": "maxFailureKinds maxFailureText maxRunKeys maxStepsDeletedByKey minRunIntervalMS",
 	"fsm/kernel":            "maxLoadedInputs maxBatches maxFeed maxScale maxSharedChanges minInputsForIterator",
