@@ -379,7 +379,7 @@ func (d *driver) obstacles(j *job) []action {
 		return []action{{Verb: "resume", Job: j.name}}
 	case j.state == "RUNNING" && j.view.Version == model.VersionWithoutWorkers:
 		return []action{{Verb: "bind", Job: j.name}}
-	case j.state != "RUNNING" && j.state != "SUCCESS" && j.compensates != nil && !j.compensates.purged:
+	case j.state != "RUNNING" && j.state != "SUCCESS" && j.compensates != nil && !j.compensates.purged && !d.awaitsKey(j):
 		return []action{{Verb: "retry", Job: j.name}}
 	}
 	var signals []action
@@ -390,6 +390,22 @@ func (d *driver) obstacles(j *job) []action {
 		}
 	}
 	return nil
+}
+
+// awaitsKey reports whether the last retry of j was rejected, and a job that may hold the unique key
+// of its family has yet to end.
+func (d *driver) awaitsKey(j *job) bool {
+	for _, r := range slices.Backward(d.history) {
+		for _, c := range r.Commands {
+			if c.Verb == "retry" && c.Job == j.name {
+				return !c.Accepted && slices.ContainsFunc(d.jobs, func(o *job) bool {
+					return o.parent == nil && o.compensates == nil && !o.purged && (o.state == "RUNNING" || o.state == "PAUSED") &&
+						!strings.HasPrefix(j.name, o.name+"!") && !strings.HasPrefix(j.name, o.name+"/")
+				})
+			}
+		}
+	}
+	return false
 }
 
 // sent reports whether the signal was sent in the latest unbroken run of signal rounds. The driver
