@@ -87,7 +87,7 @@ func recheckRaces(t *txn.Tx, j *job.Job, taken uint32) {
 		}
 		t.Spend(1 + len(j.Plan.Steps[race].Step.Input.Any)/16)
 		if arrived, open := j.RaceValues(race); len(arrived)+open < j.Plan.Steps[race].Step.Enough() {
-			t.DeferToNextEntry(j)
+			t.SetPromptTimer(record.DutyBegin, record.TaskRef{Job: j.ID})
 			return
 		}
 	}
