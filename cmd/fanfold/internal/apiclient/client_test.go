@@ -280,3 +280,13 @@ func TestRefused_ANextStepIsGivenWhereTheAnswerNamesNone(t *testing.T) {
 		}
 	}
 }
+
+func TestCall_ATimeoutThatTheNodeReportsFirstIsSeenInTheContext(t *testing.T) {
+	one := serve(t, &node{answer: func(int) error { return connect.NewError(connect.CodeDeadlineExceeded, errors.New("too late")) }})
+	ctx, cancel := context.WithTimeout(context.Background(), maxDeadlineLead/2)
+	defer cancel()
+	_, err := Call(ctx, New([]string{one.address}), apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{})
+	if code, _ := exit.Of(err); code != exit.WaitOver || ctx.Err() == nil {
+		t.Errorf("the call returned %v, and the context %v", err, ctx.Err())
+	}
+}

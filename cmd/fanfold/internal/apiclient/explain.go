@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -84,9 +85,16 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	return fmt.Errorf("%s: %s", failed.Code(), failed.Message())
 }
 
+// maxDeadlineLead is how much earlier than the caller a node may see a deadline expire.
+const maxDeadlineLead = time.Second
+
 // interrupted returns the error for a call that was canceled or timed out. A node knows the
-// caller's deadline, and may report its expiry just before ctx does.
+// caller's deadline, and may report its expiry just before ctx does. interrupted then waits for
+// ctx, so that callers can tell a timeout by ctx.Err.
 func interrupted(ctx context.Context, err error) error {
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < maxDeadlineLead {
+		<-ctx.Done()
+	}
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		return exit.With(exit.WaitOver, "", errors.New("--timeout expired"))
 	}
