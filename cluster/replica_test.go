@@ -149,26 +149,31 @@ func TestSnapshot_AReceivedFileIsRemovedOnWindows(t *testing.T) {
 // slowSpool writes outgoing snapshots as slowly as a state of many gigabytes.
 type slowSpool struct {
 	vfs.FS
-	began chan struct{} // signaled when a spool file is created
+	writing chan struct{} // a receive succeeds while a write to a spool file is in progress
 }
 
-type slowFile struct{ vfs.File }
+type slowFile struct {
+	vfs.File
+	writing chan struct{}
+}
 
 func (s slowSpool) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := s.FS.Create(name, c)
 	if !strings.Contains(name, "outgoing") {
 		return f, err
 	}
-	select {
-	case s.began <- struct{}{}:
-	default:
-	}
-	return slowFile{f}, err
+	return slowFile{f, s.writing}, err
 }
 
 func (f slowFile) Write(b []byte) (int, error) {
-	time.Sleep(5 * time.Second)
-	return f.File.Write(b)
+	done := time.After(5 * time.Second)
+	for {
+		select {
+		case f.writing <- struct{}{}:
+		case <-done:
+			return f.File.Write(b)
+		}
+	}
 }
 
 // A leader that is spooling a snapshot stops at once, without finishing it.
@@ -176,8 +181,8 @@ func TestSnapshot_ALeaderStopsWhileItWritesTheState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
-		began := make(chan struct{})
-		leader, away, _ := w.lag(func(c *Config) { shortLog(c); c.FS = slowSpool{c.FS, began} }, ids...)
+		writing := make(chan struct{})
+		leader, away, _ := w.lag(func(c *Config) { shortLog(c); c.FS = slowSpool{c.FS, writing} }, ids...)
 		e, _ := leader.Leading()
 		for range 20 {
 			id := fsm.JobID(ulid.Make())
@@ -190,7 +195,7 @@ func TestSnapshot_ALeaderStopsWhileItWritesTheState(t *testing.T) {
 		}
 		w.heal(away)
 		select {
-		case <-began:
+		case <-writing:
 		case <-time.After(time.Minute):
 			t.Fatal("the state is not written for the follower that is back")
 		}
