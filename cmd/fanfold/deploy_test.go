@@ -11,13 +11,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // These tests start nodes with the arguments and variables from the files in docs/deploy. Only the
@@ -152,27 +149,13 @@ func newDeployment(t *testing.T) *deployment {
 	return (&deployment{t: t}).another()
 }
 
-// A deployment's ports are unused while its nodes are stopped, so they lie below those that other
-// tests take at random, and each is given out once.
-var (
-	firstDeployPort = 10_000 + os.Getpid()%16*500
-	deployPorts     atomic.Int32
-)
-
 // another returns a deployment with its own ports.
 func (d *deployment) another() *deployment {
-	t := d.t
-	var free []string
-	for len(free) < 10 {
-		port := firstDeployPort + int(deployPorts.Add(1))
-		if port >= 20_000 {
-			t.Fatal("no loopback port is free")
-		}
-		if address := fmt.Sprint("127.0.0.1:", port); child.Free(address) {
-			free = append(free, address)
-		}
+	free, err := ownPorts(10)
+	if err != nil {
+		d.t.Fatal(err)
 	}
-	return &deployment{t: t, free: free, here: map[string]string{}, ended: make(chan error, len(free))}
+	return &deployment{t: d.t, free: free, here: map[string]string{}, ended: make(chan error, len(free))}
 }
 
 // local replaces each address in text with its own loopback port.

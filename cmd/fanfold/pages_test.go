@@ -209,7 +209,7 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 // $FANFOLD_ADDR.
 func scriptPeers(ts *testscript.TestScript, _ bool, args []string) {
 	n := mustInt(ts, args[0])
-	ports, err := child.Ports(2 * n)
+	ports, err := ownPorts(2 * n)
 	ts.Check(err)
 	var peers []string
 	for i := range n {
