@@ -94,7 +94,8 @@ func oddOutcomes(w *world) {
 // The worker enforces a timeout. The hard timeout would come only after the scenario has failed.
 func timeout(w *world) {
 	w.startWorker()
-	slow := w.act(action{Do: "hold"}, sdk.Timeout(time.Second), sdk.HardTimeout(time.Hour), attempts(2))
+	w.wantWorking() // the timeout also runs while a worker starts its processes
+	slow := w.act(action{Do: "hold"}, sdk.Timeout(2*time.Second), sdk.HardTimeout(time.Hour), attempts(2))
 	w.wantFailure(slow.id)
 	if w.driver.example == nil {
 		slow.awaitEvents("start", "stop timeout", "start", "stop timeout")

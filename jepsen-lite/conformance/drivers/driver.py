@@ -86,7 +86,8 @@ def echo(value: Any) -> Any:
 @app.task(name=f"{PREFIX}.act", retry=retry)
 def act(action: dict[str, Any]) -> Any:
     name, n, text = action["id"], action["n"], action["text"]
-    record(name, "start")
+    if action["do"] != "hold":
+        record(name, "start")
     task = fanfold.current()
     match action["do"]:
         case "info":
@@ -113,6 +114,8 @@ def act(action: dict[str, Any]) -> Any:
             task.progress(1, 2, text)
             task.log(text)
     try:
+        if action["do"] == "hold":  # recorded here, because the test may stop it at once
+            record(name, "start")
         return hold(name)
     except fanfold.Stopped as e:
         record(name, "stop " + ("shutdown" if e.cause == "draining" else e.cause))

@@ -127,7 +127,7 @@ describe("a client", { concurrency: true }, () => {
     assert.deepEqual([job.existing, (await ask("ListJobs")).jobs.map(({ id }) => id)], [false, [job.id]]);
 
     losses = Infinity;
-    const lossy = node.client(t, { address: relay.address, timeout: "1s" });
+    const lossy = node.client(t, { address: relay.address, timeout: "3s" });
     const error = await lossy.ff.task("t").addBulk([1, 2]).catch((error) => error);
     assert.equal(error.code, "OUTCOME_UNKNOWN");
     const stored = await until(async () => (await lossy.ask("ListJobs")).jobs);

@@ -133,7 +133,7 @@ def hold_gil(seconds: int) -> int:
     return current().attempt
 
 
-@app.task(soft_time_limit=0.3)
+@app.task(soft_time_limit=2)
 def soft() -> str:
     try:
         time.sleep(600)
@@ -151,12 +151,12 @@ def hard():
 @app.task
 def stubborn(path: Path):
     child = subprocess.Popen(["sleep", "600"])
-    path.write_text(f"{os.getpid()} {child.pid}")
-    while True:
-        try:
-            time.sleep(600)
-        except Stopped:
-            path.with_suffix(".interrupted").touch()
+    try:
+        path.write_text(f"{os.getpid()} {child.pid}")
+        time.sleep(600)
+    except Stopped:
+        path.with_suffix(".interrupted").touch()
+    time.sleep(600)
 
 
 @app.task

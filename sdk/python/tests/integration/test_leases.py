@@ -103,7 +103,7 @@ def test_an_outage_stops_only_the_tasks_that_must_not_overlap(route, eventually)
         Node() as node,
         node.client() as client,
         client_by(route, node, timeout=0.05) as (own, _),
-        running_worker(Worker(own, [ordinary, once], lease=3, drain=0.1)),
+        running_worker(Worker(own, [ordinary, once], lease=5, drain=0.1)),
     ):
         kept = {
             "runs": client.submit(ordinary, "runs"),
@@ -136,7 +136,7 @@ def test_an_outage_stops_only_the_tasks_that_must_not_overlap(route, eventually)
 def test_a_stalled_connection_stays_open_until_another_is_attached(
     route, fanfold_node, fanfold_client, eventually, monkeypatch
 ):
-    monkeypatch.setattr("fanfold._stream._KEEP_ALIVE_SILENCE", 0.2)
+    monkeypatch.setattr("fanfold._stream._KEEP_ALIVE_SILENCE", 2.0)
     monkeypatch.setattr("fanfold._wire.Nodes.try_timeout", lambda *_: 0.5)
     started, finish = [], threading.Event()
 

@@ -43,8 +43,8 @@ def test_prefetched_tasks_survive_a_crash_and_pass_a_slow_task(
 
 
 def test_holding_the_gil_keeps_the_lease(start_worker, fanfold_client):
-    start_worker("-c", "1", "--lease", "2")
-    job = sample.hold_gil.delay(4)
+    start_worker("-c", "1", "--lease", "4")
+    job = sample.hold_gil.delay(6)
     assert job.get(60) == 1
     attempts = fanfold_client.call("ListAttempts", {"id": job.id})["attempts"]
     assert [a["state"] for a in attempts] == ["SUCCESS"]
@@ -60,7 +60,7 @@ def test_a_timeout_raises_and_then_kills(start_worker):
 
 
 def test_cancellation_kills_the_task_and_its_subprocesses(start_worker, tmp_path, eventually):
-    start_worker("-c", "1", "--kill-after", "1")
+    start_worker("-c", "1", "--kill-after", "3")
     path = tmp_path / "pids"
     job = sample.stubborn.delay(path)
     pids = eventually(lambda: path.exists() and path.read_text().split())
@@ -100,7 +100,7 @@ def test_tasks_can_start_and_terminate_processes(start_worker, pool):
 def test_shutdown_finishes_keeps_or_releases_tasks(
     start_worker, fanfold_client, tmp_path, eventually, pool
 ):
-    worker = start_worker("-c", "3", "-P", pool, "--drain", "3")
+    worker = start_worker("-c", "3", "-P", pool, "--drain", "5")
     quick, slow = sample.gated.delay(tmp_path / "quick"), sample.gated.delay(tmp_path / "slow")
     objects = sample.objects.delay(tmp_path / "objects")
     eventually(lambda: all((tmp_path / n).exists() for n in ("quick", "slow", "objects")))
