@@ -18,6 +18,10 @@ import (
 
 const (
 	nodeCount = 3
+	// survivor is the node that is never killed. A restart would hide a slow leak.
+	survivor = nodeCount - 1
+	// leadTime is how long a node leads before it is killed.
+	leadTime = 2 * time.Second
 	// downTime is how long a killed leader stays down: longer than an election.
 	downTime = 3 * time.Second
 )
@@ -90,37 +94,52 @@ func (c *cluster) health() (kills int, err error) {
 	return c.kills, child.Crashes(c.processes[:])
 }
 
-// killLeaders kills the leader in the middle of each interval, so that both compared periods
-// contain the same number of failovers.
+// killLeaders kills a leader in the middle of each interval, so that both compared periods contain
+// the same number of failovers. The other nodes take turns to lead and be killed. In between, the
+// survivor leads, so that it has the same role in both periods.
 func (c *cluster) killLeaders(ctx context.Context, every, total time.Duration) error {
 	began := time.Now()
-	for at := every / 2; at+downTime < total && wait.Sleep(ctx, at-time.Since(began)); at += every {
-		leader, err := c.leader(ctx)
-		if err != nil {
+	for at := every / 2; at+leadTime+downTime < total; at += every {
+		if err := c.transfer(ctx, survivor); err != nil {
 			return err
 		}
+		if !wait.Sleep(ctx, at-time.Since(began)) {
+			return nil
+		}
+		victim := int(at/every) % survivor
+		if err := c.transfer(ctx, victim); err != nil {
+			return err
+		}
+		time.Sleep(leadTime)
 		c.mu.Lock()
-		c.processes[leader].Kill()
+		c.processes[victim].Kill()
 		c.kills++
 		c.mu.Unlock()
 		time.Sleep(downTime)
-		if err := c.start(leader); err != nil {
+		if err := c.start(victim); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.transfer(ctx, survivor)
 }
 
-func (c *cluster) leader(ctx context.Context) (int, error) {
+// transfer makes node i the leader.
+func (c *cluster) transfer(ctx context.Context, i int) error {
+	var out []byte
 	for range 30 {
-		for i := range nodeCount {
-			if m, _ := c.scrape(ctx, i); m["fanfold_node_leads"] == 1 {
-				return i, nil
-			}
+		if m, _ := c.scrape(ctx, i); m["fanfold_node_leads"] == 1 {
+			return nil
 		}
-		wait.Sleep(ctx, time.Second)
+		out, _ = c.command(ctx, "cluster", "transfer", nodeID(i))
+		if !wait.Sleep(ctx, time.Second) {
+			return nil
+		}
 	}
-	return 0, errors.New("no leader for 30 s")
+	return fmt.Errorf("%s does not become the leader: %s", nodeID(i), out)
+}
+
+func (c *cluster) command(ctx context.Context, args ...string) ([]byte, error) {
+	return exec.CommandContext(ctx, c.launcher.Executable, append(args, "--address", strings.Join(c.api, ","))...).CombinedOutput()
 }
 
 // scrape reads a node's metrics. It sums the series of a metric over their labels.
@@ -152,7 +171,7 @@ func (c *cluster) scrape(ctx context.Context, i int) (map[string]float64, error)
 }
 
 func (c *cluster) compareHashes(ctx context.Context) error {
-	out, err := exec.CommandContext(ctx, c.launcher.Executable, "--address", strings.Join(c.api, ","), "cluster", "hash").CombinedOutput()
+	out, err := c.command(ctx, "cluster", "hash")
 	fmt.Printf("%s", out)
 	if err != nil {
 		return fmt.Errorf("compare the state hashes: %w", err)

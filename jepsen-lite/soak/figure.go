@@ -18,7 +18,9 @@ func figure(c config, samples []sample) plot.Figure {
 		}
 		return s
 	}
-	panel := func(m measure) plot.Panel { return plot.Panel{Label: m.name, Series: []plot.Series{series(m.name, m)}} }
+	panel := func(all, one measure) plot.Panel {
+		return plot.Panel{Label: all.name, Series: []plot.Series{series("all nodes", all), series("never restarted", one)}}
+	}
 	state := measure{values: ofNodes(func(n nodeSample) float64 { return n.State }), summary: mean}
 	kept := measure{values: ofNodes(func(n nodeSample) float64 { return n.Kept }), summary: mean}
 	kills := 0
@@ -32,7 +34,8 @@ func figure(c config, samples []sample) plot.Figure {
 		X: plot.Axis{Label: "minutes"},
 		Panels: []plot.Panel{
 			{Label: "disk, MiB", Series: []plot.Series{series("data directory", disk), series("state", state), series("stored jobs", kept)}},
-			panel(memory), panel(goroutines), panel(latency),
+			panel(memory, survivorMemory), panel(goroutines, survivorGoroutines),
+			{Label: latency.name, Series: []plot.Series{series(latency.name, latency)}},
 		},
 		Notes: []string{c.note},
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -44,10 +45,10 @@ func newLoad(addresses []string) (l *load, err error) {
 
 func (l *load) close() { _, _ = l.main.Close(), l.other.Close() }
 
-func (l *load) workers() []*sdk.Worker {
-	main := sdk.NewWorker(l.main, sdk.WorkerConfig{Queues: map[string]int{"default": 256, limitedQueue: 32}})
+func (l *load) workers(log *slog.Logger) []*sdk.Worker {
+	main := sdk.NewWorker(l.main, sdk.WorkerConfig{Queues: map[string]int{"default": 256, limitedQueue: 32}, Logger: log})
 	main.Register(l.all()...)
-	other := sdk.NewWorker(l.other, sdk.WorkerConfig{Queues: map[string]int{"default": 32}})
+	other := sdk.NewWorker(l.other, sdk.WorkerConfig{Queues: map[string]int{"default": 32}, Logger: log})
 	other.Register(l.finish)
 	return []*sdk.Worker{main, other}
 }

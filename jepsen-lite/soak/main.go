@@ -1,5 +1,5 @@
 // Command soak runs three nodes under a steady mix of features, kills the leader at intervals, and
-// checks that disk use, memory, goroutines and latency do not grow.
+// checks that disk use, memory, goroutines and latency do not grow. One node is never restarted.
 //
 //	go build -o fanfold ./cmd/fanfold
 //	go run ./jepsen-lite/soak --binary ./fanfold --out soak-run

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -26,6 +27,11 @@ func run(ctx context.Context, c config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
+	workerLog, err := os.Create(filepath.Join(c.out, "workers.log")) // mostly the mix's planned failures
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, workerLog.Close()) }()
 	nodes, err := startCluster(c)
 	defer func() { err = errors.Join(err, nodes.stop()) }()
 	if err != nil {
@@ -43,7 +49,7 @@ func run(ctx context.Context, c config) (err error) {
 	background, endBackground := context.WithCancel(ctx)
 	defer endBackground()
 	all, ctx := errgroup.WithContext(background)
-	for _, w := range l.workers() {
+	for _, w := range l.workers(slog.New(slog.NewTextHandler(workerLog, nil))) {
 		all.Go(func() error { return w.Run(ctx) })
 	}
 	all.Go(func() error { return record(ctx, out, nodes, l) })

@@ -27,6 +27,10 @@ var (
 	disk       = measure{"data directory, MiB", ofNodes(func(n nodeSample) float64 { return n.Disk }), mean}
 	memory     = measure{"resident memory, MiB", ofNodes(func(n nodeSample) float64 { return n.Memory }), mean}
 	goroutines = measure{"goroutines", ofNodes(func(n nodeSample) float64 { return n.Goroutines }), mean}
+
+	survivorMemory     = measure{"memory of " + nodeID(survivor) + ", MiB", ofSurvivor(memory), mean}
+	survivorGoroutines = measure{"goroutines of " + nodeID(survivor), ofSurvivor(goroutines), mean}
+
 	// The median over the intervals: a mean would measure the length of two elections.
 	latency = measure{"p99 latency, ms", func(s sample) []float64 { return []float64{s.P99} }, median}
 	rate    = measure{"jobs per second", func(s sample) []float64 { return []float64{s.Rate} }, mean}
@@ -38,6 +42,14 @@ func ofNodes(field func(nodeSample) float64) func(sample) []float64 {
 			all = append(all, field(n))
 		}
 		return all
+	}
+}
+
+// ofSurvivor restricts a measure to the node that is never restarted.
+func ofSurvivor(m measure) func(sample) []float64 {
+	return func(s sample) []float64 {
+		s.Nodes = slices.DeleteFunc(slices.Clone(s.Nodes), func(n nodeSample) bool { return n.ID != nodeID(survivor) })
+		return m.values(s)
 	}
 }
 
@@ -57,7 +69,7 @@ func judge(samples []sample, total time.Duration, wantRate int) (trends []trend,
 	if want := max(1, int(total/6/sampleInterval)*9/10); len(early) < want || len(late) < want {
 		return nil, fmt.Errorf("the compared periods have %d and %d samples, and need %d", len(early), len(late), want)
 	}
-	for _, m := range []measure{disk, memory, goroutines, latency} {
+	for _, m := range []measure{disk, memory, goroutines, survivorMemory, survivorGoroutines, latency} {
 		t := trend{m.name, m.over(early), m.over(late)}
 		trends = append(trends, t)
 		if t.early == 0 || t.late == 0 {

@@ -9,7 +9,7 @@ import (
 // hour returns an hour of constant samples, with change applied in the given range of minutes.
 func hour(from, to float64, change func(*sample)) (all []sample) {
 	for seconds := 10.0; seconds <= 3660; seconds += 10 {
-		s := sample{Seconds: seconds, Rate: 1000, P99: 20, Nodes: []nodeSample{{Disk: 300, Memory: 200, Goroutines: 50}}}
+		s := sample{Seconds: seconds, Rate: 1000, P99: 20, Nodes: []nodeSample{{ID: "n3", Disk: 300, Memory: 200, Goroutines: 50}}}
 		if seconds > from*60 && seconds <= to*60 {
 			change(&s)
 		}
@@ -27,6 +27,10 @@ func TestJudge_ComparesTheLastSixthWithTheSecond(t *testing.T) {
 		{"19% more disk", hour(50, 60, func(s *sample) { s.Nodes[0].Disk = 357 }), ""},
 		{"21% more disk", hour(50, 60, func(s *sample) { s.Nodes[0].Disk = 363 }), "data directory, MiB grew"},
 		{"more memory", hour(50, 60, func(s *sample) { s.Nodes[0].Memory = 250 }), "resident memory, MiB grew"},
+		{"a leak that restarts hide in the mean", hour(50, 60, func(s *sample) {
+			s.Nodes[0].Memory = 250
+			s.Nodes = append(s.Nodes, nodeSample{ID: "n1", Disk: 300, Memory: 150, Goroutines: 50})
+		}), "memory of n3, MiB grew"},
 		{"more goroutines", hour(50, 60, func(s *sample) { s.Nodes[0].Goroutines = 61 }), "goroutines grew"},
 		{"more latency", hour(50, 60, func(s *sample) { s.P99 = 25 }), "p99 latency, ms grew"},
 		{"less latency", hour(50, 60, func(s *sample) { s.P99 = 5 }), ""},
