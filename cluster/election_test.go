@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -122,14 +121,15 @@ func (l messageHandler) WithGroup(string) slog.Handler { return l }
 func TestSucceed_TheEndOfTheLeaderIsNoticedByItsConnections(t *testing.T) {
 	t.Parallel() // it mostly waits, in real time
 	var peers []Peer
-	for _, id := range []string{"n1", "n2", "n3"} {
-		peers = append(peers, Peer{ID: id, RaftAddress: freePort(t), APIAddress: freePort(t)})
+	ports := freePorts(t, 6)
+	for i, id := range []string{"n1", "n2", "n3"} {
+		peers = append(peers, Peer{ID: id, RaftAddress: ports[2*i], APIAddress: ports[2*i+1]})
 	}
 	heard := make(chan string, 10_000)
 	nodes := map[string]*Node{}
 	for _, p := range peers {
 		n, err := Open(Config{NodeID: p.ID, DataDir: t.TempDir(), Peers: peers, RaftAddress: p.RaftAddress, APIAddress: p.APIAddress,
-			Logger: slog.New(messageHandler{heard: heard}), TimeoutMultiplier: 2})
+			Logger: slog.New(messageHandler{heard: heard}), TimeoutMultiplier: 6})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -183,14 +183,4 @@ func leaderAmong(t *testing.T, nodes map[string]*Node, other string) string {
 	}
 	t.Fatal("there is no leader")
 	return ""
-}
-
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }

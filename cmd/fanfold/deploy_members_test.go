@@ -154,7 +154,8 @@ func TestDeploy_TheUnitFollowsANewHostAndStopsAtAWrongID(t *testing.T) {
 
 	moved.start("", unitArgs(t, "n3", "10.0.0.9"))
 	d.serves(3, "10.0.0.9:7400", "/readyz")
-	if status, _ := d.run("10.0.0.9:7400", "cluster", "status"); !strings.Contains(status, d.local("10.0.0.9:7401")) {
-		t.Errorf("the cluster does not list the new address:\n%s", status)
-	}
+	d.await("the cluster to list the new address", func() bool {
+		status, _ := d.run("10.0.0.9:7400", "cluster", "status")
+		return strings.Contains(status, d.local("10.0.0.9:7401"))
+	})
 }

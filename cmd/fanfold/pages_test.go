@@ -74,6 +74,7 @@ var (
 	printedID   = regexp.MustCompile(`\b[0-9A-HJKMNP-TV-Z]{26}\b`)
 	placeholder = regexp.MustCompile(`^(ID|BATCH|REDRIVE|DELIVERY)$`)
 	varies      = regexp.MustCompile(`leader\b|follower\b|whsec_\S+|\b[0-9A-HJKMNP-TV-Z]{26}\b|\d+(?:ms|s)?\b|\d+|\s{2,}`)
+	appliedRow  = regexp.MustCompile(` true +\d`) // a reachable node that has applied an entry
 	aside       = regexp.MustCompile(`\s{2,}.*$|\s#.*$`)
 	savedJSON   = regexp.MustCompile("(?s)`(\\w+\\.json)`:\n\n```json\n(.*?)```") // a file that the reader saves
 )
@@ -281,7 +282,7 @@ func startServers(ts *testscript.TestScript, args []string) bool {
 	ts.Setenv("FANFOLD_ADDR", ports[1])
 	ts.Setenv("FANFOLD_ALL", strings.Join(all, ","))
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if ts.Exec("fanfold", "cluster", "status") == nil && strings.Count(ts.ReadFile("stdout"), " true ") == len(page) {
+		if ts.Exec("fanfold", "cluster", "status") == nil && len(appliedRow.FindAllString(ts.ReadFile("stdout"), -1)) == len(page) {
 			return true
 		}
 		select {

@@ -57,7 +57,7 @@ func TestTutorial(t *testing.T) {
 			}
 		case language == "sh":
 			if body == "fanfold cluster status\n" { // the reader waits a few seconds here
-				script.WriteString("until [ $(fanfold cluster status | grep -cE '(leader|follower) +true') = 3 ]; do sleep 0.1; done\n")
+				script.WriteString("until [ $(fanfold cluster status | grep -cE '(leader|follower) +true +[0-9]') = 3 ]; do sleep 0.1; done\n")
 			}
 			script.WriteString(body + "echo " + separator + "\n")
 			outputs = append(outputs, "")
