@@ -204,7 +204,8 @@ func (b *itemBatch) record(a *attempt, result []byte, r *apiv1.Report, took time
 	}
 	b.flush()
 	b.at++
-	if r != nil {
+	// The revocation of another item may have interrupted this one just before its own arrived.
+	if r != nil && !(r.GetRelease() && a.leaseLost.Load()) {
 		s.post(a.fence, r)
 	}
 }
