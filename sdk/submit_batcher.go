@@ -136,7 +136,9 @@ func (c *submitCall) send(some []*submission) {
 	for _, p := range some {
 		p.call, p.until = c, until
 	}
-	c.s.add(some)
+	if c.ctx.Err() == nil && c.s.client.life.Err() == nil { // otherwise a sender could take them before wait withdraws them
+		c.s.add(some)
+	}
 }
 
 // wait waits for the results of all submissions. After an error some may still be in flight, and
