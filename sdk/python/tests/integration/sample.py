@@ -151,12 +151,12 @@ def hard():
 @app.task
 def stubborn(path: Path):
     child = subprocess.Popen(["sleep", "600"])
-    try:
-        path.write_text(f"{os.getpid()} {child.pid}")
-        time.sleep(600)
-    except Stopped:
-        path.with_suffix(".interrupted").touch()
-    time.sleep(600)
+    while True:
+        try:
+            path.write_text(f"{os.getpid()} {child.pid}")  # the test may cancel right after this
+            time.sleep(600)
+        except Stopped:
+            path.with_suffix(".interrupted").touch()
 
 
 @app.task
