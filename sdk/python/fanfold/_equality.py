@@ -51,6 +51,11 @@ def recreated(a: Any, b: Any) -> bool:
     return opaque or same(a, b)
 
 
+def is_scratch(field: dataclasses.Field[Any]) -> bool:
+    """Whether a dataclass declares that the field is no part of its value, as for a cache."""
+    return not field.init and (field.name.startswith("_") or not field.compare)
+
+
 def _is_record(value: Any) -> bool:
     kind = type(value)
     named_tuple = isinstance(value, tuple) and hasattr(kind, "_fields")
@@ -65,6 +70,7 @@ def _same_fields(a: Any, b: Any, private: bool) -> bool:
         return all(
             (alike if f.init else recreated)(getattr(a, f.name, None), getattr(b, f.name, None))
             for f in dataclasses.fields(a)
+            if not is_scratch(f)
         )
     ours, theirs = a.__pydantic_private__ or {}, b.__pydantic_private__ or {}
     attributes = ours.keys() | theirs.keys() if private else ()

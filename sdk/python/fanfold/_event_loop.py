@@ -15,6 +15,8 @@ from collections.abc import Callable, Collection
 from types import FrameType
 from typing import Any
 
+from ._warnings import warn_once
+
 _log = logging.getLogger("fanfold")
 
 _CLEANUP = 5.0  # seconds for canceled coroutines to end
@@ -81,8 +83,13 @@ class Scope:
         if self._owner:
             self._owner.scopes.add(self)
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, raised: object, *_: object) -> None:
         self._main = None
+        if raised is None and any(not t.done() for t in self._tasks):
+            warn_once(
+                f"task {self._name} returned before a coroutine that it started, which is "
+                "canceled: await it, or start it in an async around_task hook"
+            )
         try:
             if self._tasks:
                 await self._cancel_leftovers()

@@ -205,7 +205,8 @@ class ProcessPool:
     def _ended(self, p: _Process) -> None:
         self._selector.unregister(p.pipe.sock)
         p.pipe.sock.close()
-        how = _describe(self._server.reap(p.pid))
+        code = self._server.reap(p.pid)
+        how = _describe(code)
         self._processes.remove(p)
         if p in self._idle:
             self._idle.remove(p)
@@ -219,16 +220,23 @@ class ProcessPool:
             if self._failed_starts[p.slot] >= _START_TRIES:
                 self._events.broken(Error(f"pool processes cannot start: the last one {how}"))
         if p.attempt is not None:
-            self._events.finished(p.attempt, self._death(p, p.attempt, how))
+            self._events.finished(p.attempt, self._death(p, p.attempt, code))
 
-    def _death(self, p: _Process, a: Attempt, how: str) -> Outcome:
+    def _death(self, p: _Process, a: Attempt, code: int) -> Outcome:
         if p.killed:  # the worker knows why, and reports a timeout itself
             return RELEASE
+        policy = self._runner.tasks[a.message["kind"]].retry
+        limit = policy.crash_limit or _CRASH_LIMIT
+        text = f"the task's process {_describe(code)}"
+        # SIGKILL may strike any process. A task that ends its own runs no more often than its
+        # policy allows.
+        retried = policy._retries_any_error()
+        if code != -signal.SIGKILL and (not retried or (policy.attempts or limit) < limit):
+            return plain_failure(PROCESS_DIED, text, permanent=not retried)
         # Before version 6, a cluster can only count it as a failure. Every attempt so far may then
         # have been a crash, and the policy's backoff may be minutes.
-        limit = self._runner.tasks[a.message["kind"]].retry.crash_limit or _CRASH_LIMIT
         runs = int(a.message.get("attempt", 1)) + int(a.message.get("crashes", 0))
-        died = plain_failure(PROCESS_DIED, f"the task's process {how}", permanent=runs >= limit)
+        died = plain_failure(PROCESS_DIED, text, permanent=runs >= limit)
         return {"failure": died["failure"] | {"crash": True, "retry_after_ms": _CRASH_DELAY_MS}}
 
 

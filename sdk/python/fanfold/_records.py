@@ -7,16 +7,17 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from ._containers import at
-from ._equality import recreated
+from ._equality import is_scratch, recreated
 from ._scalars import Converter, Mismatch, expected
+from ._warnings import warn_once
 
 
 def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Converter]) -> Converter:
     """A dataclass or named tuple. Unknown members are ignored, so that senders can add some."""
     declared = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
-    derived = [f.name for f in declared if not f.init]
+    derived = {f.name: f for f in declared if not f.init}
     given = {name: c for name, c in fields.items() if name not in derived}
-    checked = bool(derived) or has_own_constructor(kind)
+    checked = (bool(derived) or has_own_constructor(kind)) and not _needs_init_var(kind)
 
     def members(value: Any) -> dict[str, Any]:
         return {n: at("." + n, c.encode, getattr(value, n)) for n, c in given.items()}
@@ -31,10 +32,13 @@ def record(kind: Any, fields: Mapping[str, Converter], arguments: Iterable[Conve
         for name, again in members(arrives).items():
             if again != doc[name]:
                 raise Mismatch(f"{kind.__name__}'s constructor would change it").within("." + name)
-        for name in derived:
-            if not recreated(getattr(value, name, None), getattr(arrives, name, None)):
+        for name, field in derived.items():
+            if recreated(getattr(value, name, None), getattr(arrives, name, None)):
+                continue
+            if not is_scratch(field):
                 problem = "a field with init=False is not sent, so its value would be lost"
                 raise Mismatch(f"{problem}: remove init=False").within("." + name)
+            warn_once(f"{kind.__name__}.{name} has init=False, so its value is not sent")
         return doc
 
     def decode(doc: Any) -> Any:
@@ -56,11 +60,21 @@ def has_own_constructor(kind: Any) -> bool:
     if issubclass(kind, tuple):
         return "_fields" not in vars(kind)
     source = getattr(getattr(kind.__init__, "__code__", None), "co_filename", "")
-    hooks = hasattr(kind, "__post_init__") or any(
-        isinstance(f.type, dataclasses.InitVar) or "InitVar" in str(f.type)
-        for f in kind.__dataclass_fields__.values()
-    )
+    hooks = hasattr(kind, "__post_init__") or bool(_init_vars(kind))
     return hooks or not source.startswith("<string")
+
+
+def _init_vars(kind: Any) -> list[dataclasses.Field[Any]]:
+    return [
+        f
+        for f in getattr(kind, "__dataclass_fields__", {}).values()
+        if isinstance(f.type, dataclasses.InitVar) or "InitVar" in str(f.type)
+    ]
+
+
+def _needs_init_var(kind: Any) -> bool:
+    """Whether the fields do not suffice to construct it. Other languages can still read them."""
+    return any(f.default is dataclasses.MISSING for f in _init_vars(kind))
 
 
 def _in_other_case(
@@ -89,7 +103,8 @@ def misnamed(member: str, name: str) -> Mismatch:
 
 
 def _bare(name: str) -> str:
-    return name.casefold().replace("_", "").replace("-", "")
+    """The first character stays: _id is commonly another member than id."""
+    return (name[:1] + name[1:].replace("_", "").replace("-", "")).casefold()
 
 
 def typed_dict(kind: Any, fields: Mapping[str, Converter], plain: Converter) -> Converter:

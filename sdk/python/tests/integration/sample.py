@@ -128,6 +128,16 @@ def crash(how: str):
 
 
 @app.task
+def crash_without_retries(how: str):
+    crash(how)
+
+
+@app.task(retry=Retry(attempts=2, first=0.01))
+def crash_with_one_retry(how: str):
+    crash(how)
+
+
+@app.task
 def hold_gil(seconds: int) -> int:
     ctypes.PyDLL(None).sleep(seconds)
     return current().attempt

@@ -33,7 +33,7 @@ def test_a_lost_worker_does_not_change_the_attempt_number(start_worker, tmp_path
 
 @pytest.mark.parametrize("pool", POOLS)
 def test_coroutines_end_with_their_own_job(start_worker, tmp_path, pool):
-    start_worker("-c", "1" if pool == "processes" else "4", "-P", pool)
+    worker = start_worker("-c", "1" if pool == "processes" else "4", "-P", pool)
     assert sample.shares.delay().get(60)
     for how in ("gather", "forgotten", "stop", "direct"):
         job, bystander = sample.exits.delay(how), sample.later.delay(7, 0.05)
@@ -44,6 +44,7 @@ def test_coroutines_end_with_their_own_job(start_worker, tmp_path, pool):
         job = sample.leaves.delay(tmp_path / how, how)
         job.get(60, propagate=False)
         assert (job.successful(), (tmp_path / how).read_text()) == (how == "return", job.id)
+        assert ("leaves returned before a coroutine" in worker.log.read_text()) == (how == "return")
     assert sample.shares.delay().get(60)
 
 

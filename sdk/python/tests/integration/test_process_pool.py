@@ -29,6 +29,15 @@ def test_a_crash_fails_only_its_task(start_worker, fanfold_client, tmp_path, eve
     assert bystander.get(60) == 1
 
 
+@pytest.mark.parametrize(("how", "runs"), [("segfault", [1, 2]), ("kill", [3, 3])])
+def test_only_a_kill_restarts_a_task_beyond_its_retries(start_worker, fanfold_client, how, runs):
+    start_worker("-c", "2")
+    jobs = [sample.crash_without_retries.delay(how), sample.crash_with_one_retry.delay(how)]
+    assert [failure(job).type for job in jobs] == ["fanfold.ProcessDied"] * 2
+    attempts = [fanfold_client.call("ListAttempts", {"id": job.id})["attempts"] for job in jobs]
+    assert [len(each) for each in attempts] == runs
+
+
 def test_prefetched_tasks_survive_a_crash_and_pass_a_slow_task(
     start_worker, fanfold_client, tmp_path
 ):

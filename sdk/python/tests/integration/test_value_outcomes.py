@@ -46,6 +46,7 @@ class Patch(pydantic.BaseModel):
 class Basket:
     items: list[int] = field(init=False, default_factory=list)
     note: str = field(init=False, default="", compare=False)
+    _label: str = field(init=False, default="")
 
 
 @dataclass
@@ -172,7 +173,6 @@ def test_chains_that_lose_nothing_work(tasks, caplog, hint, value, parameter, ar
         (Login(token="secret"), r"\.token: an excluded field is not sent"),
         (Visit(login=Login(token="secret")), "Visit changes in JSON.* an excluded field"),
         (basket(items=[7]), r"\.items: a field with init=False is not sent"),
-        (basket(note="gift"), r"\.note: a field with init=False is not sent"),
     ],
 )
 def test_a_value_that_would_lose_a_field_is_rejected(tasks, value, message):
@@ -190,6 +190,13 @@ def test_a_field_that_the_receiver_recomputes_is_accepted(tasks, caplog, value):
     assert "not sent" not in caplog.text
 
 
+@pytest.mark.parametrize("hint", [Basket, Basket | User])
+@pytest.mark.parametrize("name", ["note", "_label"])
+def test_a_scratch_field_is_reset_with_a_warning(tasks, caplog, hint, name):
+    assert vars(tasks.finish(tasks.receiver(hint).delay(basket(**{name: "a"})))) == vars(Basket())
+    assert caplog.text.count(f"Basket.{name} has init=False") == 1
+
+
 def test_every_field_of_a_model_counts_as_set_when_it_arrives(tasks):
     arrives = tasks.finish(tasks.receiver(Patch).delay(Patch(name="Ann")))
     assert arrives.model_dump(exclude_unset=True) == {"name": "Ann", "email": None}
@@ -199,6 +206,8 @@ def test_every_field_of_a_model_counts_as_set_when_it_arrives(tasks):
     ("hint", "text", "arrives"),
     [
         (User, b'{"Name":"ann","Retries":3}', User("ann", 3)),
+        (User, b'{"_name":"other","retries":3}', User("", 3)),
+        (Patch, b'{"_email":"other","name":"Ann"}', Patch(name="Ann")),
         (Decimal, b"12345678901234567.89", Decimal("12345678901234567.89")),
     ],
 )

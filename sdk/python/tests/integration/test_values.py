@@ -217,6 +217,17 @@ def test_a_private_attribute_is_reported_once(caplog):
         cached._hits = 1
 
 
+def test_a_dataclass_that_needs_an_init_var_can_be_sent_but_not_received():
+    @dataclass
+    class Salted:
+        name: str
+        salt: InitVar[str]
+
+    assert converter(Salted).encode(Salted("ann", "x")) == {"name": "ann"}
+    with pytest.raises(BadArguments, match="salt"):
+        convert("value", converter(Salted).decode, {"name": "ann"})
+
+
 def test_a_union_consumes_a_generator_once():
     assert sent(list[int] | list[str], iter("abc")) == ["a", "b", "c"]
     assert sent(Box[list[int]] | Box[list[str]], Box(iter("abc"))) == Box(["a", "b", "c"])
