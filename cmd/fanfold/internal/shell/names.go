@@ -30,7 +30,7 @@ const (
 type Names struct {
 	Paths     map[string]Use // cleaned; relative to the working directory, or absolute
 	Variables []string
-	// Required are the Variables that the command uses without giving them a default.
+	// Required are the Variables that the command uses without giving them a value or a default.
 	Required []string
 	// ReadOnly means that the command starts only programs that are known to write no file.
 	ReadOnly bool
@@ -65,13 +65,13 @@ var (
 // Analyze returns what a command names. It expands variables, ~ and globs as the shell would now,
 // and errs on the side of including too much.
 func Analyze(args []string) Names {
-	a := analyzer{Names: Names{Paths: map[string]Use{}, ReadOnly: true}, dirs: []string{""}, assigned: map[string]string{}}
+	a := analyzer{Names: Names{Paths: map[string]Use{}, ReadOnly: true}, dirs: []string{""}, assigned: map[string]string{}, own: map[string]bool{}}
 	a.command(args)
 	for _, arg := range args {
 		for _, m := range variable.FindAllStringSubmatch(arg, -1) {
 			name, operator := m[1]+m[3], m[2]
 			a.Variables = append(a.Variables, name)
-			if operator == "" || !strings.HasPrefix(m[0], "${") {
+			if hasDefault := operator != "" && strings.HasPrefix(m[0], "${"); !hasDefault && !a.own[name] {
 				a.Required = append(a.Required, name)
 			}
 		}
@@ -90,6 +90,7 @@ type analyzer struct {
 	Names
 	dirs     []string // every directory that the command may be in; the last is the likeliest
 	assigned map[string]string
+	own      map[string]bool // variables that the command sets without needing an inherited value
 	nesting  int
 }
 
@@ -156,6 +157,7 @@ func (a *analyzer) line(text string) {
 				a.assign(assign)
 			}
 		case *syntax.WordIter:
+			a.own[n.Name.Value] = true
 			for _, name := range a.fields(n.Items...) {
 				a.add(name, Operand)
 			}
@@ -171,8 +173,22 @@ func (a *analyzer) assign(assign *syntax.Assign) {
 		return
 	}
 	value := strings.Join(a.fields(assign.Value), " ")
-	a.assigned[assign.Name.Value] = value
+	name := assign.Name.Value
+	a.assigned[name] = value
 	a.add(value, Quoted)
+	// A search path is extended whether or not it was set, as in PYTHONPATH=lib:$PYTHONPATH.
+	a.own[name] = a.own[name] || strings.HasSuffix(name, "PATH") || !expands(assign.Value, name)
+}
+
+// expands reports whether a word uses the variable.
+func expands(word *syntax.Word, name string) (found bool) {
+	syntax.Walk(word, func(node syntax.Node) bool {
+		if p, ok := node.(*syntax.ParamExp); ok && p.Param != nil && p.Param.Value == name {
+			found = true
+		}
+		return !found
+	})
+	return found
 }
 
 func (a *analyzer) redirect(r *syntax.Redirect) {

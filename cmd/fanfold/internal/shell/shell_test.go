@@ -72,6 +72,20 @@ func TestAnalyze_FindsAFileHoweverItIsSpelled(t *testing.T) {
 	}
 }
 
+func TestAnalyze_AVariableThatTheCommandSetsIsNotRequired(t *testing.T) {
+	for line, want := range map[string]string{
+		`echo $TAG ${DIR:-a}`:                  "TAG",
+		`PYTHONPATH=$LIB:$PYTHONPATH python3`:  "LIB",
+		`export NAME=a; echo $NAME`:            "",
+		`for USER in a b; do echo $USER; done`: "",
+		`TAG=v$TAG; echo $TAG`:                 "TAG",
+	} {
+		if got := strings.Join(Analyze(Args(line)).Required, " "); got != want {
+			t.Errorf("%s: requires %q, want %q", line, got, want)
+		}
+	}
+}
+
 // The instrumented line must print what the shell prints for the original.
 func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
 	if _, err := exec.LookPath("bash"); err != nil {
