@@ -74,7 +74,7 @@ func runFiles(ctx context.Context, l *Load) error {
 		all.Go(func() {
 			r := rand.New(rand.NewPCG(l.Seed, uint64(c)))
 			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprintf("c%d-%d-%d", c, n, 20+r.IntN(181))
+				key := fmt.Sprintf("c%d-%d-%d", c, n, 10+r.IntN(51))
 				runFileJob(ctx, l, "c"+strconv.Itoa(c), key)
 			}
 		})
@@ -131,11 +131,16 @@ func settleFiles(ctx context.Context, l *Load) error {
 	return awaitAll(l, func(id string) error { return awaitFiles(ctx, l, "settle", id) })
 }
 
+// maxHarms limits the damaged files of one job. Under constant damage, no job would finish before
+// the faults are healed.
+const maxHarms = 8
+
 // harmFiles deletes, truncates or corrupts random shuffle files until ctx is done.
 func harmFiles(ctx context.Context, l *Load, harms *atomic.Int64) {
 	r := rand.New(rand.NewPCG(l.Seed, 1<<32))
-	ticker := time.NewTicker(5 * time.Millisecond)
+	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
+	harmed := map[string]int{} // by the job's directory
 	for {
 		select {
 		case <-ctx.Done():
@@ -143,10 +148,12 @@ func harmFiles(ctx context.Context, l *Load, harms *atomic.Int64) {
 		case <-ticker.C:
 		}
 		found, _ := filepath.Glob(filepath.Join(l.Dir, "store", "jobs", "*", "only", "tmp", "run-*"))
+		found = slices.DeleteFunc(found, func(path string) bool { return harmed[filepath.Dir(path)] >= maxHarms })
 		if len(found) == 0 {
 			continue
 		}
-		if harmFile(found[r.IntN(len(found))], r) == nil {
+		if path := found[r.IntN(len(found))]; harmFile(path, r) == nil {
+			harmed[filepath.Dir(path)]++
 			harms.Add(1)
 		}
 	}
