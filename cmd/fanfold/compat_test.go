@@ -199,6 +199,22 @@ func TestReleased_PythonNamesStillExist(t *testing.T) {
 	compareWithReleases(t, "python", strings.Split(strings.TrimSpace(string(out)), "\n"))
 }
 
+func TestReleased_TypeScriptNamesStillExist(t *testing.T) {
+	index, err := os.ReadFile("../../sdk/typescript/src/index.ts")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var have []string
+	for _, export := range regexp.MustCompile(`(?m)^export (type )?\{([^}]*)\}`).FindAllStringSubmatch(string(index), -1) {
+		for name := range strings.SplitSeq(export[2], ",") {
+			if name = strings.TrimSpace(name); name != "" {
+				have = append(have, export[1]+name)
+			}
+		}
+	}
+	compareWithReleases(t, "typescript", have)
+}
+
 // compareWithReleases fails for each released entry that is not in have. Lines that start with #
 // are comments.
 func compareWithReleases(t *testing.T, kind string, have []string) {
