@@ -91,7 +91,8 @@ func compensatedBeside(a Ancestry, p, child *job.Job, history []dag.StepHistory,
 		// The children of a step share their graph, so the first two stand for all.
 		for shard := uint64(0); shard <= 2 && s.Child(); shard++ {
 			link := a.Get(record.KeyChild(record.TaskRef{Job: p.ID, Step: uint32(i), Shard: shard}))
-			if sibling := lookup(a, link); sibling != nil && sibling.ID != child.ID && isSaga(sibling) {
+			id := link[:min(len(link), len(record.JobID{}))] // a tolerated failure follows the ID
+			if sibling := lookup(a, id); sibling != nil && sibling.ID != child.ID && isSaga(sibling) {
 				return true
 			}
 		}
