@@ -84,6 +84,7 @@ func init() {
 		Run:    runRounds,
 		Settle: settleRounds,
 		Check:  checkRounds,
+		Recent: true,
 	})
 }
 

@@ -127,6 +127,12 @@ func wordKey(key string, i int) string { return key + "/" + strconv.Itoa(i) }
 // settleSignals resends every signal and waits for the jobs. Signals that already arrived are
 // deduplicated by key.
 func settleSignals(ctx context.Context, l *Load) error {
+	// A submission of unknown outcome may have created a job, which would otherwise wait forever.
+	for _, op := range l.History.Ops() {
+		if op.Kind == "submit" && op.Outcome == history.Unknown {
+			runListener(ctx, l, "settle", op.Key)
+		}
+	}
 	seen := map[string]bool{}
 	for _, op := range l.History.Ops() {
 		if op.Kind != "submit" || op.Outcome != history.OK || seen[op.Value] {
