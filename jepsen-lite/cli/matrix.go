@@ -33,8 +33,8 @@ func matrixCommand(prefix []string) *cobra.Command {
 		Use: "matrix", Short: "Run a matrix of workloads and faults", Args: cobra.NoArgs,
 		Long: `Runs the cells of a tier: smoke finishes within four minutes, nightly runs every workload under
 every kind of fault, and random combines any workload with up to three faults until --for
-expires. An invalid run is repeated once with another seed; if it is invalid again, the cell
-does not pass.`,
+expires. An invalid run is repeated once, with another seed and for twice as long; if it is
+invalid again, the cell does not pass.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for c.Seed == 0 {
 				c.Seed = rand.Uint64N(1 << 32)

@@ -72,6 +72,20 @@ func TestRun_OnlyAValidRunWithoutViolationHasHeld(t *testing.T) {
 	}
 }
 
+func TestRun_AnInconclusiveRunIsRepeatedForLonger(t *testing.T) {
+	var times []time.Duration
+	_, err := Run(t.Context(), Config{
+		Cells: []Cell{{Workload: "a"}}, Dir: t.TempDir(), Trial: trial.Config{Time: time.Minute},
+		Run: func(_ context.Context, c trial.Config) (*trial.Summary, error) {
+			times = append(times, c.Time)
+			return &trial.Summary{Dir: c.Dir, Invalid: []string{"no effect"}}, nil
+		},
+	})
+	if err != nil || !slices.Equal(times, []time.Duration{time.Minute, 2 * time.Minute}) {
+		t.Errorf("the runs took %v: %v", times, err)
+	}
+}
+
 func TestCells_SmokeHasWhatThereIsAndSaysWhatItLeavesOut(t *testing.T) {
 	cells, left := only(smoke[:len(smoke)-1], []string{"submit", "lease"}, []string{"kill-leader", "kill-worker", "clock-offset"})
 	if diff := cmp.Diff([]Cell{smoke[0], cell("lease", "clock-offset")}, cells); diff != "" {

@@ -137,6 +137,7 @@ func (c *Config) cell(ctx context.Context, r *Row, n int) {
 		t.LogStore = r.LogStore
 		t.Secure = r.Secure
 		t.Seed = r.Seed
+		t.Time *= time.Duration(r.Runs) // most inconclusive runs were too short
 		if r.Large {
 			t.Nodes, t.NonVoter = 5, true
 		}
