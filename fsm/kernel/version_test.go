@@ -14,13 +14,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // lastClosedVersion is the newest cluster version that a release has shipped. It and every earlier
 // version have an archive.
-const lastClosedVersion = kernel.Version5
+const lastClosedVersion = meta.Version6
 
 // TestVersion_OldLogsLeadToTheSameState replays logs that the last commit of each cluster version
 // applied, and compares the state hashes with those that it computed. The logs come from that
