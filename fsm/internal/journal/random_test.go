@@ -220,7 +220,9 @@ func TestRandomHistories(t *testing.T) {
 	if os.Getenv("FANFOLD_TEST_FULL") != "" {
 		n = 60
 	}
-	for seed := range cmp.Or(*histories, n) {
+	n = cmp.Or(*histories, n)
+	idle := uint64(0) // by chance, all functions of a history may end before they write
+	for seed := range n {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := &history{Harness: newHarness(t), r: rand.New(rand.NewPCG(seed, 0)), graphs: graphs(t)}
 			h.apply(fsmtest.OpenWorker("w", 100, "f", "t"))
@@ -244,10 +246,13 @@ func TestRandomHistories(t *testing.T) {
 				t.Errorf("%d keys outlive their retention:\n%s", left, h.M.Dump())
 			}
 			if h.accepted == 0 {
-				t.Error("no write was accepted")
+				idle++
 			}
 			h.CheckColdReplica()
 		})
+	}
+	if idle > n/20 {
+		t.Errorf("no write was accepted in %d of %d histories", idle, n)
 	}
 }
 
