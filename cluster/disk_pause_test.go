@@ -52,7 +52,7 @@ func TestDiskPause_FollowsTheFreeSpaceAcrossLeaders(t *testing.T) {
 		} {
 			free.Store(step.freeMiB)
 			for range 2 { // under the leader that saw the change, and under the next
-				time.Sleep(3 * peerPollInterval)
+				time.Sleep(5 * peerPollInterval) // to measure, poll, decide and replicate, with one to spare
 				leader := w.leader(ids...)
 				e, _ := leader.Leading()
 				_, _, _, err := e.Signal(w.ctx, &fsmpb.SendSignal{Namespace: "default", Name: "go", Subject: "s", Value: []byte("1")})
