@@ -1,15 +1,11 @@
 package shell
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-
-	"mvdan.cc/sh/v3/expand"
-	"mvdan.cc/sh/v3/syntax"
 )
 
 // Use is a set of ways in which a command mentions a path.
@@ -30,7 +26,7 @@ const (
 type Names struct {
 	Paths     map[string]Use // cleaned; relative to the working directory, or absolute
 	Variables []string
-	// Required are the Variables that the command uses without giving them a value or a default.
+	// Required are the Variables that the command uses without a default, before it gives them a value.
 	Required []string
 	// ReadOnly means that the command starts only programs that are known to write no file.
 	ReadOnly bool
@@ -71,7 +67,7 @@ func Analyze(args []string) Names {
 		for _, m := range variable.FindAllStringSubmatch(arg, -1) {
 			name, operator := m[1]+m[3], m[2]
 			a.Variables = append(a.Variables, name)
-			if hasDefault := operator != "" && strings.HasPrefix(m[0], "${"); !hasDefault && !a.own[name] {
+			if optional := operator != "" && strings.HasPrefix(m[0], "${"); !optional && !a.own[name] {
 				a.Required = append(a.Required, name)
 			}
 		}
@@ -90,7 +86,8 @@ type analyzer struct {
 	Names
 	dirs     []string // every directory that the command may be in; the last is the likeliest
 	assigned map[string]string
-	own      map[string]bool // variables that the command sets without needing an inherited value
+	scope    []string        // variables that the command has set at this point
+	own      map[string]bool // variables that the command sets, and expands only where it has
 	nesting  int
 }
 
@@ -115,95 +112,6 @@ func (a *analyzer) variable(name string) string {
 		return value
 	}
 	return os.Getenv(name)
-}
-
-// fields expands words. A command substitution expands to nothing, and errors end the word.
-func (a *analyzer) fields(words ...*syntax.Word) (all []string) {
-	config := &expand.Config{
-		Env: expand.FuncEnviron(a.variable), ReadDir2: os.ReadDir,
-		CmdSubst:  func(io.Writer, *syntax.CmdSubst) error { return nil },
-		ProcSubst: func(*syntax.ProcSubst) (string, error) { return "", nil },
-	}
-	for _, word := range words {
-		limit := len(all) + maxFields
-		for field, err := range expand.FieldsSeq(config, word) {
-			if err != nil || len(all) == limit {
-				break
-			}
-			all = append(all, field)
-		}
-	}
-	return all
-}
-
-func (a *analyzer) line(text string) {
-	file := parse(text)
-	if file == nil || a.nesting == maxNesting {
-		a.ReadOnly = false
-		a.quoted(text)
-		return
-	}
-	a.nesting++
-	defer func() { a.nesting-- }()
-	syntax.Walk(file, func(node syntax.Node) bool {
-		switch n := node.(type) {
-		case *syntax.CallExpr:
-			for _, assign := range n.Assigns {
-				a.assign(assign)
-			}
-			a.command(a.fields(n.Args...))
-		case *syntax.DeclClause:
-			for _, assign := range n.Args {
-				a.assign(assign)
-			}
-		case *syntax.WordIter:
-			a.own[n.Name.Value] = true
-			for _, name := range a.fields(n.Items...) {
-				a.add(name, Operand)
-			}
-		case *syntax.Redirect:
-			a.redirect(n)
-		}
-		return true
-	})
-}
-
-func (a *analyzer) assign(assign *syntax.Assign) {
-	if assign.Name == nil || assign.Value == nil {
-		return
-	}
-	value := strings.Join(a.fields(assign.Value), " ")
-	name := assign.Name.Value
-	a.assigned[name] = value
-	a.add(value, Quoted)
-	// A search path is extended whether or not it was set, as in PYTHONPATH=lib:$PYTHONPATH.
-	a.own[name] = a.own[name] || strings.HasSuffix(name, "PATH") || !expands(assign.Value, name)
-}
-
-// expands reports whether a word uses the variable.
-func expands(word *syntax.Word, name string) (found bool) {
-	syntax.Walk(word, func(node syntax.Node) bool {
-		if p, ok := node.(*syntax.ParamExp); ok && p.Param != nil && p.Param.Value == name {
-			found = true
-		}
-		return !found
-	})
-	return found
-}
-
-func (a *analyzer) redirect(r *syntax.Redirect) {
-	use := Redirect
-	switch r.Op {
-	case syntax.RdrIn:
-		use = Operand
-	case syntax.AppOut, syntax.AppAll:
-		use |= Append
-	case syntax.DplIn, syntax.DplOut, syntax.Hdoc, syntax.DashHdoc, syntax.WordHdoc:
-		return
-	}
-	for _, name := range a.fields(r.Word) {
-		a.add(name, use)
-	}
 }
 
 // command records a simple command.

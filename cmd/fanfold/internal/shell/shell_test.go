@@ -74,11 +74,21 @@ func TestAnalyze_FindsAFileHoweverItIsSpelled(t *testing.T) {
 
 func TestAnalyze_AVariableThatTheCommandSetsIsNotRequired(t *testing.T) {
 	for line, want := range map[string]string{
-		`echo $TAG ${DIR:-a}`:                  "TAG",
-		`PYTHONPATH=$LIB:$PYTHONPATH python3`:  "LIB",
-		`export NAME=a; echo $NAME`:            "",
-		`for USER in a b; do echo $USER; done`: "",
-		`TAG=v$TAG; echo $TAG`:                 "TAG",
+		`echo $TAG ${DIR:-a}`:                                  "TAG",
+		`PYTHONPATH=$LIB:$PYTHONPATH python3`:                  "LIB",
+		`export NAME=a; echo $NAME`:                            "",
+		`for USER in a b; do echo $USER; done`:                 "",
+		`TAG=v$TAG; echo $TAG`:                                 "TAG",
+		`TAG=$(echo $TAG); echo $TAG`:                          "TAG",
+		`echo $TAG; TAG=x`:                                     "TAG",
+		`TAG=x echo $TAG`:                                      "TAG",
+		`TAG=x true; echo $TAG`:                                "TAG",
+		`TAG=x sh -c 'echo $TAG'`:                              "",
+		`sh -c 'TAG=x'; echo $TAG`:                             "TAG",
+		`TAG=${TAG:-x}; echo $TAG`:                             "",
+		`for F in $F; do echo $F; done`:                        "F",
+		`DATAPATH=$DATAPATH/a; echo $DATAPATH`:                 "DATAPATH",
+		`A=x awk 'BEGIN { print ENVIRON["A"], ENVIRON["B"] }'`: "B",
 	} {
 		if got := strings.Join(Analyze(Args(line)).Required, " "); got != want {
 			t.Errorf("%s: requires %q, want %q", line, got, want)
