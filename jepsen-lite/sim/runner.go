@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"runtime/debug"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -66,11 +67,13 @@ func (r *Runner) Run(ctx context.Context, p Plan) (*Result, error) {
 		}
 		return &Result{Plan: p, Error: "the simulator process exited: " + r.end()}, nil
 	case <-limit.C:
-		_ = r.process.Process.Signal(os.Interrupt)
-		_ = r.process.Process.Kill()
+		// A hang rarely repeats, so its stacks are the only evidence. Go prints them on SIGQUIT.
+		process := r.process.Process
+		_ = process.Signal(syscall.SIGQUIT)
+		defer time.AfterFunc(10*time.Second, func() { _ = process.Kill() }).Stop()
 		<-answers
 		r.end()
-		return &Result{Plan: p, Error: fmt.Sprintf("the plan did not finish within %v", timeout)}, nil
+		return &Result{Plan: p, Error: fmt.Sprintf("the plan did not finish within %v; %s", timeout, r.stderr.save())}, nil
 	case <-ctx.Done():
 		_ = r.process.Process.Kill()
 		<-answers
@@ -118,13 +121,26 @@ func (r *Runner) Close() error {
 // stderrBuffer keeps about the first maxStderr bytes of the child's standard error.
 type stderrBuffer struct{ buf bytes.Buffer }
 
-const maxStderr = 64 << 10
+const maxStderr = 8 << 20
 
 func (t *stderrBuffer) Write(p []byte) (int, error) {
 	if t.buf.Len() < maxStderr {
 		t.buf.Write(p)
 	}
 	return len(p), nil
+}
+
+// save writes the buffer to a temporary file, and says where it is.
+func (t *stderrBuffer) save() string {
+	f, err := os.CreateTemp("", "jepsen-lite-stacks-*.txt")
+	if err == nil {
+		_, err = f.Write(t.buf.Bytes())
+		err = errors.Join(err, f.Close())
+	}
+	if err != nil {
+		return "its stacks were lost: " + err.Error()
+	}
+	return "its stacks are in " + f.Name()
 }
 
 // reason returns up to 40 lines, starting at the panic or fatal error if there is one.
