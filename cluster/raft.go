@@ -98,7 +98,7 @@ func (i *instance) start() error {
 		n.logs.Size = logstore.NewSizeTracker(n.cfg.LogBytes)
 	}
 	stable := i.gate.Stable(i.store.Stable(timedTerms{n.stable, i.adaptElectionTimeout}))
-	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, stable, i.snapshots, i.transport); err != nil {
+	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), followerLog{i.store, i}, stable, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
 	i.started.Store(true)

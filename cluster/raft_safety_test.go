@@ -332,6 +332,22 @@ func TestRaft_AFormerLeaderStartsNoElectionAndSendsNoSnapshot(t *testing.T) {
 	})
 }
 
+// A node that is not the leader may read a stand-in for an entry: see followerLog.
+func TestRaft_ALeaderThatSteppedDownSendsNoEntriesInItsTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w, old, _ := hookedWorld(t, ids...)
+		i, to := old.instance.Load(), w.others(old, ids...)[0]
+		request := &raft.AppendEntriesRequest{Term: i.raft.CurrentTerm(), Entries: []*raft.Log{{Index: 1, Type: raft.LogNoop}}}
+		w.isolate(old.id)
+		w.until("the leader steps down", func() bool { return !i.leads() })
+		err := i.transport.AppendEntries(raft.ServerID(to), w.address(to), request, new(raft.AppendEntriesResponse))
+		if term := i.raft.CurrentTerm(); !errors.Is(err, raft.ErrLeadershipLost) || term != request.Term {
+			t.Errorf("got %v in term %d, want ErrLeadershipLost in term %d", err, term, request.Term)
+		}
+	})
+}
+
 func TestTransfer_ATargetThatHangsDoesNotStopTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}

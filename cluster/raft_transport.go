@@ -96,13 +96,14 @@ func (t *serialTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress
 
 // AppendEntries sends a request only in the term for which it was built. Raft reads it from the log
 // entry by entry, and the next leader may have replaced the log in between. The term changes before
-// the log does, so a complete request whose term is still current comes from one log.
+// the log does, so a complete request whose term is still current comes from one log. A
+// node that has stepped down sends no entries, because it may have read followerLog's stand-in.
 //
 // The commit index is capped at what is on this node's own disk, and at the request's last entry. A
 // follower commits up to the end of its own log, which may continue with entries of an older term.
 func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress,
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if args.Term != t.term() {
+	if args.Term != t.term() || len(args.Entries) > 0 && !t.leads() {
 		return raft.ErrLeadershipLost
 	}
 	committed, last := t.written(args.LeaderCommitIndex), args.PrevLogEntry+uint64(len(args.Entries))

@@ -383,3 +383,60 @@ func (s *slowTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a
 	}
 	return s.Transport.AppendEntries(id, to, args, resp)
 }
+
+// The leader repeats a request whose response was lost. The follower's log then starts after the
+// request's previous entry, and the leader can commit nothing without that follower.
+func TestSnapshot_TheFirstAppendAfterItMayBeRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		var loss lostResponse
+		leader, lagging, _ := w.lag(overTransport(func(inner raft.Transport, votes raft.WithPreVote) raft.Transport {
+			return &lossyTransport{inner, votes, &loss}
+		}), ids...)
+		if err := w.stop(w.others(leader, ids...)[1]); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second) // the leader steps down, so its next term starts with an uncommitted entry
+		w.heal(lagging)
+		leader = w.leader(leader.id, lagging)
+		_, index := w.submit(leader)
+		w.caughtUp(index, lagging)
+		w.sameHash(leader, leader.id, lagging)
+		if sent := loss.snapshots.Load(); sent != 1 || !loss.happened.Load() {
+			t.Errorf("%d snapshots were sent, want 1; a response was lost: %v", sent, loss.happened.Load())
+		}
+	})
+}
+
+type lostResponse struct {
+	snapshots, index atomic.Uint64
+	happened         atomic.Bool
+}
+
+// lossyTransport loses the response to the first entries that follow a snapshot.
+type lossyTransport struct {
+	raft.Transport
+	raft.WithPreVote
+	loss *lostResponse
+}
+
+func (l *lossyTransport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	time.Sleep(time.Second) // lets time advance if snapshots are sent in a loop
+	err := l.Transport.InstallSnapshot(id, to, args, resp, data)
+	if err == nil && resp.Success {
+		l.loss.snapshots.Add(1)
+		l.loss.index.Store(args.LastLogIndex)
+	}
+	return err
+}
+
+func (l *lossyTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	err := l.Transport.AppendEntries(id, to, args, resp)
+	first := len(args.Entries) > 0 && args.PrevLogEntry > 0 && args.PrevLogEntry == l.loss.index.Load()
+	if err == nil && resp.Success && first && !l.loss.happened.Swap(true) {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
