@@ -68,6 +68,43 @@ func TestInstall_EndsReadsOfTheReplacedState(t *testing.T) {
 	})
 }
 
+// Raft would take the older index for that of its latest snapshot.
+func TestInstall_FailsALocalSnapshotInProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := openMachine(t, vfs.NewMem(), "source", 30)
+		r := openTestReplica(t, slowFirstState{vfs.NewMem()})
+		sink, sinkErr := replica.NewSnapshotStore(r, nil, nil).Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
+		local, err := r.Snapshot()
+		if err := errors.Join(sinkErr, err, r.Machine().SetConfiguration(1, 1, []byte("configuration"))); err != nil {
+			t.Fatal(err)
+		}
+		persisted := make(chan error, 1)
+		go func() { persisted <- local.Persist(sink) }()
+		synctest.Wait()
+		var snapshot bytes.Buffer
+		w, err := source.WriteSnapshot(&snapshot)
+		if err := errors.Join(err, r.Install(&snapshot, w.Index, w.Term)); err != nil || len(persisted) > 0 {
+			t.Errorf("the state was not installed during the flush: %v", err)
+		}
+		if err := <-persisted; err == nil {
+			t.Error("the snapshot of the replaced state succeeded")
+		}
+		if err := errors.Join(r.Close(), source.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// slowFirstState takes a second to create each table of a node's first state.
+type slowFirstState struct{ vfs.FS }
+
+func (d slowFirstState) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if strings.HasSuffix(path.Dir(name), "000001") && path.Ext(name) == ".sst" {
+		time.Sleep(time.Second)
+	}
+	return d.FS.Create(name, c)
+}
+
 // smallDisk simulates a full disk. It either reports that, or fails to write the tables of a
 // received state.
 type smallDisk struct {

@@ -142,10 +142,14 @@ func (s *localSnapshot) Persist(to raft.SnapshotSink) error {
 		return fmt.Errorf("cluster: a snapshot for %T", to)
 	}
 	k.local = true
+	if err := s.replica.flush(); err != nil {
+		return err
+	}
+	// After a success, Raft would replace the installed snapshot's index with this older one.
 	if s.replica.Machine() != s.machine {
 		return errors.New("cluster: a snapshot from the leader has replaced the state")
 	}
-	return s.replica.flush()
+	return nil
 }
 
 func (s *localSnapshot) Release() {}
