@@ -98,7 +98,11 @@ func (i *instance) start() error {
 		n.logs.Size = logstore.NewSizeTracker(n.cfg.LogBytes)
 	}
 	stable := i.gate.Stable(i.store.Stable(timedTerms{n.stable, i.adaptElectionTimeout}))
-	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), followerLog{i.store, i}, stable, i.snapshots, i.transport); err != nil {
+	logs := logstore.SnapshotLog{LogStore: i.store, Flushed: func() (index, term uint64) {
+		w := n.replica.Machine().Flushed()
+		return w.Index, w.Term
+	}}
+	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), logs, stable, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
 	i.started.Store(true)

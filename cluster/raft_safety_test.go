@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -332,18 +333,20 @@ func TestRaft_AFormerLeaderStartsNoElectionAndSendsNoSnapshot(t *testing.T) {
 	})
 }
 
-// A node that is not the leader may read a stand-in for an entry: see followerLog.
-func TestRaft_ALeaderThatSteppedDownSendsNoEntriesInItsTerm(t *testing.T) {
+func TestRaft_TheStandInForASnapshotsLastEntryIsNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
-		w, old, _ := hookedWorld(t, ids...)
-		i, to := old.instance.Load(), w.others(old, ids...)[0]
-		request := &raft.AppendEntriesRequest{Term: i.raft.CurrentTerm(), Entries: []*raft.Log{{Index: 1, Type: raft.LogNoop}}}
-		w.isolate(old.id)
-		w.until("the leader steps down", func() bool { return !i.leads() })
+		w, leader, _ := hookedWorld(t, ids...)
+		var entry raft.Log
+		log := logstore.SnapshotLog{LogStore: raft.NewInmemStore(), Flushed: func() (index, term uint64) { return 7, 1 }}
+		if err := log.GetLog(7, &entry); err != nil {
+			t.Fatal(err)
+		}
+		i, to := leader.instance.Load(), w.others(leader, ids...)[0]
+		request := &raft.AppendEntriesRequest{Term: i.raft.CurrentTerm(), Entries: []*raft.Log{&entry}}
 		err := i.transport.AppendEntries(raft.ServerID(to), w.address(to), request, new(raft.AppendEntriesResponse))
-		if term := i.raft.CurrentTerm(); !errors.Is(err, raft.ErrLeadershipLost) || term != request.Term {
-			t.Errorf("got %v in term %d, want ErrLeadershipLost in term %d", err, term, request.Term)
+		if !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("got %v, want ErrLogNotFound", err)
 		}
 	})
 }

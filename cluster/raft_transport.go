@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/raftadapter"
 	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
@@ -96,15 +97,17 @@ func (t *serialTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress
 
 // AppendEntries sends a request only in the term for which it was built. Raft reads it from the log
 // entry by entry, and the next leader may have replaced the log in between. The term changes before
-// the log does, so a complete request whose term is still current comes from one log. A
-// node that has stepped down sends no entries, because it may have read followerLog's stand-in.
+// the log does, so a complete request whose term is still current comes from one log.
 //
 // The commit index is capped at what is on this node's own disk, and at the request's last entry. A
 // follower commits up to the end of its own log, which may continue with entries of an older term.
 func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress,
 	args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if args.Term != t.term() || len(args.Entries) > 0 && !t.leads() {
+	if args.Term != t.term() {
 		return raft.ErrLeadershipLost
+	}
+	if logstore.HasStandIn(args.Entries) {
+		return raft.ErrLogNotFound
 	}
 	committed, last := t.written(args.LeaderCommitIndex), args.PrevLogEntry+uint64(len(args.Entries))
 	// Write only when necessary: a heartbeat's request has no commit index, and may still be read

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
@@ -47,33 +45,6 @@ func (i *instance) restore(source io.ReadCloser) error {
 	i.conflict <- struct{}{}
 	<-i.down
 	return errRestartRaft
-}
-
-// followerLog is the log as Raft reads it. On a follower, it also has the index and term of an
-// installed snapshot's last entry.
-//
-// A leader repeats the first entries after a snapshot if the response is lost, and a new leader may
-// replace them. Once hashicorp/raft has later entries, it looks for the request's previous entry
-// only in the log. It would reject the request, and receive the same snapshot again and again.
-//
-// The stand-in has no command, so it must never be replicated. A leader does not see it, and only
-// a leader sends entries (serialTransport.AppendEntries).
-type followerLog struct {
-	raft.LogStore
-	instance *instance
-}
-
-func (l followerLog) GetLog(index uint64, log *raft.Log) error {
-	err := l.LogStore.GetLog(index, log)
-	if !errors.Is(err, raft.ErrLogNotFound) || !l.instance.started.Load() || l.instance.leads() {
-		return err
-	}
-	state := l.instance.node.replica.Machine().Flushed()
-	if index != state.Index {
-		return err
-	}
-	*log = raft.Log{Index: index, Term: state.Term, Type: raft.LogNoop}
-	return nil
 }
 
 // reconcile makes the log consistent with the state before Raft reads it, and refuses to start if

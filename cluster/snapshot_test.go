@@ -440,3 +440,39 @@ func (l *lossyTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, 
 	}
 	return err
 }
+
+func TestSnapshot_ADelayedFirstAppendLeavesNoGap(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var delivered atomic.Bool
+		w.start("n1", overTransport(func(inner raft.Transport, votes raft.WithPreVote) raft.Transport {
+			return &lateFirstAppend{inner, votes, &delivered}
+		}))
+		leader := w.leader("n1")
+		_, index := w.submit(leader)
+		w.advance(leader, index)
+		w.start("n2", joining("n1:2"))
+		w.until("the delayed request has arrived", delivered.Load)
+		_, index = w.submit(w.leader("n1"))
+		w.caughtUp(index, "n2")
+		w.checkLog("n2")
+	})
+}
+
+// lateFirstAppend delivers a request with the log's first entry after each snapshot.
+type lateFirstAppend struct {
+	raft.Transport
+	raft.WithPreVote
+	delivered *atomic.Bool
+}
+
+func (d *lateFirstAppend) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if err := d.Transport.InstallSnapshot(id, to, args, resp, data); err != nil {
+		return err
+	}
+	first := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term, Entries: []*raft.Log{{Index: 1, Term: 1, Type: raft.LogNoop}}}
+	err := d.Transport.AppendEntries(id, to, first, new(raft.AppendEntriesResponse))
+	d.delivered.Store(err == nil)
+	return err
+}
