@@ -46,6 +46,15 @@ func (n *Node) recordPeer(peer peerStatus) {
 	}
 }
 
+// reachTime advances this node's view of the elapsed time to that of an applied entry. The view
+// lags if the machine was suspended together with its clock. If the node were elected before it
+// next asks the leader, the cluster's time would omit the election.
+func (n *Node) reachTime(entryMS int64) {
+	if nowMS, wallMS, known := n.clock.Times(); known && entryMS > nowMS {
+		n.clock.Hear(entryMS, wallMS+entryMS-nowMS, true)
+	}
+}
+
 // otherClocks returns the readings of the other members' clocks, and the number of members that
 // count. Binaries older than cluster version 2 do not report a clock, and do not count.
 func (n *Node) otherClocks() (readings []engine.Reading, members int) {

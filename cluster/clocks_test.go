@@ -62,3 +62,28 @@ func TestClocks_AWrongOneMovesNothingAndIsNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestClocks_AFollowerThatWasSuspendedTakesTheTimeFromTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		for _, id := range ids {
+			w.start(id)
+		}
+		leader := w.leader(ids...)
+		follower := w.nodes[w.others(leader, ids...)[0]]
+		for range 5 { // at several points between two status requests
+			time.Sleep(5200 * time.Millisecond)
+			before := time.Now().Add(-5 * time.Second).UnixMilli()
+			follower.clock.Hear(before, before, true)
+			_, index := w.submit(leader)
+			w.caughtUp(index, follower.id)
+			nowMS, wallMS, _ := follower.clock.Times()
+			for what, ms := range map[string]int64{"elapsed": nowMS, "wall": wallMS} {
+				if d := time.Since(time.UnixMilli(ms)); d.Abs() > 200*time.Millisecond {
+					t.Errorf("the %s time is %v late", what, d)
+				}
+			}
+		}
+	})
+}

@@ -245,6 +245,7 @@ func (f *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 		return slices.Repeat([]any{err}, len(logs))
 	}
 	responses := f.node.replica.ApplyBatch(logs)
+	f.node.reachTime(f.node.replica.Machine().StoredNowMS())
 	if !(*instance)(f).leads() && f.node.divergedAt() != 0 {
 		return slices.Repeat([]any{errDiverged}, len(logs))
 	}
