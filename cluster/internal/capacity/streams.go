@@ -45,14 +45,16 @@ func (s *Streams) Open(c Caller) bool {
 }
 
 func (s *Streams) hasRoom(c Caller) bool {
-	spare := 0
+	share, spare, total := s.limit-s.limit/8, 0, s.total()
 	switch c {
 	case Submitter:
-		return s.total() < s.limit/2
+		return total < s.limit/2
 	case ResumingWorker:
 		spare = s.limit/16 + 1
+	case Client: // workers beyond their share use the spare places, not those of the clients
+		total -= max(0, s.open[Worker]+s.open[Submitter]-share)
 	}
-	return s.total() < s.limit+spare && s.open[c.countsAs()]+s.open[Submitter] < s.limit-s.limit/8+spare
+	return total < s.limit+spare && s.open[c.countsAs()]+s.open[Submitter] < share+spare
 }
 
 func (c Caller) countsAs() Caller {
