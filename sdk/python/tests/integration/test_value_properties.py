@@ -303,14 +303,16 @@ def similar(kind, other):
 
 
 def is_conversion(sent, arrived):
-    """Whether the only difference is a container that has taken the parameter's hinted type."""
+    """Whether a container or an integer has only taken the parameter's hinted type."""
+    if type(sent) is int and type(arrived) is Decimal:
+        return sent == arrived
     sequences = (list, tuple, set, deque)
     if type(sent) in sequences and type(arrived) in sequences:
         if set in (type(sent), type(arrived)):
             return all(any(is_conversion(a, b) for b in arrived) for a in sent)
         return len(sent) == len(arrived) and all(map(is_conversion, sent, arrived))
-    if type(sent) is type(arrived) is dict and describe(list(sent)) == describe(list(arrived)):
-        return all(map(is_conversion, sent.values(), arrived.values()))
+    if type(sent) is type(arrived) is dict:
+        return is_conversion(list(sent.items()), list(arrived.items()))
     return describe(sent) == describe(arrived)
 
 
