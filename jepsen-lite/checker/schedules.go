@@ -46,6 +46,9 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 					m.createdAt[j.TickMS] = j.CreatedMS
 				}
 			}
+			if m.version < stoppingVersion { // jobs that ended under an older version never count as stopping
+				maps.DeleteFunc(m.leases, func(_ fsm.Fence, l tickLease) bool { return !m.running[l.tick] })
+			}
 			m.version = version
 			m.entry(e.Index, now, e.Result.More)
 			if m.stopping() {
@@ -55,12 +58,12 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 		}
 		for i, c := range e.Commands {
 			if e.Result.Answers[i].Refusal == nil {
-				scheduled(models, rules, c, e.Index, now)
+				scheduled(models, rules, c, e.Index, now, version)
 				version = max(version, c.GetFinishUpgrade().GetVersion())
 			}
 		}
 		for _, g := range e.Result.Grants {
-			if j := ticked[g.Task.Job]; j != nil && models[j.Schedule] != nil && version >= stoppingVersion {
+			if j := ticked[g.Task.Job]; j != nil && models[j.Schedule] != nil {
 				models[j.Schedule].leases[g.Fence] = tickLease{j.TickMS, g.Session}
 			}
 		}
@@ -110,14 +113,15 @@ type expectedJob struct {
 
 func newSchedule(c *fsmpb.SetSchedule, index uint64, now int64) *schedule {
 	s := &schedule{created: now, paused: c.Paused, running: map[int64]bool{}, made: map[int64]expectedJob{}, leases: tickLeases{}}
-	s.change(c, index, now)
+	s.change(c, index, now, 0)
 	return s
 }
 
 // change applies new settings. If the timing changes, it first decides a tick that is only waiting
-// for its jitter, and then restarts the schedule from now.
-func (s *schedule) change(c *fsmpb.SetSchedule, index uint64, now int64) {
-	if s.set != nil {
+// for its jitter (from editsVersion), and then restarts the schedule from now.
+func (s *schedule) change(c *fsmpb.SetSchedule, index uint64, now int64, version uint32) {
+	keeps := s.set != nil && version >= editsVersion
+	if keeps {
 		c = keepStart(c, s.set, now)
 	}
 	w, err := newTimetable(c, s.created)
@@ -126,7 +130,7 @@ func (s *schedule) change(c *fsmpb.SetSchedule, index uint64, now int64) {
 		return
 	}
 	anew := s.set == nil || !w.same(&s.timetable)
-	if anew && s.set != nil && !s.paused && s.next != 0 && s.next <= now {
+	if anew && keeps && !s.paused && s.next != 0 && s.next <= now {
 		s.decide([]int64{s.next}, index, now)
 	}
 	if w.set.Overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && w.set.Overlap != s.set.GetOverlap() {
@@ -145,13 +149,13 @@ func (s *schedule) from(ms int64) {
 }
 
 // scheduled applies an accepted command to the models.
-func scheduled(models map[string]*schedule, rules zones, c *fsmpb.Command, index uint64, now int64) {
+func scheduled(models map[string]*schedule, rules zones, c *fsmpb.Command, index uint64, now int64, version uint32) {
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_SetSchedule:
 		s := models[k.SetSchedule.Name]
 		set := rules.set(k.SetSchedule, s)
 		if s != nil {
-			s.change(set, index, now)
+			s.change(set, index, now, version)
 		} else {
 			models[set.Name] = newSchedule(set, index, now)
 		}
@@ -284,6 +288,9 @@ func (s *schedule) compare(v *evidence.Verdict, jobs []*fsm.JobView) {
 func clockText(ms int64) string { return time.UnixMilli(ms).UTC().Format("15:04:05.000") }
 
 const (
+	// editsVersion is the cluster version from which updating a schedule keeps its phase and a run
+	// that is waiting for its jitter.
+	editsVersion = 2
 	// stoppingVersion is the cluster version from which a canceled job counts as running until its
 	// worker has released it.
 	stoppingVersion = 5
@@ -310,7 +317,7 @@ func (held tickLeases) follow(e ledger.Entry) {
 // lease.
 func (s *schedule) stopping() bool {
 	for _, l := range s.leases {
-		if !s.running[l.tick] {
+		if s.version >= stoppingVersion && !s.running[l.tick] {
 			return true
 		}
 	}

@@ -280,6 +280,7 @@ func TestTicks_FindWhatIsForged(t *testing.T) {
 		if c.EveryMs == 0 && c.Cron == "" {
 			c.EveryMs = 1000
 		}
+		f.entry(fsm.FinishUpgrade(editsVersion), fsm.Answer{}, fsm.Result{})
 		f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SetSchedule{SetSchedule: c}}, fsm.Answer{}, fsm.Result{})
 	}
 	pause := func(f *forged, resume bool) {
@@ -384,6 +385,13 @@ func TestTicks_FindWhatIsForged(t *testing.T) {
 			pause(f, true)
 			tick(f, 3200, 4000)
 		}, []job{{1000, 1000}, {4000, 4000}}, 0},
+		{"before version 2, an update takes the new start", func(f *forged) {
+			for _, start := range []int64{0, 1700} {
+				c := &fsmpb.SetSchedule{Name: "s", EveryMs: 1000, Overlap: fsmpb.Overlap_OVERLAP_ALLOW, StartMs: start}
+				f.entry(&fsmpb.Command{Kind: &fsmpb.Command_SetSchedule{SetSchedule: c}}, fsm.Answer{}, fsm.Result{})
+			}
+			tick(f, 1000, 1700)
+		}, []job{{1700, 1700}}, 0},
 		{"from a start", func(f *forged) {
 			set(f, &fsmpb.SetSchedule{Overlap: fsmpb.Overlap_OVERLAP_ALLOW, StartMs: 1700})
 			tick(f, 1000, 1699, 1700, 2700)
