@@ -328,6 +328,9 @@ func TestFair_AJobThatNobodyServesIsFound(t *testing.T) {
 	f.submit(job, "k", chain(t), 0)
 	f.submit(fsm.JobID{2}, "served", chain(t), 0)
 	f.submit(fsm.JobID{3}, "not due", chain(t), 90_000)
+	b := dag.NewBuilder(evidence.Parked)
+	b.Output(b.Task("parked", dag.Step{Task: "a", Input: dag.Input()}))
+	f.submit(fsm.JobID{4}, "parked", build(t, b), 0)
 	f.grant(fsm.TaskRef{Job: fsm.JobID{2}}, 1, 1, 0)
 	f.nowMS += maxStarvationMS + 1
 	f.release(fsm.TaskRef{Job: fsm.JobID{2}}, 1, fsm.Fence{})

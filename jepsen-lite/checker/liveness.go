@@ -88,10 +88,11 @@ const maxLag = 250_000_000
 // maxStarvationMS is how long, in log time, a job may wait for its first task to be granted.
 const maxStarvationMS = 20_000
 
-// fair checks that no runnable job starved. It skips jobs with a start time.
+// fair checks that no runnable job starved. It skips parked jobs and jobs with a start time.
 func fair(all []event) evidence.Verdict {
 	v := evidence.Verdict{ID: "L6", Rule: "no runnable job is starved"}
 	waiting := map[string]event{}
+	of := graphs(all)
 	var end int64
 	paused := false
 	for _, e := range all {
@@ -99,7 +100,8 @@ func fair(all []event) evidence.Verdict {
 		switch e.kind {
 		case submitted:
 			v.Count++
-			if e.submit.NotBeforeMs == 0 {
+			parked := of[e.job] != nil && of[e.job].Name == evidence.Parked
+			if e.submit.NotBeforeMs == 0 && !parked {
 				waiting[e.job.String()] = e
 			}
 		case granted, ended:

@@ -10,6 +10,9 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
+// Parked is the name of a workflow that no worker runs, on purpose. Its jobs cannot starve.
+const Parked = "chaos.parked"
+
 // Evidence is everything that is known of a run when its processes have ended.
 type Evidence struct {
 	Dir    string // the run's artifact directory

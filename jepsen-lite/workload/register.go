@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/internal/wait"
 	"github.com/fanfold/fanfold/sdk"
@@ -251,7 +252,7 @@ func queueOf(key string) *apiv1.QueueName {
 
 // parkedGraph has one task in a queue that no worker serves, so its job never finishes.
 var parkedGraph = func() []byte {
-	b := dag.NewBuilder("chaos.parked")
+	b := dag.NewBuilder(evidence.Parked)
 	b.Output(b.Task("parked", dag.Step{Task: "chaos.parked", Input: dag.Input(), Options: dag.Options{Queue: "parked"}}))
 	g, err := b.Build()
 	if err != nil {
