@@ -129,15 +129,15 @@ func (s *schedule) change(c *fsmpb.SetSchedule, index uint64, now int64, version
 		s.skipped = err.Error()
 		return
 	}
-	anew := s.set == nil || !w.same(&s.timetable)
-	if anew && keeps && !s.paused && s.next != 0 && s.next <= now {
+	retimed := s.set == nil || !w.same(&s.timetable)
+	if retimed && keeps && !s.paused && s.next != 0 && s.next <= now {
 		s.decide([]int64{s.next}, index, now)
 	}
 	if w.set.Overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && w.set.Overlap != s.set.GetOverlap() {
 		s.waiting = 0
 	}
 	s.timetable = w
-	if anew {
+	if retimed {
 		s.from(now)
 	}
 }

@@ -26,7 +26,7 @@ const (
 type Names struct {
 	Paths     map[string]Use // cleaned; relative to the working directory, or absolute
 	Variables []string
-	// Required are the Variables that the command uses without a default, before it gives them a value.
+	// Required are the Variables that the command reads without a default, before it sets them.
 	Required []string
 	// ReadOnly means that the command starts only programs that are known to write no file.
 	ReadOnly bool
@@ -87,7 +87,7 @@ type analyzer struct {
 	dirs     []string // every directory that the command may be in; the last is the likeliest
 	assigned map[string]string
 	scope    []string        // variables that the command has set at this point
-	own      map[string]bool // variables that the command sets, and expands only where it has
+	own      map[string]bool // true if the command sets the variable and never reads it out of scope
 	nesting  int
 }
 
