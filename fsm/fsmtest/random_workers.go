@@ -29,9 +29,20 @@ func (s *Script) Save(t *rapid.T) {
 	if !live && s.H.M.State.Saves != before {
 		t.Fatal("a checkpoint was accepted under a lease that is over")
 	}
-	if no := r.Answers[0].Refusal; live && no != nil && no.Code != kernel.CodeConflict && no.Code != kernel.CodeCanceled {
+	if no := r.Answers[0].Refusal; live && no != nil && no.Code != kernel.CodeConflict && no.Code != revokedCode(r, g) {
 		t.Fatal(no)
 	}
+}
+
+// revokedCode returns the only refusal that r may give for a lease that was held before the entry.
+// An entry fires the timers that earlier ones deferred, so the lease may time out in r itself.
+func revokedCode(r *kernel.Result, g kernel.Grant) kernel.Code {
+	for _, v := range r.Revokes {
+		if v.Fence == g.Fence && v.Cause == kernel.CauseTimeout {
+			return kernel.CodeStale
+		}
+	}
+	return kernel.CodeCanceled
 }
 
 // Log appends log lines. Sometimes it uses a lease that has ended, and checks that nothing is
@@ -124,11 +135,12 @@ func (s *Script) Report(t *rapid.T) {
 	}
 	n := rapid.IntRange(1, min(6, len(s.Held))).Draw(t, "n")
 	var cmds []*fsmpb.Command
+	var reported []kernel.Grant
 	for range n {
 		i := rapid.IntRange(0, len(s.Held)-1).Draw(t, "lease")
 		g := s.Held[i]
 		s.Held = slices.Delete(s.Held, i, i+1)
-		s.endedLeases = append(s.endedLeases, g)
+		reported = append(reported, g)
 		switch rapid.IntRange(0, 11).Draw(t, "how") {
 		case 10:
 			cmds = append(cmds, failureOf(g, "Unwanted"))
@@ -146,9 +158,10 @@ func (s *Script) Report(t *rapid.T) {
 			cmds = append(cmds, Complete(g, `[1,2]`))
 		}
 	}
+	s.endedLeases = append(s.endedLeases, reported...)
 	r := s.Apply(cmds...)
 	for i, a := range r.Answers {
-		if a.Refusal != nil && a.Refusal.Code != kernel.CodeCanceled {
+		if a.Refusal != nil && a.Refusal.Code != revokedCode(r, reported[i]) {
 			t.Fatalf("%v: %v", cmds[i], a.Refusal)
 		}
 	}
