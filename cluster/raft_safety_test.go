@@ -351,6 +351,60 @@ func TestRaft_TheStandInForASnapshotsLastEntryIsNotSent(t *testing.T) {
 	})
 }
 
+// The snapshot is either a late duplicate, or comes from a leader that missed the follower's
+// acknowledgments.
+func TestRaft_ARedundantSnapshotUndoesNoChangeOfMembers(t *testing.T) {
+	for _, route := range []string{"late", "from the leader"} {
+		t.Run(route, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ids := []string{"n1", "n2", "n3"}
+				w, leader, hooks := hookedWorld(t, ids...)
+				others, i := w.others(leader, ids...), leader.instance.Load()
+				follower := w.nodes[others[0]].instance.Load()
+				meta, state, err := i.snapshots.Open("")
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer state.Close()
+
+				// The follower stores the change, and does not learn that it is committed.
+				setHook(&hooks[leader.id].send, func(to string, q *raft.AppendEntriesRequest) error {
+					if to == others[0] && q.LeaderCommitIndex > meta.Index {
+						q.LeaderCommitIndex = meta.Index
+					}
+					return nil
+				})
+				if err := i.raft.DemoteVoter(raft.ServerID(others[1]), 0, 0).Error(); err != nil {
+					t.Fatal(err)
+				}
+
+				through := i.transport
+				if route == "late" {
+					through = i.transport.(*serialTransport).Transport
+				}
+				request := &raft.InstallSnapshotRequest{
+					RPCHeader: raft.RPCHeader{
+						ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.id), Addr: []byte(w.address(leader.id)),
+					},
+					SnapshotVersion: meta.Version, Term: i.raft.CurrentTerm(), LastLogIndex: meta.Index, LastLogTerm: meta.Term,
+					Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex, Size: meta.Size,
+				}
+				var response raft.InstallSnapshotResponse
+				err = through.InstallSnapshot(raft.ServerID(others[0]), w.address(others[0]), request, &response, state)
+				switch {
+				case route == "late" && (err == nil || !strings.Contains(err.Error(), "older than this node's membership")):
+					t.Errorf("got %v, want a rejection for the membership", err)
+				case route != "late" && (err != nil || !response.Success):
+					t.Errorf("the leader would repeat the snapshot: success %v, error %v", response.Success, err)
+				}
+				if voters := follower.otherVoters(); voters != 1 {
+					t.Errorf("the follower counts %d other voters, want 1", voters)
+				}
+			})
+		})
+	}
+}
+
 func TestTransfer_ATargetThatHangsDoesNotStopTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}

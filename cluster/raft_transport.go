@@ -136,14 +136,30 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddr
 
 // InstallSnapshot sends a snapshot only in the request's term. In a later one, the state may
 // include entries of a term that the receiver does not know yet.
+//
+// A follower whose acknowledgments were lost may already have the snapshot's last entry. It gets no
+// snapshot, since it may have to reject one (see checkNoLaterMembers), and continues from its own log.
 func (t *serialTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if args.Term != t.term() {
 		return raft.ErrLeadershipLost
 	}
-	err := t.addresses.Call(id, target, func(at raft.ServerAddress) error {
-		return t.Transport.InstallSnapshot(id, at, args, resp, data)
+	probe := &raft.AppendEntriesRequest{
+		RPCHeader: args.RPCHeader, Term: args.Term, PrevLogEntry: args.LastLogIndex, PrevLogTerm: args.LastLogTerm,
+	}
+	var probed raft.AppendEntriesResponse
+	err := t.addresses.CallVerified(id, target, &probed.RPCHeader, func(at raft.ServerAddress) error {
+		return t.Transport.AppendEntries(id, at, probe, &probed)
 	})
+	switch {
+	case err != nil:
+	case probed.Success:
+		*resp = raft.InstallSnapshotResponse{RPCHeader: probed.RPCHeader, Term: probed.Term, Success: true}
+	default:
+		err = t.addresses.Call(id, target, func(at raft.ServerAddress) error {
+			return t.Transport.InstallSnapshot(id, at, args, resp, data)
+		})
+	}
 	if err == nil && resp.Success {
 		t.catchUps.Begin(id, args.LastLogIndex)
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
@@ -25,18 +27,25 @@ func (i *instance) restore(source io.ReadCloser) error {
 	if applied, _ := n.replica.Machine().Applied(); meta.Index < applied {
 		return fmt.Errorf("cluster: the snapshot at index %d is older than this node's state at %d", meta.Index, applied)
 	}
+	// The log is examined first: after an error, Raft assumes that the state is unchanged.
+	last, err := n.logs.LastIndex()
+	if err != nil {
+		return err
+	}
+	continues, err := n.logContinues(meta.Index, meta.Term)
+	if err == nil && continues {
+		err = n.checkNoLaterMembers(meta.Index, last)
+	}
+	if err != nil {
+		return err
+	}
 	if err := n.replica.Install(source, meta.Index, meta.Term); err != nil {
 		n.logger.Error("snapshot rejected", "error", err)
 		return err
 	}
 	n.learnClusterID()
-	last, err := n.logs.LastIndex()
-	if err != nil || last == 0 {
-		return err
-	}
-	agrees, err := n.logAgrees(meta.Index, meta.Term)
-	if err != nil || agrees {
-		return err
+	if continues {
+		return nil
 	}
 	if last < meta.Index {
 		return n.logs.Discard()
@@ -45,6 +54,22 @@ func (i *instance) restore(source io.ReadCloser) error {
 	i.conflict <- struct{}{}
 	<-i.down
 	return errRestartRaft
+}
+
+// checkNoLaterMembers rejects a snapshot at index if the log changes the members between there and its
+// last entry. Raft would keep that entry but return to the snapshot's members, and so count the
+// wrong majority. Such a follower needs no snapshot (see serialTransport.InstallSnapshot).
+func (n *Node) checkNoLaterMembers(index, last uint64) error {
+	for at := index + 1; at <= last; at++ {
+		var entry raft.Log
+		if err := n.logs.GetLog(at, &entry); err != nil {
+			return err
+		}
+		if entry.Type == raft.LogConfiguration {
+			return fmt.Errorf("cluster: the snapshot at index %d is older than this node's membership at %d", index, at)
+		}
+	}
+	return nil
 }
 
 // reconcile makes the log consistent with the state before Raft reads it, and refuses to start if
@@ -92,18 +117,26 @@ func (n *Node) reconcile() error {
 	return n.logs.Discard()
 }
 
-// logAgrees reports whether the log continues from a state at this index and term. It does if it
-// contains that entry, or if the state was installed at this index and the log is empty or starts
-// right after it. Such later entries may have been acknowledged to a leader, so they must not be
-// discarded.
+// logAgrees reports whether the log belongs to the current state, which is at this index and term.
+// The log may lack that entry only if the state was installed there.
 func (n *Node) logAgrees(index, term uint64) (bool, error) {
 	if holds, err := n.logs.Holds(index, term); err != nil || holds {
 		return holds, err
 	}
 	state, err := n.replica.Current()
-	if err != nil {
+	if err != nil || state.Installed != index {
 		return false, err
 	}
+	return n.logContinues(index, term)
+}
+
+// logContinues reports whether the log continues from a snapshot at this index and term. It does if
+// it contains that entry, is empty, or starts right after it. Such later entries may have been
+// acknowledged to a leader, so they must not be discarded.
+func (n *Node) logContinues(index, term uint64) (bool, error) {
+	if holds, err := n.logs.Holds(index, term); err != nil || holds {
+		return holds, err
+	}
 	first, err := n.logs.FirstIndex()
-	return state.Installed == index && (first == 0 || first == index+1), err
+	return first == 0 || first == index+1, err
 }
