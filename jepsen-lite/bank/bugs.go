@@ -7,7 +7,6 @@
 package bank
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,7 +24,6 @@ type Bug struct {
 	Nemeses  []string
 	Mode     string // defaults to trial.Safety
 	Clients  int    // 0 uses the run command's default
-	Settle   string // defaults to 30 s
 	// Simulated is set if only a power failure exposes the bug, so that it needs the simulator.
 	Simulated bool
 	// Caught lists invariant IDs. At least one of them must be reported as violated.
@@ -63,7 +61,7 @@ var Bugs = []Bug{
 	{Name: "chunklost", Law: 7, About: "a failover skips the next item of each map",
 		Workload: "map-reduce", Nemeses: []string{"kill-leader"}, Caught: []string{"D2", "L1"}},
 	{Name: "lostwake", Law: 7, About: "tasks blocked by a concurrency limit are never woken",
-		Workload: "timers", Clients: 32, Settle: manyClients, Caught: []string{"L1", "D7"}},
+		Workload: "timers", Clients: 32, Caught: []string{"L1", "D7"}},
 	{Name: "twocmdcron", Law: 8, About: "a scheduled run creates two jobs",
 		Workload: "timers", Nemeses: []string{"kill-leader"}, Caught: []string{"T2"}},
 	{Name: "uniquefree", Law: 9, About: "a unique key is released when its job starts",
@@ -71,7 +69,7 @@ var Bugs = []Bug{
 	{Name: "throttleends", Law: 9, About: "a throttle key is released when its job finishes",
 		Workload: "submit", Nemeses: []string{"kill-leader"}, Caught: []string{"S9"}},
 	{Name: "fullbucket", Law: 10, About: "a failover resets rate limit counters",
-		Workload: "timers", Nemeses: []string{"transfer"}, Clients: 32, Settle: manyClients, Caught: []string{"T4"}},
+		Workload: "timers", Nemeses: []string{"transfer"}, Caught: []string{"T4"}},
 	{Name: "maporder", Law: 11, About: "the choice of worker depends on Go's map order",
 		Workload: "submit", Nemeses: []string{"kill-one"}, Caught: []string{"X1"}},
 	{Name: "indexsplit", Law: 11, About: "the applied index is not written atomically with the data",
@@ -132,10 +130,6 @@ func Find(names []string) (found []Bug, err error) {
 // enough without a bug.
 const load, settle = "15s", "30s"
 
-// manyClients is the settle time of the timers workload with 32 clients, which submit faster than
-// its limit of 8 tasks in 6 s allows.
-const manyClients = "90s"
-
 // seedsPerRun is the number of simulations that count as one run.
 const seedsPerRun = 100
 
@@ -170,7 +164,7 @@ func (b *Bug) arguments(seed uint64) []string {
 	if b.Clients > 0 {
 		args = append(args, "--clients", fmt.Sprint(b.Clients))
 	}
-	return append(args, "--time", load, "--settle", cmp.Or(b.Settle, settle), "--seed", fmt.Sprint(seed))
+	return append(args, "--time", load, "--settle", settle, "--seed", fmt.Sprint(seed))
 }
 
 // inDir adds the artifact directory to args. Simulations write no artifacts.

@@ -147,6 +147,9 @@ func runTimers(ctx context.Context, l *Load) error {
 			}
 		})
 	}
+	for c := range jotBacklog {
+		clients.Go(func() { runJots(ctx, l, "j"+strconv.Itoa(c)) })
+	}
 	clients.Go(func() { tuneTimers(ctx, l) })
 	clients.Wait()
 	return nil
@@ -198,15 +201,26 @@ func tuneTimers(ctx context.Context, l *Load) {
 	}
 }
 
-// runTimed submits a job of a random kind, and usually waits for it.
+// jotBacklog is the number of unfinished jobs of jotTask. It keeps the task's limit exhausted, yet
+// drains within 18 s at the lowest limit that tuneTimers sets, however fast the other clients are.
+const jotBacklog = 12
+
+// runJots keeps one job of jotTask unfinished until the load ends.
+func runJots(ctx context.Context, l *Load, client string) {
+	for n := 0; wait.UpTo(ctx, 200*time.Millisecond); n++ {
+		key := fmt.Sprintf("%s-%d", client, n)
+		// No opTimeout: giving up on a job and submitting another would grow the backlog.
+		if job, err := submitTimed(ctx, l, client, key, jotTask, key); err == nil {
+			_, _ = job.Await(ctx) // settleTimers checks that it finishes
+		}
+	}
+}
+
+// runTimed submits a job of a random kind, and waits for it.
 func runTimed(ctx context.Context, l *Load, client, key string, r *rand.Rand) {
 	part := sdk.Partition("p" + strconv.Itoa(r.IntN(3)))
 	queue := sdk.Queue([]string{queueRate, queueWindow, queueFew}[r.IntN(3)])
-	switch r.IntN(13) {
-	case 12: // do not wait, so that a backlog builds up behind the limit
-		call, cancel := context.WithTimeout(ctx, opTimeout)
-		defer cancel()
-		_, _ = submitTimed(call, l, client, key, jotTask, key)
+	switch r.IntN(12) {
 	case 0:
 		timed(ctx, l, client, key, hangTask, key)
 	case 1:
