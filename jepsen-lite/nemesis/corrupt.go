@@ -251,6 +251,11 @@ func damage(path string, r *rand.Rand) (hit, error) {
 	if err != nil {
 		return hit{}, err
 	}
+	if len(content) == 0 { // the node was killed right after it created the file
+		content = make([]byte, 512)
+		randomize(content, r)
+		return hit{what: "512 random bytes in an empty file"}, os.WriteFile(path, content, 0o600)
+	}
 	if strings.HasSuffix(path, segmentSuffix) {
 		return damageSegment(path, content, r)
 	}
@@ -263,9 +268,7 @@ func damage(path string, r *rand.Rand) (hit, error) {
 	case 1:
 		at := r.IntN(used)
 		size := min(512, len(content)-at)
-		for i := range size {
-			content[at+i] = byte(r.Uint32())
-		}
+		randomize(content[at:at+size], r)
 		what = fmt.Sprintf("%d random bytes at offset %d", size, at)
 	default:
 		flips := 1 + r.IntN(8)
@@ -278,6 +281,12 @@ func damage(path string, r *rand.Rand) (hit, error) {
 		what = fmt.Sprintf("bits flipped at offsets %v", at)
 	}
 	return hit{what: what}, os.WriteFile(path, content, 0o600)
+}
+
+func randomize(content []byte, r *rand.Rand) {
+	for i := range content {
+		content[i] = byte(r.Uint32())
+	}
 }
 
 // usedLength returns the length of content without trailing zeros, because files are preallocated.

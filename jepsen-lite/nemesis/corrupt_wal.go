@@ -85,9 +85,7 @@ func damageSegment(path string, content []byte, r *rand.Rand) (hit, error) {
 		clear(content[at:])
 		what = fmt.Sprintf("zeroed from offset %d", at)
 	case 3:
-		for i := at; i < min(at+512, size); i++ {
-			content[i] = byte(r.Uint32())
-		}
+		randomize(content[at:min(at+512, size)], r)
 		what = fmt.Sprintf("512 random bytes at offset %d", at)
 	default:
 		content[at] ^= 1 << r.IntN(8)
@@ -99,11 +97,11 @@ func damageSegment(path string, content []byte, r *rand.Rand) (hit, error) {
 }
 
 // acknowledged returns a segment's acknowledged length from the mark file. If the mark is missing
-// or refers to another segment, it returns the used length and false.
+// or covers nothing of this segment, it returns the used length and false.
 func acknowledged(path string, content []byte) (end int, marked bool) {
 	mark, err := os.ReadFile(filepath.Join(filepath.Dir(path), markFile))
 	if err == nil && len(mark) >= 24 && fmt.Sprintf("%016x%s", littleEndian.Uint64(mark[8:]), segmentSuffix) == filepath.Base(path) {
-		if end := int(littleEndian.Uint64(mark[16:])); end <= len(content) {
+		if end := int(littleEndian.Uint64(mark[16:])); 0 < end && end <= len(content) {
 			return end, true
 		}
 	}
