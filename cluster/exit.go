@@ -76,13 +76,15 @@ func classifyStateError(err error) error {
 	return fmt.Errorf("%w: %w", durable.ErrCorrupt, err)
 }
 
-// fail stops the process: it logs the reason and calls Config.Exit, once. It takes no lock, so it
-// may be called at any point and with any locks held.
+// fail stops the process: it logs the reason and calls Config.Exit, once. No caller returns before
+// that, since none can continue safely. It takes no lock, so it may be called with any locks held.
 func (n *Node) fail(code int, reason string) {
 	failure := &ExitError{Code: code, Reason: reason}
 	if !n.failed.CompareAndSwap(nil, failure) {
+		<-n.exited
 		return
 	}
+	defer close(n.exited)
 	// Logging may block, because whatever reads the output may be stuck on the stalled disk.
 	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) })
 	n.cfg.Exit(code)

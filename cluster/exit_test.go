@@ -92,7 +92,7 @@ func TestWatchdog_ItsLastWordsDoNotHoldIt(t *testing.T) {
 		free := make(chan struct{})
 		logger := slog.New(unreadLog{slog.DiscardHandler, free})
 		exits := make(chan int, 1)
-		n := &Node{logger: logger, cfg: Config{Exit: func(code int) { exits <- code }}, stop: func(error) {}}
+		n := &Node{logger: logger, cfg: Config{Exit: func(code int) { exits <- code }}, stop: func(error) {}, exited: make(chan struct{})}
 		n.watch = diskguard.NewWatchdog(10*time.Second, logger, n.fail)
 		ctx, cancel := context.WithCancel(t.Context())
 		go n.watch.Run(ctx)
@@ -104,6 +104,35 @@ func TestWatchdog_ItsLastWordsDoNotHoldIt(t *testing.T) {
 		end()
 		close(free)
 		cancel()
+	})
+}
+
+// A full disk fails several writes at once, and a caller that returned would panic or serve reads
+// without acknowledged writes.
+func TestFail_ALaterFailureWaitsForTheExit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		free, events := make(chan struct{}), make(chan string, 3)
+		n := &Node{
+			logger: slog.New(unreadLog{slog.DiscardHandler, free}), stop: func(error) {}, exited: make(chan struct{}),
+			cfg: Config{Exit: func(code int) { events <- fmt.Sprint("exit ", code) }},
+		}
+		go n.fail(ExitLogStore, "first")
+		synctest.Wait()
+		go func() {
+			n.fail(ExitStateStore, "second")
+			events <- "returned"
+		}()
+		synctest.Wait()
+		close(free)
+		synctest.Wait()
+		close(events)
+		var got []string
+		for event := range events {
+			got = append(got, event)
+		}
+		if want := []string{"exit 71", "returned"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	})
 }
 

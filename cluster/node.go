@@ -96,6 +96,7 @@ type Node struct {
 	bootstrapDone chan struct{} // closed when bootstrapOrJoin has returned
 	running       atomic.Bool
 	failed        atomic.Pointer[ExitError]
+	exited        chan struct{} // closed when Config.Exit has returned
 	stop          context.CancelCauseFunc
 	stopped       context.Context
 	ended         chan struct{} // closed when Run has returned
@@ -131,6 +132,7 @@ func Open(cfg Config) (*Node, error) {
 		memory:         capacity.NewMemory(cfg.plan()),
 		diskChanged:    make(chan struct{}, 1),
 		peerClosed:     make(chan struct{}, 1),
+		exited:         make(chan struct{}),
 		ended:          make(chan struct{}),
 	}
 	n.trackDials()
