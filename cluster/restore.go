@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/hex"
@@ -216,7 +217,13 @@ func assignClusterID(fs vfs.FS, path, before string, hasTokens bool, gap uint64)
 	if err != nil || len(old) != transport.ClusterIDLen/2 {
 		return "", fmt.Errorf("the state is from cluster %q, which was never initialized", before)
 	}
-	db, err := pebble.Open(path, &pebble.Options{FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: silentPebbleLogger{}})
+	// Pebble retries a failed flush forever, and reports it only to the listener.
+	failed, fail := context.WithCancelCause(context.Background())
+	defer fail(nil)
+	db, err := pebble.Open(path, &pebble.Options{
+		FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatTableFormatV6,
+		Logger: silentPebbleLogger{}, EventListener: &pebble.EventListener{BackgroundError: fail},
+	})
 	if err != nil {
 		return "", err
 	}
@@ -246,7 +253,16 @@ func assignClusterID(fs vfs.FS, path, before string, hasTokens bool, gap uint64)
 			return "", err
 		}
 	}
-	return hex.EncodeToString(id), db.Flush()
+	flushed, err := db.AsyncFlush()
+	if err != nil {
+		return "", err
+	}
+	select {
+	case <-flushed:
+		return hex.EncodeToString(id), nil
+	case <-failed.Done():
+		return "", context.Cause(failed)
+	}
 }
 
 // rewriteMachineRecord changes the two adjacent fields of the metadata record that a new cluster

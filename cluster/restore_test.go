@@ -1,9 +1,19 @@
 package cluster
 
 import (
+	"encoding/hex"
+	"errors"
+	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
 func TestGapSince_ALaterRestoreBeginsAboveAllBeforeIt(t *testing.T) {
@@ -21,4 +31,26 @@ func TestGapSince_ALaterRestoreBeginsAboveAllBeforeIt(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Pebble retries a failed flush forever.
+func TestAssignClusterID_OnAFullDiskIsAnError(t *testing.T) {
+	disk, old := vfs.NewMem(), make([]byte, transport.ClusterIDLen/2)
+	db, err := pebble.Open("state", &pebble.Options{FS: disk, DisableWAL: true, Logger: silentPebbleLogger{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	record := append([]byte{1, 1, 1, 1, 1, 1}, old...)
+	if err := errors.Join(db.Set(machineRecord, record, pebble.NoSync), db.Flush(), db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	full := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+	if _, err := assignClusterID(full, "state", hex.EncodeToString(old), false, fenceGap); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("got %v, want ENOSPC", err)
+	}
 }
