@@ -86,6 +86,42 @@ func TestRun_AnInconclusiveRunIsRepeatedForLonger(t *testing.T) {
 	}
 }
 
+func TestRun_AnInconclusiveRunIsRepeatedAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		running, crowded := map[string]bool{}, map[string]bool{} // by directory
+		cells := slices.Repeat([]Cell{{Workload: "robust"}}, 9)
+		cells[1].Workload, cells[2].Workload = "delicate", "delicate"
+		rows, err := Run(t.Context(), Config{
+			Cells: cells, Dir: t.TempDir(), Trial: trial.Config{Time: time.Minute}, Parallel: 3,
+			Run: func(_ context.Context, c trial.Config) (*trial.Summary, error) {
+				mu.Lock()
+				for other := range running {
+					crowded[other], crowded[c.Dir] = true, true
+				}
+				running[c.Dir] = true
+				mu.Unlock()
+				time.Sleep(c.Time)
+				mu.Lock()
+				defer mu.Unlock()
+				delete(running, c.Dir)
+				if c.Workload == "delicate" && crowded[c.Dir] {
+					return &trial.Summary{Dir: c.Dir, Invalid: []string{"overloaded"}}, nil
+				}
+				return &trial.Summary{Dir: c.Dir}, nil
+			},
+		})
+		if err != nil || len(rows) != len(cells) {
+			t.Fatalf("got %d rows: %v", len(rows), err)
+		}
+		for i, r := range rows {
+			if r.Verdict != Held || (r.Runs == 2) != (r.Workload == "delicate") {
+				t.Errorf("cell %d, %s: %s after %d runs", i, r.Workload, r.Verdict, r.Runs)
+			}
+		}
+	})
+}
+
 func TestCells_SmokeHasWhatThereIsAndSaysWhatItLeavesOut(t *testing.T) {
 	cells, left := only(smoke[:len(smoke)-1], []string{"submit", "lease"}, []string{"kill-leader", "kill-worker", "clock-offset"})
 	if diff := cmp.Diff([]Cell{smoke[0], cell("lease", "clock-offset")}, cells); diff != "" {

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 	"github.com/fanfold/fanfold/jepsen-lite/trial"
@@ -84,13 +86,15 @@ func Run(ctx context.Context, c Config) ([]Row, error) {
 		cell.LogStore, cell.Secure = cmp.Or(c.Trial.LogStore, cell.LogStore), c.Trial.Secure || cell.Secure
 		rows[i] = Row{Cell: cell, Seed: seeds.Uint64N(1 << 32)}
 	}
+	c.Parallel = max(c.Parallel, 1)
+	slots := semaphore.NewWeighted(int64(c.Parallel))
 	todo := make(chan int)
 	var runners sync.WaitGroup
 	var done sync.Mutex
-	for range max(c.Parallel, 1) {
+	for range c.Parallel {
 		runners.Go(func() {
 			for i := range todo {
-				c.cell(ctx, &rows[i], i)
+				c.cell(ctx, &rows[i], i, slots)
 				done.Lock()
 				if c.Done != nil && rows[i].Runs > 0 {
 					c.Done(rows[i])
@@ -127,8 +131,10 @@ begin:
 // maxRuns limits the runs of a cell. Only an inconclusive run is repeated.
 const maxRuns = 2
 
-func (c *Config) cell(ctx context.Context, r *Row, n int) {
-	for r.Runs < maxRuns && ctx.Err() == nil {
+// cell runs one cell. Its first run takes one of the slots. A repetition takes them all, because the
+// load of other runs can be what made the first inconclusive.
+func (c *Config) cell(ctx context.Context, r *Row, n int, slots *semaphore.Weighted) {
+	for need := int64(1); r.Runs < maxRuns && slots.Acquire(ctx, need) == nil; need = int64(c.Parallel) {
 		r.Runs++
 		t := c.Trial
 		t.Proxy = r.Proxy && !r.Secure
@@ -151,6 +157,7 @@ func (c *Config) cell(ctx context.Context, r *Row, n int) {
 		if err == nil {
 			s, err = c.Run(ctx, t)
 		}
+		slots.Release(need)
 		if err == nil {
 			err = s.Save()
 		}
