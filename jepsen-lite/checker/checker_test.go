@@ -321,6 +321,10 @@ func TestOneLeader_AnElectionWithoutAFaultIsFound(t *testing.T) {
 	if v := oneLeader(e); len(v) != 1 || v[0].Total != 2 {
 		t.Errorf("L2, a term without a leader: %+v", v)
 	}
+	e.Samples, e.Ledger.Entries, e.Lag = nil, e.Ledger.Entries[:1], time.Second
+	if v := oneLeader(e); len(v) != 1 || !v[0].Held() || Starved(e) != "" {
+		t.Errorf("L2, a leader that outlasts a stall: %+v, starved: %q", v, Starved(e))
+	}
 }
 
 func TestFair_AJobThatNobodyServesIsFound(t *testing.T) {

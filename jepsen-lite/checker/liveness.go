@@ -40,10 +40,11 @@ func leaks(e *evidence.Evidence) evidence.Verdict {
 	return v
 }
 
-// Starved returns a description if the machine was so overloaded that an election without a fault
-// is plausible. Otherwise it returns "".
+// Starved returns a description if there was an election, and the machine was so overloaded that it
+// may be the cause. Otherwise it returns "": a leader that outlasts an overload is stable.
 func Starved(e *evidence.Evidence) string {
-	switch {
+	switch v := elections(e); {
+	case v.Held():
 	case e.Lag > maxLag:
 		return fmt.Sprintf("the machine is overloaded: the test runner stalled for %v", e.Lag)
 	case e.Slow > maxLag:
@@ -58,6 +59,11 @@ func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 	if len(e.Faults) > 0 || e.Moves || Starved(e) != "" && !e.Strained || e.Start.IsZero() {
 		return nil
 	}
+	return []evidence.Verdict{elections(e)}
+}
+
+// elections has a violation for each term that began during the run.
+func elections(e *evidence.Evidence) evidence.Verdict {
 	v := evidence.Verdict{ID: "L2", Rule: "the leader does not change without a fault"}
 	began := e.Start.UnixMilli()
 	var now int64 // log time; Raft's first entry of a term has no timestamp
@@ -79,7 +85,7 @@ func oneLeader(e *evidence.Evidence) []evidence.Verdict {
 		}
 		v.Count++
 	}
-	return []evidence.Verdict{v}
+	return v
 }
 
 // maxLag is how long, in ns, a nearly idle process may go unscheduled: half the election timeout.
