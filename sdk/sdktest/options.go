@@ -151,6 +151,6 @@ func (h *harness) disconnect(host string) (reconnect func()) {
 	return func() {
 		time.Sleep(4 * leaseTTL)
 		h.cluster.rejoin(host)
-		h.late.Done()
+		h.late.Add(-1)
 	}
 }

@@ -9,8 +9,10 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/link"
@@ -96,12 +98,23 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	r.broken = context.Cause(ctx)
 	abort(nil)
 	watching.Wait()
-	h.late.Wait()
+	awaitZero(&h.late)
 	synctest.Wait() // late results are rejected now
 	for _, w := range h.workers {
 		_ = w.Stop()
 	}
+	// A handler can outlive its job and its worker, such as the loser of a race. Virtual time stops
+	// with the test, so one that still sleeps then would cause a deadlock.
+	awaitZero(&h.running)
 	return r
+}
+
+// awaitZero lets virtual time pass until a number of handlers is zero, or they are stuck. A
+// WaitGroup would not do, because the number can rise from zero at any time.
+func awaitZero(handlers *atomic.Int64) {
+	for began := time.Now(); handlers.Load() > 0 && time.Since(began) < stuckAfter; {
+		time.Sleep(max(time.Second, time.Since(began)/4))
+	}
 }
 
 // checkTypes finds types that lose their data in JSON, which a worker only logs.
@@ -129,7 +142,8 @@ type harness struct {
 	abort     context.CancelCauseFunc
 	root      string // the job's ID, once submitted is closed
 	submitted chan struct{}
-	late      sync.WaitGroup // handlers whose workers have lost their leases
+	running   atomic.Int64 // handlers that have not returned
+	late      atomic.Int64 // those of them whose workers are disconnected
 
 	// Owned by the watchdog while it runs.
 	served  map[string]bool

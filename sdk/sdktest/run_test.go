@@ -125,6 +125,34 @@ func TestRun_VirtualTime(t *testing.T) {
 	}
 }
 
+func TestRun_WaitsForHandlersThatOutliveTheJob(t *testing.T) {
+	for _, c := range []struct {
+		name, faults string
+		duration     time.Duration
+	}{
+		{"crashes after the job has ended", "loser:crash", 5 * time.Second},
+		{"outlasts the shutdown of its worker", "", time.Hour},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var returned atomic.Int32
+			sleeper := func(name string, d time.Duration) *sdk.Task[int, string] {
+				return sdk.NewTask(name, func(context.Context, int) (string, error) {
+					time.Sleep(d)
+					returned.Add(1)
+					return name, nil
+				})
+			}
+			winner, loser := sleeper("winner", time.Second), sleeper("loser", c.duration)
+			race := sdk.NewWorkflow("race", func(n sdk.Ref[int]) sdk.Ref[string] {
+				return sdk.FirstOf([]sdk.Ref[string]{sdk.Then(n, winner), sdk.Then(n, loser)})
+			})
+			if got := sdktest.Run(t, race, 0, sdktest.Replay(c.faults)); got != "winner" || returned.Load() != 2 {
+				t.Errorf("got %q after %d handlers returned, want the winner after both", got, returned.Load())
+			}
+		})
+	}
+}
+
 func TestSubmitWith_PassesOptionsToTheSubmission(t *testing.T) {
 	tenant := sdk.NewTask("tenant", func(ctx context.Context, _ int) (string, error) {
 		return sdk.Headers(ctx)["tenant"] + " on " + sdk.Info(ctx).Queue, nil

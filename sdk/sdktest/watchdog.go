@@ -67,6 +67,8 @@ type taskID struct {
 // count records activity for the watchdog. It detects endless repetition itself, because virtual
 // time may not advance during it.
 func (h *harness) count(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
+	h.running.Add(1)
+	defer h.running.Add(-1)
 	info := sdk.Info(ctx)
 	id := taskID{info.Job, info.Step, info.Shard}
 	h.mu.Lock()
