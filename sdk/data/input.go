@@ -147,7 +147,7 @@ func (in *input) verify() error {
 
 func (in *input) changed() error {
 	return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another size or "+
-		"modification time: submit the job again", in.path, ErrChanged))
+		"modification time: submit the job again once all workers have the same file (cp -p and rsync -t keep the time)", in.path, ErrChanged))
 }
 
 // recordError remembers the first read error for verify, and returns err.
