@@ -57,7 +57,7 @@ type Config struct {
 	Span time.Duration
 	// Against is the path of another binary, whose nodes are measured in turn with this one's.
 	Against string
-	// Rounds is how often each binary runs each workload, if Against is set.
+	// Rounds limits how often each binary runs each workload, if Against is set.
 	Rounds int
 	// Dir is the data directory. Each workload gets a temporary subdirectory.
 	Dir string
@@ -102,6 +102,8 @@ type Result struct {
 	ServerRSS int64 `json:"server_max_rss_bytes"`
 	// Comparisons has an element for each of Values, if Config.Against is set.
 	Comparisons []Comparison `json:"comparisons,omitempty"`
+	// Rounds is how many rounds the comparisons needed.
+	Rounds int `json:"rounds,omitempty"`
 }
 
 // Value is one measurement.

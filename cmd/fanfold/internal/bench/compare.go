@@ -13,7 +13,16 @@ import (
 // The speed of a shared machine changes by tens of percent within minutes, so two runs in sequence
 // cannot show a small difference. A comparison keeps three warm clusters: one of this binary and two
 // of the other. They take short turns, in rotating order, and each ratio is between turns of one
-// round. The two clusters of the other binary are the control pair.
+// round. The two clusters of the other binary are the control pair. One round is still off by 10 to
+// 20%, so rounds continue until their confidence interval is narrow enough.
+
+const (
+	// precision is the margin at which a comparison stops. A difference of 5% then lies outside the
+	// interval more than nine times in ten.
+	precision = 0.03
+	// minRounds keeps a few quiet seconds from ending a comparison.
+	minRounds = 20
+)
 
 // Comparison relates a value to that of the other binary.
 type Comparison struct {
@@ -24,13 +33,6 @@ type Comparison struct {
 	Speedup *Ratio `json:"speedup"`
 	// Control is the speedup of the other binary over itself.
 	Control *Ratio `json:"control"`
-}
-
-// Ratio is the median and the quartiles of a ratio, over the rounds.
-type Ratio struct {
-	Median float64 `json:"median"`
-	Low    float64 `json:"low"`
-	High   float64 `json:"high"`
 }
 
 // contender is one cluster of a comparison, with the result of each round.
@@ -63,8 +65,12 @@ func compare(ctx context.Context, config Config, w workload) (result *Result, er
 			}
 			c.rounds = append(c.rounds, r)
 		}
+		result = summarize(all[0].rounds, all[1].rounds, all[2].rounds)
+		if result.Rounds >= minRounds && precise(result) {
+			break
+		}
 	}
-	return summarize(all[0].rounds, all[1].rounds, all[2].rounds), nil
+	return result, nil
 }
 
 func nameBinary(executable string, err error) error {
@@ -101,13 +107,13 @@ func awaitIdle(ctx context.Context, all []*contender) error {
 // summarize combines the rounds of the three clusters.
 func summarize(own, other, control []*Result) *Result {
 	last := own[len(own)-1]
-	result := &Result{Workload: last.Workload, ServerCPU: -1, ClientCPU: -1, ServerRSS: last.ServerRSS}
+	result := &Result{Workload: last.Workload, Rounds: len(own), ServerCPU: -1, ClientCPU: -1, ServerRSS: last.ServerRSS}
 	for i, v := range last.Values {
 		a, b, c := column(own, i), column(other, i), column(control, i)
 		result.Values = append(result.Values, Value{v.Name, median(a), v.Unit})
 		result.Comparisons = append(result.Comparisons, Comparison{
 			Other:   median(slices.Concat(b, c)),
-			Speedup: speedup(slices.Concat(a, a), slices.Concat(b, c), v.Unit),
+			Speedup: speedup(a, geometricMeans(b, c), v.Unit),
 			Control: speedup(c, b, v.Unit),
 		})
 	}
@@ -122,15 +128,31 @@ func column(rounds []*Result, i int) (values []float64) {
 	return values
 }
 
+// geometricMeans combines two columns, round by round.
+func geometricMeans(a, b []float64) []float64 {
+	all := make([]float64, len(a))
+	for i := range a {
+		all[i] = math.Sqrt(a[i] * b[i])
+	}
+	return all
+}
+
 // speedup returns how much better a is than b.
 func speedup(a, b []float64, unit string) *Ratio {
 	if unit != relative && !strings.HasSuffix(unit, "/s") {
 		a, b = b, a // a time
 	}
-	all := slices.DeleteFunc(ratios(a, b), func(r float64) bool { return r == 0 || math.IsNaN(r) || math.IsInf(r, 0) })
-	if len(all) == 0 {
-		return nil
+	return estimateRatio(ratios(a, b))
+}
+
+// precise reports whether further rounds are needless. It depends on the width of the intervals and
+// not on what they contain, so stopping favors neither binary. A 99th percentile rests on a few
+// tasks per turn, and would never qualify.
+func precise(result *Result) bool {
+	for i, c := range result.Comparisons {
+		if c.Speedup != nil && !c.Speedup.within(precision) && !strings.HasSuffix(result.Values[i].Name, "p99") {
+			return false
+		}
 	}
-	slices.Sort(all)
-	return &Ratio{Median: all[len(all)/2], Low: all[len(all)/4], High: all[len(all)*3/4]}
+	return true
 }

@@ -21,7 +21,10 @@ import (
 
 // comparisonSpan is the default of --span with --against. Short turns give both binaries the same
 // machine.
-const comparisonSpan = time.Second
+const comparisonSpan = 500 * time.Millisecond
+
+// maxRounds limits the cost of an estimate, which considers every pair of rounds.
+const maxRounds = 1000
 
 func benchCmd(a *cli.App) *cobra.Command {
 	config := bench.Config{}
@@ -33,8 +36,9 @@ func benchCmd(a *cli.App) *cobra.Command {
 the nodes. The client and the worker run in this process, so server CPU time covers only the
 nodes. "all" runs every workload except neighbours, failover and backlog.
 
---against compares this binary's nodes with those of another, using one client. It also compares
-the other binary with itself, which shows how large a difference the machine's noise can explain.`,
+--against compares this binary's nodes with those of another, using one client. They take turns
+until each speedup is known to within 3% at 95% confidence, which takes minutes. As a control, the
+other binary is also compared with itself.`,
 		Example: cli.Examples("fanfold bench submit drain --nodes 3", "fanfold bench drain chain --against ./fanfold-0.3"),
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -54,6 +58,9 @@ the other binary with itself, which shows how large a difference the machine's n
 			}
 			if config.Nodes < 1 || config.Clients < 1 || config.Rounds < 1 || config.Tasks < 0 {
 				return exit.Usagef("--nodes, --clients and --rounds must be at least 1, and --tasks must not be negative")
+			}
+			if config.Rounds > maxRounds {
+				return exit.Usagef("--rounds must be at most %d", maxRounds)
 			}
 			if config.Against != "" {
 				if _, err := exec.LookPath(config.Against); err != nil {
@@ -88,9 +95,9 @@ the other binary with itself, which shows how large a difference the machine's n
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
 	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
 	userinput.PositiveDurationVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s",
-		"how long to measure single submissions; other figures get a part of it (with --against: 1s a round)")
+		"how long to measure single submissions; other figures get a part of it (with --against: 500ms a round)")
 	flags.StringVar(&config.Against, "against", "", "another fanfold binary, whose nodes are measured in turn with this one's")
-	flags.IntVar(&config.Rounds, "rounds", 15, "with --against, how often each binary runs each workload")
+	flags.IntVar(&config.Rounds, "rounds", 150, "with --against, the maximum number of rounds for each workload")
 	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
 	userinput.PositiveDurationVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay",
 		"add this round-trip time to every connection, between nodes and from clients")
@@ -122,19 +129,22 @@ func benchTable(rows *output.Rows, report *bench.Report) {
 }
 
 func comparisonTable(rows *output.Rows, report *bench.Report) {
-	rows.Add("WORKLOAD", "MEASURE", "VALUE", "OTHER", "UNIT", "SPEEDUP (QUARTILES)", "CONTROL")
+	rows.Add("WORKLOAD", "MEASURE", "VALUE", "OTHER", "UNIT", "SPEEDUP (95% INTERVAL)", "CONTROL", "ROUNDS")
 	for _, result := range report.Results {
 		for i, value := range result.Values {
 			c := result.Comparisons[i]
 			rows.Add(result.Workload, value.Name, formatNumber(value.Value), formatNumber(c.Other), value.Unit,
-				formatRatio(c.Speedup), formatRatio(c.Control))
+				formatRatio(c.Speedup), formatRatio(c.Control), result.Rounds)
 		}
 	}
 }
 
 func formatRatio(r *bench.Ratio) string {
-	if r == nil {
+	switch {
+	case r == nil:
 		return "unknown"
+	case r.High == 0:
+		return fmt.Sprintf("%.2f (too few rounds)", r.Median)
 	}
 	return fmt.Sprintf("%.2f (%.2f-%.2f)", r.Median, r.Low, r.High)
 }
