@@ -5,7 +5,6 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
 // maxDemandLanes limits the keyed lanes that one EstimateDemand inspects. The estimate blocks
@@ -65,15 +64,15 @@ func (d *demand) runnable(q *Queue) uint64 {
 
 // length returns an upper bound on the number of tasks in a lane.
 func (d *demand) length(l *Lane) uint64 {
-	exact := !l.window.HasMore
-	l.window.Tree.Ascend(func(i window.Item) bool {
-		exact = exact && i.Ref.Shard != meta.GroupShard
-		return exact
-	})
-	if !exact {
+	if l.window.HasMore {
 		return d.q.Pending
 	}
-	return uint64(l.window.Tree.Len())
+	for i := range l.window.Items.All() {
+		if i.Ref.Shard == meta.GroupShard {
+			return d.q.Pending
+		}
+	}
+	return uint64(l.window.Items.Len())
 }
 
 // admit is like take, but returns 0 if a handler has paused the kind in this partition.

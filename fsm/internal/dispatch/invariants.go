@@ -96,7 +96,7 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 			if in == nil || in.changed {
 				continue
 			}
-			head, waits := class.plain.window.Tree.Min()
+			head, waits := class.plain.window.Items.Min()
 			if e := in.entries[plainByPlace]; e.head != head || waits && !in.unoffered && !q.index.trees[class.priority][plainByPlace].Has(e) {
 				bad("queue %s has kind %d in its index under %v, and the first task is %v", q.Name, class.kind, e.head, head)
 			}

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/google/btree"
-
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
 	"github.com/fanfold/fanfold/fsm/internal/window"
@@ -104,10 +102,6 @@ func (d *Dispatcher) ensureClass(q *Queue, kind uint32, prio uint8) *class {
 	return c
 }
 
-// freeNodes is the B-tree free list that the windows of all keyed lanes share. Otherwise each would
-// allocate its own.
-var freeNodes = btree.NewFreeListG[window.Item](1024)
-
 // ensureLane returns the lane of a partition, which it creates if necessary.
 func (c *class) ensureLane(p *Partition) *Lane {
 	if p == nil {
@@ -127,8 +121,7 @@ func (c *class) ensureLane(p *Partition) *Lane {
 		})
 		c.byPlace = ordered.New(16, func(x, y *Lane) bool { return window.Compare(x.head, y.head) < 0 })
 	}
-	w := &window.Window{Tree: btree.NewWithFreeListG(4, window.Less, freeNodes), Max: laneWindowSmall}
-	l = &Lane{class: c, part: p, window: w}
+	l = &Lane{class: c, part: p, window: window.New(laneWindowSmall)}
 	c.keyed[p.ID] = l
 	p.lanes = append(p.lanes, l)
 	return l

@@ -108,7 +108,7 @@ func (d *Dispatcher) loadLanes(from storedState) {
 		l := d.ensureClass(d.names.Queues[p.Queue], p.Kind, p.Prio).ensureLane(d.partitions[p.Part])
 		l.window.Last = window.Item{Major: uint64(p.Prio), Minor: p.Seq, Ref: ref}
 		l.window.HasMore = true
-		l.window.Tree.ReplaceOrInsert(l.window.Last)
+		l.window.Items.Insert(l.window.Last)
 		if l.part != nil {
 			l.addToTrees(l.window.Last)
 		}

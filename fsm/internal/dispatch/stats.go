@@ -86,7 +86,7 @@ func (q *Queue) OldestSeq() (seq uint64) {
 		}
 	}
 	for _, c := range q.classes {
-		older(c.plain.window.Tree.Min())
+		older(c.plain.window.Items.Min())
 		if c.byPlace != nil {
 			if l, ok := c.byPlace.Min(); ok {
 				older(l.head, true)
@@ -108,13 +108,13 @@ func (d *Dispatcher) OldestThrottledSeq(q *Queue) (seq uint64) {
 		}
 	}
 	for _, w := range q.parked[:min(len(q.parked), maxParkedSeen)] {
-		older(w.lane.window.Tree.Min())
+		older(w.lane.window.Items.Min())
 	}
 	for _, c := range q.classes {
 		k := d.names.kindOfLane(c.kind)
 		overall := d.overallLimits(q, k).blocked
 		if overall || d.partitionLimits(q, k, "").blocked {
-			older(c.plain.window.Tree.Min())
+			older(c.plain.window.Items.Min())
 		}
 		if c.byPlace == nil {
 			continue

@@ -8,7 +8,6 @@ package window
 import (
 	"cmp"
 
-	"github.com/fanfold/fanfold/fsm/internal/ordered"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -23,10 +22,10 @@ import (
 // that key, such as the requeued task of a lost worker, goes directly into memory. When the window
 // grows beyond 2*Max items, it is trimmed to Max.
 //
-// Invariant: every stored item up to and including Last is in Tree. If HasMore is false, every
+// Invariant: every stored item up to and including Last is in Items. If HasMore is false, every
 // stored item is.
 type Window struct {
-	Tree    ordered.Set[Item]
+	Items   Items
 	HasMore bool
 	Last    Item
 	Max     int
@@ -41,8 +40,11 @@ type Item struct {
 
 // Compare orders items as their keys are ordered.
 func Compare(x, y Item) int {
-	if c := cmp.Or(cmp.Compare(x.Major, y.Major), cmp.Compare(x.Minor, y.Minor)); c != 0 {
-		return c
+	switch {
+	case x.Major != y.Major:
+		return cmp.Compare(x.Major, y.Major)
+	case x.Minor != y.Minor:
+		return cmp.Compare(x.Minor, y.Minor)
 	}
 	return x.Ref.Compare(y.Ref)
 }
@@ -50,9 +52,7 @@ func Compare(x, y Item) int {
 func Less(x, y Item) bool { return Compare(x, y) < 0 }
 
 // New returns a window over an empty key range. It reads size items at a time.
-func New(size int) *Window {
-	return &Window{Tree: ordered.New(16, Less), Max: size}
-}
+func New(size int) *Window { return &Window{Max: size} }
 
 // Push adds an item that the caller has written to the store. An item beyond the window is left for
 // a later read.
@@ -60,33 +60,29 @@ func (w *Window) Push(i Item) {
 	if w.HasMore && Compare(i, w.Last) > 0 {
 		return
 	}
-	w.Tree.ReplaceOrInsert(i)
-	if w.Tree.Len() <= 2*w.Max {
-		return
+	w.Items.Insert(i)
+	if w.Items.Len() > 2*w.Max {
+		w.Items.truncate(w.Max)
+		w.HasMore, w.Last = true, w.Items.max()
 	}
-	for w.Tree.Len() > w.Max {
-		w.Tree.DeleteMax()
-	}
-	w.HasMore = true
-	w.Last, _ = w.Tree.Max()
 }
 
 // Remove removes an item that the caller has deleted from the store.
-func (w *Window) Remove(i Item) { w.Tree.Delete(i) }
+func (w *Window) Remove(i Item) { w.Items.Delete(i) }
 
 // First returns the first item, and refills the window if it is empty. load must return up to n
 // stored items that follow after, in order.
 func (w *Window) First(load func(after Item, n int) []Item) (Item, bool) {
-	if w.Tree.Len() == 0 && w.HasMore {
+	if w.Items.Len() == 0 && w.HasMore {
 		w.fill(load(w.Last, w.Max))
 	}
-	return w.Tree.Min()
+	return w.Items.Min()
 }
 
 // fill adds the items of one read. Fewer than Max items mean that the range has no more.
 func (w *Window) fill(items []Item) {
 	for _, i := range items {
-		w.Tree.ReplaceOrInsert(i)
+		w.Items.Insert(i)
 	}
 	w.HasMore = len(items) >= w.Max
 	if w.HasMore {
