@@ -57,7 +57,10 @@ func (r Rank) Before(o Rank) bool {
 type Pool[T any] struct {
 	key     Key
 	members int
-	free    ordered.Set[entry[T]] // the members that can take a task
+	// The members that can take a task. The first is outside the tree, so that a pool of one
+	// needs no tree operations. It is zero if there is none.
+	first entry[T]
+	rest  ordered.Set[entry[T]]
 }
 
 type entry[T any] struct {
@@ -65,15 +68,34 @@ type entry[T any] struct {
 	worker T
 }
 
-// First returns the first worker that can take a task.
-func (p *Pool[T]) First() (worker T, ok bool) {
-	e, ok := p.free.Min()
-	return e.worker, ok
+func (p *Pool[T]) add(e entry[T]) {
+	if p.first.rank.Free == 0 || e.rank.Before(p.first.rank) {
+		e, p.first = p.first, e
+	}
+	if e.rank.Free > 0 {
+		p.rest.ReplaceOrInsert(e)
+	}
 }
+
+func (p *Pool[T]) remove(r Rank) {
+	switch {
+	case r.Free == 0:
+	case r == p.first.rank:
+		p.first, _ = p.rest.DeleteMin()
+	default:
+		p.rest.Delete(entry[T]{rank: r})
+	}
+}
+
+// First returns the first worker that can take a task.
+func (p *Pool[T]) First() (worker T, ok bool) { return p.first.worker, p.first.rank.Free > 0 }
 
 // FirstFrom is like First, but skips the workers that rank before r.
 func (p *Pool[T]) FirstFrom(r Rank) (worker T, ok bool) {
-	p.free.AscendRange(entry[T]{rank: r}, entry[T]{}, func(e entry[T]) bool {
+	if !p.first.rank.Before(r) {
+		return p.First()
+	}
+	p.rest.AscendRange(entry[T]{rank: r}, entry[T]{}, func(e entry[T]) bool {
 		worker, ok = e.worker, true
 		return false
 	})
@@ -82,7 +104,10 @@ func (p *Pool[T]) FirstFrom(r Rank) (worker T, ok bool) {
 
 // AppendFree appends the workers that can take a task.
 func (p *Pool[T]) AppendFree(all []T) []T {
-	p.free.Ascend(func(e entry[T]) bool {
+	if worker, ok := p.First(); ok {
+		all = append(all, worker)
+	}
+	p.rest.Ascend(func(e entry[T]) bool {
 		all = append(all, e.worker)
 		return true
 	})
@@ -104,7 +129,7 @@ func (m *Member[T]) Join(key Key, lists ...*List[T]) {
 	if i := slices.IndexFunc(*lists[0], func(p *Pool[T]) bool { return p.key == key }); i >= 0 {
 		m.pool = (*lists[0])[i]
 	} else {
-		m.pool = &Pool[T]{key: key, free: ordered.New(8, func(x, y entry[T]) bool { return x.rank.Before(y.rank) })}
+		m.pool = &Pool[T]{key: key, rest: ordered.New(8, func(x, y entry[T]) bool { return x.rank.Before(y.rank) })}
 		for _, l := range lists {
 			*l = append(*l, m.pool)
 		}
@@ -115,7 +140,7 @@ func (m *Member[T]) Join(key Key, lists ...*List[T]) {
 // Leave undoes Join. The last member also removes the pool from the lists.
 func (m *Member[T]) Leave(lists ...*List[T]) {
 	p := m.pool
-	p.free.Delete(entry[T]{rank: m.rank})
+	p.remove(m.rank)
 	*m = Member[T]{}
 	p.members--
 	if p.members > 0 {
@@ -134,11 +159,9 @@ func (m *Member[T]) Update(worker T, r Rank) {
 	if m.pool == nil || r == m.rank {
 		return
 	}
-	if m.rank.Free > 0 {
-		m.pool.free.Delete(entry[T]{rank: m.rank})
-	}
+	m.pool.remove(m.rank)
 	if r.Free > 0 {
-		m.pool.free.ReplaceOrInsert(entry[T]{r, worker})
+		m.pool.add(entry[T]{r, worker})
 	}
 	m.rank = r
 }
