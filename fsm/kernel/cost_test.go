@@ -34,9 +34,9 @@ var costs = map[string]cost{
 	// A namespace with every quota set costs no more than one without.
 	"submit, bounded":   {log: 371, keys: 2, state: 352, allocs: 5.2},
 	"submit, with keys": {log: 393, keys: 4, state: 470, allocs: 11.4},
-	"complete, next":    {log: 47, keys: 6, state: 763, allocs: 8.7},
+	"complete, next":    {log: 47, keys: 6, state: 763, allocs: 8.5},
 	"step of a chain":   {log: 49, keys: 7, state: 661, allocs: 6.4},
-	"shard of a map":    {log: 40, keys: 5.2, state: 222, allocs: 10.3},
+	"shard of a map":    {log: 40, keys: 5.2, state: 222, allocs: 9.3},
 }
 
 // TestCost_NothingHasBecomeDearer detects performance regressions by counting, so it needs no idle

@@ -76,7 +76,7 @@ func (e elements) Document(i uint64) (doc dag.Document, present bool, err error)
 	if b == nil {
 		return nil, false, nil
 	}
-	return e.s.Value(DecodeResult(b).Value), true, nil
+	return e.s.Value(ResultValue(b)), true, nil
 }
 
 // mapResults is the list of all results of a finished map, whose number is known without reading

@@ -77,7 +77,7 @@ func (s Source) Stored(e *dag.Expr) (doc []byte, ok bool) {
 		return v.Inline, v.Blob == nil
 	case e.Op == dag.OpStep && s.Graph.Step(e.StepID()).Single() && !s.Graph.Step(e.StepID()).Options.Settled:
 		if b := s.ResultOf(s.R, record.TaskRef{Job: s.ID, Step: uint32(e.StepID())}); b != nil {
-			v := DecodeResult(b).Value
+			v := ResultValue(b)
 			return v.Inline, v.Blob == nil
 		}
 	}

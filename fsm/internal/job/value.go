@@ -102,8 +102,11 @@ type TaskResult struct {
 	By    Run // the attempt that produced it
 }
 
+// resultOverhead is enough for the other fields of a usual result with an inline value.
+const resultOverhead = 40
+
 func EncodeResult(r TaskResult) []byte {
-	e := record.NewEncoder(len(r.Value.Inline) + len(r.By.Worker) + 100)
+	e := record.NewEncoder(len(r.Value.Inline) + len(r.By.Worker) + resultOverhead)
 	e.Fence(r.Fence)
 	e.Bool(r.Dead)
 	encodeValue(&e, r.Value)
@@ -118,12 +121,20 @@ func DecodeResult(b []byte) TaskResult {
 	return r
 }
 
+// ResultValue is DecodeResult(b).Value, without the cost of decoding the attempt.
+func ResultValue(b []byte) Value {
+	d := record.NewDecoder("result", b)
+	d.Fence()
+	d.Bool()
+	return decodeValue(d)
+}
+
 // StoredValue decodes the value in record b, whose key is that of an input or of a result.
 func StoredValue(key, b []byte) Value {
 	if key[17] == record.PartInput {
 		return DecodeValue(b)
 	}
-	return DecodeResult(b).Value
+	return ResultValue(b)
 }
 
 // Blob is the record of a large payload that is uploaded in chunks.

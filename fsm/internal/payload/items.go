@@ -62,7 +62,7 @@ func TakeItems(t *txn.Tx, j *job.Job, i uint32, total uint64) ([]byte, error) {
 	for n := range total {
 		key := record.KeyResult(record.TaskRef{Job: j.ID, Step: i, Shard: n + 1})
 		if b := t.Get(key); b != nil {
-			keys, freed = append(keys, key), freed+job.DecodeResult(b).Value.Size()
+			keys, freed = append(keys, key), freed+job.ResultValue(b).Size()
 		} else if !j.Plan.Steps[i].Opts.Tolerant() {
 			return nil, ErrItemMissing
 		}
@@ -77,6 +77,6 @@ func TakeItems(t *txn.Tx, j *job.Job, i uint32, total uint64) ([]byte, error) {
 // DropItem removes the result of an item that has to run again.
 func DropItem(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	key := record.KeyResult(ref)
-	t.Resize(j, -int64(job.DecodeResult(t.MustGet(key)).Value.Size()))
+	t.Resize(j, -int64(job.ResultValue(t.MustGet(key)).Size()))
 	t.Del(key)
 }

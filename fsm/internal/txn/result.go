@@ -180,7 +180,7 @@ func FinishedOf(j *job.Job, g *dag.Graph, get func(key []byte) []byte) Finished 
 	case j.Result != nil:
 		f.result = j.Result
 	default:
-		if b := get(record.KeyResult(j.Ref(uint32(id)))); b != nil && job.DecodeResult(b).Value.Blob == nil {
+		if b := get(record.KeyResult(j.Ref(uint32(id)))); b != nil && job.ResultValue(b).Blob == nil {
 			f.result = b
 		}
 	}
@@ -199,7 +199,7 @@ func (f Finished) Result() (doc []byte, ok bool) {
 	if f.result == nil {
 		return nil, false
 	}
-	return job.DecodeResult(f.result).Value.Inline, true
+	return job.ResultValue(f.result).Inline, true
 }
 
 // HashResult is the hash of the state at one index, as requested by a HashState command.
