@@ -151,12 +151,13 @@ func (s *duplexBody) watch(stability *Stability, ping func(context.Context) erro
 	}
 }
 
-// messages is the request body of a stream. It sends each message in one write. Connect writes the
-// header and the payload separately, the transport would split them further, and every piece wakes
-// the node.
+// messages is the request body of a stream. It sends each message in one write, up to the size of
+// sendBuffer. Connect writes the header and the payload separately, the transport would split them
+// further, and every piece wakes the node.
 type messages struct {
 	io.ReadCloser
-	message []byte // reused unless it has grown beyond sendBuffer
+	message []byte // reused
+	unread  int    // bytes of the current message
 }
 
 // WriteTo implements io.WriterTo, which the transport prefers to Read.
@@ -173,22 +174,24 @@ func (m *messages) WriteTo(w io.Writer) (n int64, err error) {
 		if err != nil {
 			return n, err
 		}
-		if cap(m.message) > sendBuffer {
-			m.message = nil
-		}
 	}
 }
 
-// next reads one complete message.
+// next reads the next message, or as much of the current one as fits in sendBuffer.
 func (m *messages) next() error {
-	const head = 5 // flags and length (https://connectrpc.com/docs/protocol#streaming-request)
-	m.message = slices.Grow(m.message[:0], head)[:head]
-	if _, err := io.ReadFull(m.ReadCloser, m.message); err != nil {
-		return err
+	m.message = m.message[:0]
+	if m.unread == 0 {
+		const head = 5 // flags and length (https://connectrpc.com/docs/protocol#streaming-request)
+		m.message = slices.Grow(m.message, head)[:head]
+		if _, err := io.ReadFull(m.ReadCloser, m.message); err != nil {
+			return err
+		}
+		m.unread = int(binary.BigEndian.Uint32(m.message[1:]))
 	}
-	size := int(binary.BigEndian.Uint32(m.message[1:]))
-	m.message = slices.Grow(m.message, size)[:head+size]
-	_, err := io.ReadFull(m.ReadCloser, m.message[head:])
+	start := len(m.message)
+	size := min(m.unread, sendBuffer-start)
+	m.message, m.unread = slices.Grow(m.message, size)[:start+size], m.unread-size
+	_, err := io.ReadFull(m.ReadCloser, m.message[start:])
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
 	}
