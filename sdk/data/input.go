@@ -25,6 +25,8 @@ type stamp struct {
 	// Sample is a hash of both ends of a local text file. It distinguishes an append from a
 	// rewrite, and detects most rewrites that keep the size and time.
 	Sample uint32 `json:"sample,omitempty"`
+	// Hash is the contentHash of a local file, if Source.Listed has computed it.
+	Hash string `json:"hash,omitempty"`
 }
 
 func stampOf(e Entry) *stamp {
@@ -90,7 +92,9 @@ func openInput(ctx context.Context, p *piece) (_ *input, err error) {
 			in.stamp.Sample = sampleOf(in.local, now.Size)
 		}
 	} else if in.local != nil {
-		err = in.verify()
+		if err = in.acceptCopy(); err == nil {
+			err = in.verify()
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, in.close())
@@ -146,8 +150,8 @@ func (in *input) verify() error {
 }
 
 func (in *input) changed() error {
-	return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another size or "+
-		"modification time: submit the job again once all workers have the same file (cp -p and rsync -t keep the time)", in.path, ErrChanged))
+	return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with other content: "+
+		"submit the job again once all workers have the same file", in.path, ErrChanged))
 }
 
 // recordError remembers the first read error for verify, and returns err.

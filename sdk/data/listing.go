@@ -19,8 +19,12 @@ import (
 // Listed returns a copy of the source that stands for the files that match its patterns now, on
 // this machine. Otherwise a worker expands the patterns. A job fails if a worker lacks one of these
 // files, or has another version of it.
-func (s Source[In]) Listed(ctx context.Context) (_ Source[In], err error) {
-	s.Inputs, err = withListings(ctx, s.Inputs)
+//
+// A worker's copy with another modification time counts as the same version if its content is
+// equal. That needs a hash, for which Listed reads the local files of each input that fits in a
+// total of hashLimit.
+func (s Source[In]) Listed(ctx context.Context, hashLimit int64) (_ Source[In], err error) {
+	s.Inputs, err = withListings(ctx, s.Inputs, hashLimit)
 	return s, err
 }
 
@@ -40,7 +44,7 @@ type listedFile struct {
 const maxListingBytes = 1 << 30
 
 //go:noinline
-func withListings(ctx context.Context, inputs []Input) ([]Input, error) {
+func withListings(ctx context.Context, inputs []Input, hashLimit int64) ([]Input, error) {
 	inputs = slices.Clone(inputs)
 	for i := range inputs {
 		if inputs[i].Pattern == "" {
@@ -50,6 +54,12 @@ func withListings(ctx context.Context, inputs []Input) ([]Input, error) {
 		if err != nil {
 			return nil, err
 		}
+		if cost := files.readCost(); cost <= hashLimit && !strings.Contains(inputs[i].Pattern, "://") {
+			hashLimit -= cost
+			for _, f := range files.Files {
+				f.Stamp.Hash = f.hash(ctx)
+			}
+		}
 		var doc bytes.Buffer
 		compressed := gzip.NewWriter(&doc)
 		if err := errors.Join(json.NewEncoder(compressed).Encode(files), compressed.Close()); err != nil {
@@ -57,7 +67,30 @@ func withListings(ctx context.Context, inputs []Input) ([]Input, error) {
 		}
 		inputs[i].Listing = base64.StdEncoding.EncodeToString(doc.Bytes())
 	}
-	return inputs, nil
+	return inputs, context.Cause(ctx)
+}
+
+// readCost returns the cost of reading all files, in bytes.
+func (l listing) readCost() (cost int64) {
+	for _, f := range l.Files {
+		cost += f.Stamp.Size + pieceWeight
+	}
+	return cost
+}
+
+// hash returns the contentHash of the listed version, or "" if that cannot be read here. Workers
+// may still be able to read it.
+func (f listedFile) hash(ctx context.Context) string {
+	file, err := os.Open(string(f.Name))
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+	hash, _ := contentHash(ctx, file, f.Stamp.Size)
+	if info, err := file.Stat(); err != nil || !f.Stamp.same(info.Size(), info.ModTime()) {
+		return ""
+	}
+	return hash
 }
 
 // list returns the files of an input that has a pattern.

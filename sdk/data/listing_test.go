@@ -25,20 +25,27 @@ func TestListed_AWorkerReadsTheListedVersionsOrFails(t *testing.T) {
 		}
 	}
 	then := time.Now().Add(-time.Hour)
+	// The samples at the ends of a file do not cover its middle.
+	text := func(middle string) string {
+		return strings.Repeat("b", 5000) + middle + strings.Repeat("b", 5000) + "\n"
+	}
 	for name, c := range map[string]struct {
-		change  func(b string)
-		failure string
+		change    func(b string)
+		hashLimit int64
+		failure   string
 	}{
-		"another file":       {func(b string) { write(b+"2", "extra\n", then) }, ""},
-		"appended":           {func(b string) { write(b, "b\nmore\n", time.Now()) }, ""},
-		"missing":            {func(b string) { os.Remove(b) }, "cannot read the input"},
-		"older":              {func(b string) { write(b, "b\n", then.Add(-time.Hour)) }, "this worker has a copy"},
-		"same size and time": {func(b string) { write(b, "x\n", then) }, "this worker has a copy"},
+		"another file":           {func(b string) { write(b+"2", "extra\n", then) }, 0, ""},
+		"appended":               {func(b string) { write(b, text("b")+"more\n", time.Now()) }, 0, ""},
+		"missing":                {func(b string) { os.Remove(b) }, 0, "cannot read the input"},
+		"same size and time":     {func(b string) { write(b, "x"+text(""), then) }, 0, "a copy with other content"},
+		"copy":                   {func(b string) { write(b, text("b"), time.Now()) }, 1 << 20, ""},
+		"copy beyond the limit":  {func(b string) { write(b, text("b"), time.Now()) }, 10_000, "another modification time"},
+		"copy of another middle": {func(b string) { write(b, text("x"), time.Now()) }, 1 << 20, "a copy with other content"},
 	} {
 		dir := t.TempDir()
 		write(filepath.Join(dir, "a"), "a\n", then)
-		write(filepath.Join(dir, "b"), "b\n", then)
-		source, err := data.Lines(dir).Listed(t.Context())
+		write(filepath.Join(dir, "b"), text("b"), then)
+		source, err := data.Lines(dir).Listed(t.Context(), c.hashLimit)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"os"
 	"os/signal"
 	"strings"
@@ -142,13 +143,13 @@ func (s *session) run(ctx context.Context) error {
 	since := time.Now() // the log of a resumed job also has the errors that the user has fixed
 	resumed, err := s.resume(ctx)
 	if err == nil && !resumed {
-		since, err = time.Time{}, s.submit(ctx)
+		since, err = time.Time{}, s.submit(ctx, hashedAtOnce)
 	}
 	if err != nil {
 		return err
 	}
 	if s.Remote {
-		err = s.followRemote(ctx, since)
+		err = s.runRemote(ctx, since)
 	} else {
 		err = s.work(ctx)
 	}
@@ -171,7 +172,8 @@ func (s *session) pipeline(ctx context.Context) (data.Pipeline, error) {
 	return s.Spec.pipeline(&s.runner), nil
 }
 
-func (s *session) submit(ctx context.Context) error {
+// submit starts a new job. hashLimit is that of data.Source.Listed, for remote workers.
+func (s *session) submit(ctx context.Context, hashLimit int64) error {
 	job := sdk.NewJobID()
 	s.checkpoint.Job, s.checkpoint.Origin, s.checkpoint.Outputs = job, job, resume.Outputs{}
 	if err := s.state.save(s.checkpoint); err != nil {
@@ -187,7 +189,7 @@ func (s *session) submit(ctx context.Context) error {
 	place := sdk.OnVersion(job)
 	if s.Remote {
 		var err error
-		if source, err = source.Listed(ctx); err != nil {
+		if source, err = source.Listed(ctx, hashLimit); err != nil {
 			return accessError(ctx, err)
 		}
 		if err := s.ship(ctx, job); err != nil {
@@ -202,6 +204,29 @@ func (s *session) submit(ctx context.Context) error {
 		s.Submitted(job)
 	}
 	return nil
+}
+
+// A worker needs the hash of an input whose copy has another modification time. Hashing a large
+// input first would delay every job, so that is left until a worker has reported such a copy.
+const (
+	hashedAtOnce = 64 << 20
+	lacksHash    = "a copy with another modification time" // in the error of package data
+)
+
+// runRemote follows the job, and replaces it once if a worker needs hashes that it lacks.
+func (s *session) runRemote(ctx context.Context, since time.Time) error {
+	failed := s.followRemote(ctx, since)
+	if failed == nil || !strings.Contains(failed.Error(), lacksHash) {
+		return failed
+	}
+	if now, err := s.inputVersion(ctx); err != nil || now != s.checkpoint.Inputs {
+		return failed // it is not a copy: the input has changed during the job
+	}
+	fmt.Fprintln(s.Err, "a worker's copy of an input has another modification time: starting over to compare the contents")
+	if err := s.submit(ctx, math.MaxInt64); err != nil {
+		return err
+	}
+	return s.followRemote(ctx, time.Time{})
 }
 
 // followRemote follows the job, and shows the standard error of its commands.
