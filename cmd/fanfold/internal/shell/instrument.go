@@ -38,7 +38,7 @@ var (
 //   - A failing stage of a pipeline, whose exit code the shell would discard, reports it on
 //     ReportFD. See [FailedStage].
 //
-// A line that cannot be parsed, or that has a here-document, is returned unchanged.
+// A line that cannot be parsed is returned unchanged.
 func Instrument(line string) string { return instrument(line, true) }
 
 // FailedStage decodes a line that an instrumented pipeline has reported.
@@ -53,11 +53,6 @@ func instrument(line string, last bool) string {
 	file := parse(line)
 	if file == nil {
 		return line
-	}
-	for node := range syntax.Preorder(file) {
-		if r, ok := node.(*syntax.Redirect); ok && (r.Op == syntax.Hdoc || r.Op == syntax.DashHdoc) {
-			return line
-		}
 	}
 	w := rewriter{line: line}
 	w.list(file.Stmts, last)
@@ -123,7 +118,8 @@ func (w *rewriter) call(s *syntax.Stmt, c *syntax.CallExpr, last, piped bool) {
 		}
 		words = append(words, word.Lit())
 	}
-	grep := greps.MatchString(filepath.Base(words[0]))
+	program := w.line[c.Args[0].Pos().Offset():c.Args[0].End().Offset()] // as in "$HOME/bin/rg" or \grep
+	grep := greps.MatchString(strings.Trim(filepath.Base(program), `"'\`))
 	if !piped && !(grep && last) {
 		return
 	}
@@ -144,7 +140,7 @@ func (w *rewriter) call(s *syntax.Stmt, c *syntax.CallExpr, last, piped bool) {
 	}
 	end := c.End().Offset()
 	for _, r := range s.Redirs {
-		end = max(end, r.End().Offset())
+		end = max(end, r.Word.End().Offset()) // the body of a here-document follows later
 	}
 	start := s.Pos().Offset()
 	w.edits = append(w.edits, edit{start, start, "{ "}, edit{end, end, " || { " + after + "exit $fanfold_code; }; }"})

@@ -137,6 +137,11 @@ func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
 		{`bash -o pipefail -c "${PROGRAM:-cat} | grep x"`, 0, ""},
 		{"yes | head -1", 0, ""},
 		{"cat <<E | grep x\nx\nE", 0, ""},
+		{"cat > words <<E\nx\nE\ngrep -f words", 0, ""},
+		{"grep x <<-E\n\ta\n\tE", 0, ""},
+		{"sh -c 'cat <<E | grep x\na\nE'", 0, ""},
+		{`"$(dirname "$(command -v grep)")/grep" x`, 0, ""},
+		{`\grep x`, 0, ""},
 	} {
 		want, _, _ := run(c.line)
 		got, stderr, code := run(Instrument(c.line))
