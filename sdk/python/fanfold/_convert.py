@@ -16,6 +16,7 @@ from ._containers import collection, fixed_tuple, mapping, optional, union
 from ._equality import is_model, same
 from ._errors import BadArguments
 from ._models import model
+from ._numbers import with_floats
 from ._records import record, typed_dict
 from ._scalars import SCALARS, Converter, Mismatch, scalar
 
@@ -54,7 +55,7 @@ def _plain(value: Any) -> Any:
     raise Mismatch(f"{type(value).__name__} is not a JSON type: add a type hint for it")
 
 
-PLAIN = Converter(_plain, lambda doc: doc, "any")
+PLAIN = Converter(_plain, with_floats, "any")
 _PLAIN_LIST = collection(list, PLAIN)
 _PLAIN_DICT = mapping(dict, PLAIN, PLAIN)
 

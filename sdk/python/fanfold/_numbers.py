@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import weakref
 from decimal import Decimal
 from typing import Any
 
@@ -17,6 +18,10 @@ class Rounded(float):
     exact: Decimal
 
 
+# While there are none, which is nearly always, no document needs to be searched for them.
+_alive: weakref.WeakValueDictionary[int, Rounded] = weakref.WeakValueDictionary()
+
+
 def _number(text: str) -> float:
     value = float(text)
     if (len(text) <= _ALWAYS_EXACT and 1e-300 < abs(value) < 1e300) or repr(value) == text:
@@ -25,7 +30,19 @@ def _number(text: str) -> float:
         return value
     rounded = Rounded(value)
     rounded.exact = exact
+    _alive[id(rounded)] = rounded
     return rounded
+
+
+def with_floats(doc: Any) -> Any:
+    """Replaces each Rounded with a float, because serializers and drivers reject a subclass."""
+    if not _alive:
+        return doc
+    if isinstance(doc, list):
+        return [with_floats(item) for item in doc]
+    if isinstance(doc, dict):
+        return {key: with_floats(item) for key, item in doc.items()}
+    return float(doc) if isinstance(doc, Rounded) else doc
 
 
 _decoder = json.JSONDecoder(parse_float=_number)

@@ -104,6 +104,13 @@ class Tasks:
         (value,) = self.seen
         return value
 
+    def submit_json(self, task, text):
+        flow = Workflow("w")
+        flow.returns(flow.step(task, flow.input))
+        job = {"graph": base(flow._graph()), "input": {"inline": base(text)}}
+        (created,) = self.client.call("SubmitJobs", {"jobs": [job]})["results"]
+        return task.job(created["id"])
+
 
 @pytest.fixture
 def tasks(fanfold_client):
@@ -212,13 +219,14 @@ def test_every_field_of_a_model_counts_as_set_when_it_arrives(tasks):
     ],
 )
 def test_json_from_another_language_arrives_whole(tasks, hint, text, arrives):
-    receive, flow = tasks.receiver(hint), Workflow("w")
-    flow.returns(flow.step(receive, flow.input))
-    job = {"graph": base(flow._graph()), "input": {"inline": base(text)}}
-    (created,) = tasks.client.call("SubmitJobs", {"jobs": [job]})["results"]
-    assert tasks.finish(receive.job(created["id"])) == arrives
+    assert tasks.finish(tasks.submit_json(tasks.receiver(hint), text)) == arrives
 
 
 def test_a_generator_reaches_a_union_whole(tasks):
     job = tasks.receiver(list[int] | list[str]).delay(letter for letter in "abc")
     assert tasks.finish(job) == ["a", "b", "c"]
+
+
+def test_a_number_without_a_hint_is_an_ordinary_float(tasks):
+    job = tasks.submit_json(tasks.receiver(), b'{"a":[0.10000000000000001]}')
+    assert type(tasks.finish(job)["a"][0]) is float
