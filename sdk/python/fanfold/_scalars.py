@@ -184,10 +184,9 @@ def scalar(c: Converter, *samples: Any) -> Converter:
 
 
 def _moment(kind: Any, sample: Any) -> Converter:
-    return scalar(
-        _text(kind, kind.__name__, lambda v: v.isoformat(), lambda s: kind.fromisoformat(_iso(s))),
-        sample,
-    )
+    # A subclass may override isoformat with a form that drops digits.
+    text = _text(kind, kind.__name__, kind.isoformat, lambda s: kind.fromisoformat(_iso(s)))
+    return scalar(text, sample)
 
 
 SCALARS: dict[Any, Converter] = {

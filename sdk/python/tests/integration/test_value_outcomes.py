@@ -2,6 +2,7 @@
 
 import threading
 from dataclasses import dataclass, field
+from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
@@ -230,3 +231,12 @@ def test_a_generator_reaches_a_union_whole(tasks):
 def test_a_number_without_a_hint_is_an_ordinary_float(tasks):
     job = tasks.submit_json(tasks.receiver(), b'{"a":[0.10000000000000001]}')
     assert type(tasks.finish(job)["a"][0]) is float
+
+
+def test_a_datetime_keeps_its_digits_whatever_its_subclass_prints(tasks):
+    class Stamp(datetime):
+        def isoformat(self, sep="T", timespec="seconds"):
+            return super().isoformat(sep, timespec)
+
+    sent = Stamp(2020, 1, 2, 3, 4, 5, 6)
+    assert tasks.finish(tasks.receiver(datetime).delay(sent)) == sent
