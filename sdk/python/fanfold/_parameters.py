@@ -102,7 +102,8 @@ class Parameters:
             for sent in alternatives(step._type):
                 for name, part in self._spread(sent).items():
                     if name in self._named or self._extra:
-                        self._encode(name, Step(step._expr, step._workflow, part), steps=True)
+                        member = Step(step._expr, step._workflow, part)
+                        self._place(name, self._converter_of(name), member)
 
     def _spread(self, sent: Converter) -> Mapping[str, Converter]:
         """Like _split, for the type of an input."""
@@ -162,7 +163,12 @@ class Parameters:
                 value = self._decode(self._only.name, None)
             except BadArguments:
                 return (), {}
-            if self._only.default is None or isinstance(value, (bytes, bytearray)):
+            # It replaces the default as an empty list or dict, but not as bytes or a TypedDict.
+            forms = {m.form for m in alternatives(self._converter_of(self._only.name))}
+            no_input = isinstance(value, (bytes, bytearray)) or (
+                value == {} and "dict" not in forms
+            )
+            if self._only.default is None or no_input:
                 return (), {}
             return self._call({self._only.name: value})
         return self._call({n: self._decode(n, v) for n, v in self._split(doc).items()})

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
 from pathlib import Path
-from typing import Any
+from typing import Any, TypedDict
 from uuid import UUID
 
 import pydantic
@@ -240,3 +240,36 @@ def test_a_datetime_keeps_its_digits_whatever_its_subclass_prints(tasks):
 
     sent = Stamp(2020, 1, 2, 3, 4, 5, 6)
     assert tasks.finish(tasks.receiver(datetime).delay(sent)) == sent
+
+
+def test_a_list_result_is_spread_over_variadic_parameters(tasks):
+    @tasks.app.task
+    def receive(*numbers: int):
+        tasks.seen.append(numbers)
+
+    @tasks.app.task
+    def untyped(*values):
+        pass
+
+    @tasks.app.task
+    def prices() -> list[Decimal]:
+        return []
+
+    flow = Workflow("w")
+    flow.step(receive, flow.step(tasks.sender(list[int], [1, 2])))
+    assert tasks.finish(tasks.client.submit(flow)) == (1, 2)
+    with pytest.raises(BadArguments, match="Decimal would arrive as str"):
+        flow.step(untyped, flow.step(prices))
+
+
+def test_a_job_without_an_input_gets_the_default_of_a_typed_dict(tasks):
+    class Options(TypedDict, total=False):
+        size: int
+
+    default = Options(size=3)
+
+    @tasks.app.task
+    def receive(options: Options = default):
+        tasks.seen.append(options)
+
+    assert tasks.finish(tasks.submit_json(receive, b"null")) == default
