@@ -27,13 +27,22 @@ func Prepare(dir string, args []string) ([]string, error) {
 		return args, nil // starting it reports this
 	}
 	first, text := firstLine(path)
-	if err := checkLineEnd(args[0], first, text); err != nil {
+	if err := checkLineEnd(args[0], first, text); err != nil && !leavesLineEndToInterpreter(first) {
 		return nil, err
 	}
 	if text && !strings.HasPrefix(first, "#!") {
 		return slices.Concat([]string{"sh", path}, args[1:]), nil
 	}
 	return args, nil
+}
+
+// leavesLineEndToInterpreter reports whether a carriage return would follow an option in this #!
+// line, as in perl -w. The interpreter then starts, and either accepts CRLF or rejects the option.
+// A shell does not count: started by env -S, it would run the script with altered words.
+func leavesLineEndToInterpreter(first string) bool {
+	isShell := func(word string) bool { return slices.Contains(shells, filepath.Base(word)) }
+	line, ok := strings.CutPrefix(first, "#!")
+	return ok && strings.Contains(line, " -") && !slices.ContainsFunc(strings.Fields(line), isShell)
 }
 
 // CheckScripts returns an error for each script whose CRLF line ends the system or a shell would

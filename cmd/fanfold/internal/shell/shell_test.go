@@ -161,7 +161,8 @@ func TestPrepare_StartsScriptsAsAShellDoes(t *testing.T) {
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip("needs sh")
 	}
-	inScratch(t, map[string]string{"plain": "echo $1\n", "dos": "#!/bin/sh\r\necho $1\r\n", "dos.sh": "echo\r\n", "dos.py": "print()\r\n"})
+	inScratch(t, map[string]string{"plain": "echo $1\n", "dos": "#!/bin/sh\r\necho $1\r\n", "dos.sh": "echo\r\n", "dos.py": "print()\r\n",
+		"dos.pl": "#!/usr/bin/perl -w\r\n", "dos-env": "#!/usr/bin/env -S sh -e\r\n"})
 	args, err := Prepare("", []string{"./plain", "a"})
 	if err != nil {
 		t.Fatal(err)
@@ -169,8 +170,13 @@ func TestPrepare_StartsScriptsAsAShellDoes(t *testing.T) {
 	if out, err := exec.Command(args[0], args[1:]...).Output(); err != nil || string(out) != "a\n" {
 		t.Errorf("%q printed %q, %v", args, out, err)
 	}
-	if _, err := Prepare("", []string{"./dos"}); err == nil || !strings.Contains(err.Error(), "CRLF") {
-		t.Errorf("a script with CRLF: %v", err)
+	for _, script := range []string{"./dos", "./dos-env"} {
+		if _, err := Prepare("", []string{script}); err == nil || !strings.Contains(err.Error(), "CRLF") {
+			t.Errorf("%s, which has CRLF: %v", script, err)
+		}
+	}
+	if _, err := Prepare("", []string{"./dos.pl"}); err != nil {
+		t.Errorf("a script with CRLF after an option: %v", err)
 	}
 	if problems := Analyze(Args("./dos | sh dos.sh | python3 dos.py | ./plain")).CheckScripts(); len(problems) != 2 {
 		t.Errorf("the problems are %q", problems)
