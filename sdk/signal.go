@@ -81,6 +81,10 @@ func addWait(after Anchor, at, signal string, opts []WaitOption) anchor {
 			return b.failed()
 		}
 		subject := set.about.expr
+		if set.about.respelled {
+			b.fail(at, "About: %v", errRespelled)
+			return b.failed()
+		}
 		if zero := selector.Zero(set.aboutType); zero != nil {
 			subject = as(subject, &dag.As{Zero: zero})
 		}

@@ -168,7 +168,12 @@ type anchor struct {
 	b    *builder
 	expr dag.Expr
 	err  error
+
+	respelled bool // see selector.Field
 }
+
+// errRespelled rejects a comparison that would never match.
+var errRespelled = errors.New("the struct writes this time in its own layout, which the cluster cannot compare: return it from a task")
 
 // live returns the builder that a step on this value belongs to, or why the value is invalid.
 func (a anchor) live(at string) (*builder, error) {

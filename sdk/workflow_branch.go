@@ -88,6 +88,10 @@ func addSwitch(at string, on, in anchor, keyType any, keys []any, units []defini
 		b.fail(at, "Switch has no cases: add one with On")
 		return b.failed()
 	}
+	if on.respelled {
+		b.fail(at, "Switch: %v", errRespelled)
+		return b.failed()
+	}
 	branches := make([]branch, 0, len(keys)+1)
 	value := as(on.expr, selector.Scalar(pointee(keyType)))
 	other := dag.Condition{Of: value, Not: true}

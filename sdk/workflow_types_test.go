@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"math/big"
 	"reflect"
 	"strings"
 	"sync"
@@ -162,6 +163,77 @@ func TestPick_FollowsTheJSONMethodsOfAStruct(t *testing.T) {
 	wantText(t, sdk.Check("w", branchOn(func(y *yesOrNo) *bool { return &y.VIP })), "workflow_types_test.go:", "cannot find its field VIP")
 	check(t, sdk.Check("w", branchOn(func(o *opaque) *bool { return &o.VIP })))
 	wantText(t, warnings, "may not find a selected field", "workflow_types_test.go:")
+}
+
+// millis insists on one of the layouts that time.Time reads.
+type millis struct{ At time.Time }
+
+const millisLayout = "2006-01-02T15:04:05.000Z"
+
+func (m millis) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]string{"At": m.At.Format(millisLayout)})
+}
+
+func (m *millis) UnmarshalJSON(doc []byte) (err error) {
+	var text struct{ At string }
+	if err = json.Unmarshal(doc, &text); err == nil {
+		m.At, err = time.Parse(millisLayout, text.At)
+	}
+	return err
+}
+
+func picking[T, F any](field func(*T) *F) func(sdk.Ref[T]) sdk.Ref[F] {
+	return func(in sdk.Ref[T]) sdk.Ref[F] { return sdk.Then(sdk.Pick(in, field), identity[F]("same")) }
+}
+
+func TestPick_PassesOnATimeInAnotherLayout(t *testing.T) {
+	at := time.Date(2026, time.May, 4, 3, 2, 1, 0, time.UTC)
+	field := func(m *millis) *time.Time { return &m.At }
+	wantEqual(t, sdktest.Run(t, sdk.NewWorkflow("w", picking(field)), millis{at}), at)
+
+	wantText(t, sdk.Check("w", func(in sdk.Ref[millis]) sdk.Ref[string] {
+		return sdk.Switch(sdk.Pick(in, field), in, says[millis]("other"), sdk.On(at, says[millis]("then")))
+	}), "workflow_types_test.go:", "cannot compare")
+	wantText(t, sdk.Check("w", func(in sdk.Ref[millis]) sdk.Ref[sdk.Received[int]] {
+		return sdk.AwaitSignal(in, sdk.NewSignal[int]("s"), sdk.About(sdk.Pick(in, field)))
+	}), "workflow_types_test.go:", "cannot compare")
+	wantText(t, sdk.Check("w", func(in sdk.Ref[time.Time]) sdk.Ref[millis] {
+		return sdk.Then(sdk.Join(sdk.Into(in, field)), identity[millis]("same"))
+	}), "cannot find its field At")
+}
+
+// envelope has a decoder, and fields that have no ordinary sample. It reads Moved from "other".
+type envelope struct {
+	Body, Moved any
+	ID          [2]byte
+	Total       *big.Int
+}
+
+func (e *envelope) UnmarshalJSON(doc []byte) error {
+	type plain envelope
+	var other struct{ Other any }
+	err := errors.Join(json.Unmarshal(doc, (*plain)(e)), json.Unmarshal(doc, &other))
+	e.Moved = other.Other
+	return err
+}
+
+func TestPick_AcceptsANestedDecoderThatReadsTheField(t *testing.T) {
+	type outer struct{ Inner envelope }
+	warnings := captureWarnings(t)
+	in := outer{envelope{Body: "x", ID: [2]byte{3, 4}, Total: big.NewInt(5)}}
+	wantEqual(t, sdktest.Run(t, sdk.NewWorkflow("w", picking(func(o *outer) *any { return &o.Inner.Body })), in), "x")
+	wantEqual(t, sdktest.Run(t, sdk.NewWorkflow("w", picking(func(o *outer) *[2]byte { return &o.Inner.ID })), in), in.Inner.ID)
+	wantEqual(t, sdktest.Run(t, sdk.NewWorkflow("w", picking(func(o *outer) **big.Int { return &o.Inner.Total })), in).Int64(), 5)
+	wantEqual(t, warnings.String(), "")
+	wantText(t, sdk.Check("w", picking(func(o *outer) *any { return &o.Inner.Moved })), "encoded as JSON")
+}
+
+func TestInto_OverwritesWhatItsFunctionStores(t *testing.T) {
+	type report struct{ Words []string }
+	w := sdk.NewWorkflow("w", func(in sdk.Ref[[]string]) sdk.Ref[report] {
+		return sdk.Then(sdk.Join(sdk.Into(in, func(r *report) *[]string { r.Words = []string{}; return &r.Words })), identity[report]("same"))
+	})
+	wantEqual(t, fmt.Sprint(sdktest.Run(t, w, []string{"a"})), "{[a]}")
 }
 
 func TestPick_RejectsLogic(t *testing.T) {

@@ -64,6 +64,7 @@ func Into[T, F any](r Ref[F], field func(*T) *F) Field[T] {
 
 func newPart(of anchor, field selector.Func) part {
 	at := caller(2)
+	field.Overwritten = true
 	f, err := resolveField(field, false, at)
 	if err == nil && len(f.Names) > 1 {
 		err = fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON, and is not nested", field.Owner)
@@ -187,7 +188,7 @@ func pickField(v anchor, at string, field selector.Func) anchor {
 	}
 	picked := dag.Pick(v.expr, dag.Pointer(f.Names...))
 	picked.As = &dag.As{Path: f.Path}
-	return anchor{b: b, expr: picked}
+	return anchor{b: b, expr: picked, respelled: f.Respelled}
 }
 
 // Chunk splits a list into lists of n items; the last may be shorter. It runs no task and copies no

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
@@ -32,10 +33,14 @@ type probe struct {
 func (p probe) place(standard Field, encoded bool) (Field, error) {
 	doubt := fmt.Errorf("the JSON methods of %v may not keep its field %s as the member %q", p.owner, p.field.GoName, p.field.Name)
 	standard.Doubt = doubt
-	if !p.setField() {
+	quoted := standard.Path[0].Quoted
+	if !p.setField(ordinarySample) {
+		// Without an encoder, the usual name is right if the decoder reads it.
+		if !jsontype.EncodesItself(p.owner) && p.setField(opaqueSample) && p.restores(p.document(standard.Names, quoted)) {
+			return p.withDecoder(standard), nil
+		}
 		return standard, nil
 	}
-	quoted := standard.Path[0].Quoted
 	reads := !jsontype.DecodesItself(p.owner) || p.restores(p.document(standard.Names, quoted))
 	if reads && !encoded {
 		return p.withDecoder(standard), nil
@@ -60,6 +65,9 @@ func (p probe) place(standard Field, encoded bool) (Field, error) {
 		return Field{}, fmt.Errorf("%v encodes its field %s as %q but decodes it from %q, so tasks never see it: "+
 			"give the field a json tag with that name, or add an UnmarshalJSON method",
 			p.owner, p.field.GoName, strings.Join(places[0].Names, "."), p.field.Name)
+	case !reads && encoded && p.restores(doc) && p.spellsTime(children(doc)[p.field.Name]):
+		standard.Doubt, standard.Respelled, standard.Path[0].Required = nil, true, false
+		return standard, nil
 	case !reads && (doc[0] != '{' || p.restores(doc)):
 		return Field{}, fmt.Errorf("%v encodes itself, and the cluster cannot find its field %s in that JSON: return the field from a task",
 			p.owner, p.field.GoName)
@@ -68,8 +76,30 @@ func (p probe) place(standard Field, encoded bool) (Field, error) {
 	return standard, nil
 }
 
-// setField fills value and want. It reports false if it finds no sample that differs from zero.
-func (p *probe) setField() bool {
+// spellsTime reports whether the field is a time and doc is its sample, in any RFC 3339 layout.
+func (p *probe) spellsTime(doc []byte) bool {
+	var t time.Time
+	isTime := p.field.Type == timeType || p.field.Type == reflect.PointerTo(timeType)
+	return isTime && json.Unmarshal(doc, &t) == nil && bytes.Equal(marshal(t), p.want)
+}
+
+func ordinarySample(field reflect.Value) {
+	field.Set(sample{filled: true, flag: true, first: 1, step: 1}.new(field.Type(), 1).Elem())
+}
+
+// opaqueSample fills what ordinarySample leaves zero: an array such as a UUID, an interface, or a
+// type that only its own decoder can fill, such as a big.Int.
+func opaqueSample(field reflect.Value) {
+	defer func() { _ = recover() }()
+	if field.Kind() == reflect.Array && field.Len() > 0 {
+		ordinarySample(field.Index(0))
+		return
+	}
+	_ = json.Unmarshal([]byte("1"), field.Addr().Interface())
+}
+
+// setField fills value and want. It reports false if the sample does not differ from zero.
+func (p *probe) setField(fill func(field reflect.Value)) bool {
 	p.value = reflect.New(p.owner)
 	field := p.value.Elem()
 	for _, i := range p.field.Index {
@@ -86,7 +116,7 @@ func (p *probe) setField() bool {
 		return false
 	}
 	zero := marshal(field.Interface())
-	field.Set(sample{filled: true, flag: true, first: 1, step: 1}.new(field.Type(), 1).Elem())
+	fill(field)
 	p.want = marshal(field.Interface())
 	return p.want != nil && !bytes.Equal(p.want, zero)
 }

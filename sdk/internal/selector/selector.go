@@ -15,6 +15,8 @@ import (
 type Func struct {
 	Owner reflect.Type // T
 	Call  func(owner any) any
+	// Overwritten means that the field is assigned afterwards, so what Call stores in it is moot.
+	Overwritten bool
 }
 
 // Field is the place of a selected field in the JSON of its owner.
@@ -23,6 +25,9 @@ type Field struct {
 	Path  []dag.Member // one for each name
 	// Doubt is set if the owner's JSON methods may keep the field elsewhere.
 	Doubt error
+	// Respelled means that the JSON holds the field's value, but not in the text that its type
+	// writes. Tasks decode it correctly, but the cluster cannot compare it.
+	Respelled bool
 }
 
 // maxPointers is how many pointers a function may follow to its field.
@@ -51,6 +56,7 @@ func (f Func) Resolve(encoded bool) (Field, error) {
 			return Field{}, f.notEncoded()
 		}
 		found.Names, found.Path = append(found.Names, part.Names...), append(found.Path, part.Path...)
+		found.Respelled = part.Respelled
 		if part.Doubt != nil {
 			found.Doubt = part.Doubt
 		}
@@ -157,7 +163,7 @@ func (f Func) checkPure(hops []hop, pointers int) error {
 			return fmt.Errorf("the function selects a field depending on the value: %s", advice)
 		}
 		before, ok := follow(s.new(f.Owner, pointers+1), hops)
-		if ok && before.CanInterface() && !reflect.DeepEqual(before.Interface(), field.Interface()) {
+		if ok && !f.Overwritten && before.CanInterface() && !reflect.DeepEqual(before.Interface(), field.Interface()) {
 			return fmt.Errorf("the function changes the field that it selects: %s", advice)
 		}
 	}
