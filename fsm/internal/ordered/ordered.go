@@ -10,11 +10,9 @@ type Set[T any] interface {
 	Len() int
 	Has(T) bool
 	Min() (T, bool)
-	Max() (T, bool)
 	ReplaceOrInsert(T) (T, bool)
 	Delete(T) (T, bool)
 	DeleteMin() (T, bool)
-	DeleteMax() (T, bool)
 	Ascend(btree.ItemIteratorG[T])
 	AscendRange(from, before T, f btree.ItemIteratorG[T])
 }
