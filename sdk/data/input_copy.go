@@ -24,7 +24,7 @@ func (in *input) acceptCopy() error {
 		return err
 	}
 	if in.stamp.Hash == "" {
-		// `fanfold mapreduce` recognizes this error by the words "another modification time".
+		// `fanfold mapreduce` recognizes this error by "a copy with another modification time".
 		return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another modification time: "+
 			"submit the job again once all workers have the same file (cp -p and rsync -t keep the time)", in.path, ErrChanged))
 	}

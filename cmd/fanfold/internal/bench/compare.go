@@ -18,7 +18,7 @@ import (
 
 const (
 	// precision is the margin at which a comparison stops. A difference of 5% then lies outside the
-	// interval more than nine times in ten.
+	// interval about nine times in ten.
 	precision = 0.03
 	// minRounds keeps a few quiet seconds from ending a comparison.
 	minRounds = 20

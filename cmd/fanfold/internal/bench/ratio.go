@@ -14,8 +14,8 @@ type Ratio struct {
 }
 
 // estimateRatio returns the Hodges-Lehmann estimate of a ratio that was measured repeatedly: the
-// median of the geometric means of all pairs of samples. Its interval, that of Wilcoxon's signed-rank
-// test, is nearly as narrow as a mean's, but a few stalls of the machine cannot move it.
+// median of the geometric means of all pairs of samples. Its interval, from Wilcoxon's signed-rank
+// test, is nearly as narrow as a mean's, but a few stalls of the machine hardly move it.
 //
 // Samples that are zero or not finite are ignored. If none is left, the result is nil.
 func estimateRatio(samples []float64) *Ratio {

@@ -37,8 +37,8 @@ the nodes. The client and the worker run in this process, so server CPU time cov
 nodes. "all" runs every workload except neighbours, failover and backlog.
 
 --against compares this binary's nodes with those of another, using one client. They take turns
-until each speedup is known to within 3% at 95% confidence, which takes minutes. As a control, the
-other binary is also compared with itself.`,
+until each speedup but a p99's is known to within 3% at 95% confidence, or for --rounds, which
+takes minutes. As a control, the other binary is also compared with itself.`,
 		Example: cli.Examples("fanfold bench submit drain --nodes 3", "fanfold bench drain chain --against ./fanfold-0.3"),
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
