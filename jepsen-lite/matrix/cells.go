@@ -75,6 +75,7 @@ var smoke = []Cell{
 	cell("map-reduce", "upgrade-5f62c72"),
 	cell("dag", "upgrade-98b4efe"),
 	cell("lease", "upgrade-6d46925"),
+	cell("dag", "upgrade-ea29e96"),
 	secure(cell("restore", "rolling-restart")),
 	cell("lease", "clock-offset"),
 	cell("timers", "clock-jump"),

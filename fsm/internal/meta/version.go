@@ -15,7 +15,7 @@ const (
 	Version3 = 3 // commit 5f62c72
 	Version4 = 4 // commit 98b4efe
 	Version5 = 5 // commit 6d46925
-	Version6 = 6 // commit 4ac1ff4
+	Version6 = 6 // commit ea29e96
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
