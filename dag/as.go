@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // As describes the Go type that a value has in the application, so that the cluster reads the value
@@ -58,7 +59,7 @@ type Member struct {
 
 // matches reports whether the member called key belongs to the field called name.
 func (m *Member) matches(name, key string) bool {
-	return key == name || !m.Exact && strings.EqualFold(key, name) && !slices.Contains(m.Except, key)
+	return key == name || !m.Exact && portable.EqualFold(key, name) && !slices.Contains(m.Except, key)
 }
 
 const null = "null"
@@ -88,7 +89,7 @@ func (a *As) part(doc []byte, pointer string, why *gap) []byte {
 		case value[0] == '[' && m.Exact:
 			value = pickPart(value, tokens[i:i+1])
 		default:
-			why.mismatch = fmt.Errorf("must be an object with the field %.80q, but is %s", name, describeValue(value))
+			why.mismatch = portable.Errorf("must be an object with the field %.80q, but is %s", name, describeValue(value))
 			return []byte(null)
 		}
 	}
@@ -195,7 +196,7 @@ func (a *As) convert(value []byte) ([]byte, error) {
 	case a.Kind == KindQuoted && encoded:
 		return marked(value, markQuote, markUnquote), nil
 	case a.Kind == KindQuoted:
-		return json.Marshal(string(value))
+		return portable.Marshal(string(value))
 	case encoded || !a.tests():
 		return value, nil
 	}
@@ -235,7 +236,7 @@ func describeValue(value []byte) string {
 		if utf8.RuneCountInString(text) > maxQuoted {
 			return fmt.Sprintf("the string %.*q...", maxQuoted, text)
 		}
-		return fmt.Sprintf("the string %q", text)
+		return portable.Sprintf("the string %q", text)
 	case len(value) <= maxQuoted && isScalar(value):
 		return string(value)
 	default:

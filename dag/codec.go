@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // Version is the version of the encoded form. Decode rejects any other.
@@ -25,13 +27,11 @@ type header struct {
 // Encode returns the canonical JSON form of a graph: equal graphs give equal bytes. The graph must
 // come from Build, Parse or Decode. Encode panics if a constant is not valid JSON.
 func Encode(g *Graph) []byte {
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false) // constants stay byte for byte
-	if err := enc.Encode(envelope{Version, g}); err != nil {
+	data, err := portable.MarshalVerbatim(envelope{Version, g}) // constants stay byte for byte
+	if err != nil {
 		panic("dag: Encode of a graph that Build did not make: " + err.Error())
 	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+	return data
 }
 
 // Equal reports whether two graphs are the same.
@@ -53,7 +53,7 @@ func decode(data []byte, depth int, version4 bool) (*Graph, error) {
 	}
 	var version header
 	if err := json.Unmarshal(data, &version); err != nil {
-		return nil, fmt.Errorf("dag: the encoded graph is not a JSON object with a version: %w", err)
+		return nil, fmt.Errorf("dag: the encoded graph is not a JSON object with a version: %w", explain[header](err, data, false))
 	}
 	switch {
 	case version.V == nil:
@@ -69,7 +69,9 @@ func decode(data []byte, depth int, version4 bool) (*Graph, error) {
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	err := dec.Decode(&env)
-	if err == nil && version4 {
+	if err != nil {
+		err = explain[envelope](err, data, true)
+	} else if version4 {
 		err = rejectLaterField(json.NewDecoder(bytes.NewReader(data)))
 	}
 	if err != nil {
@@ -114,7 +116,7 @@ func checkKeys(w *window, data []byte, all map[string]bool) error {
 		if opened == '{' {
 			field := string(data[w.member[0]:w.member[1]])
 			if seen[field] || strings.Trim(field, "abcdefghijklmnopqrstuvwxyz_") != "" {
-				return fmt.Errorf("the field %.80q is repeated or not in plain lower case: write each field once, as Encode does", field)
+				return portable.Errorf("the field %.80q is repeated or not in plain lower case: write each field once, as Encode does", field)
 			}
 			seen[field] = true
 			constant = field == "value"

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // MaxDefaults is the maximum size of one task's encoded defaults, in bytes.
@@ -23,7 +25,7 @@ func ParseDefaults(data []byte) (Options, error) {
 	}
 	var all Options
 	if err := json.Unmarshal(data, &all); err != nil {
-		return Options{}, err
+		return Options{}, explain[Options](err, data, false)
 	}
 	o := Options{
 		Queue: all.Queue, Priority: all.Priority, TimeoutMS: all.TimeoutMS, HardTimeoutMS: all.HardTimeoutMS,
@@ -44,7 +46,7 @@ func ParseDefaults(data []byte) (Options, error) {
 
 // EncodeDefaults is the inverse of ParseDefaults. Equal options give equal bytes.
 func EncodeDefaults(o Options) []byte {
-	data, _ := json.Marshal(o) // only invalid JSON in PartitionAs could fail
+	data, _ := portable.Marshal(o) // only invalid JSON in PartitionAs could fail
 	return data
 }
 

@@ -3,9 +3,10 @@ package dag
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // Input returns the expression for the job's input.
@@ -180,7 +181,7 @@ func compacted(doc Raw) Raw {
 // MarshalJSON returns the document unchanged, or an error if it is not valid JSON.
 func (r Raw) MarshalJSON() ([]byte, error) {
 	if !json.Valid(r) {
-		return nil, fmt.Errorf("dag: a constant is not JSON: %.40q", []byte(r))
+		return nil, portable.Errorf("dag: a constant is not JSON: %.40q", []byte(r))
 	}
 	return r, nil
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // PartitionOf returns a task's partition (fairness key): the scalar in doc that a JSON pointer (RFC
@@ -181,10 +183,7 @@ func withRest(value []byte, tokens []string) []byte {
 	if json.Unmarshal(members["$at"], &at) != nil {
 		at = ""
 	}
-	rest, err := json.Marshal(at + Pointer(tokens...))
-	if err != nil {
-		panic("dag: a string that is not JSON: " + err.Error()) // json encodes every string
-	}
+	rest := portable.AppendString(nil, at+Pointer(tokens...))
 	i := bytes.LastIndex(value, []byte(`,"$at":`))
 	if i < 0 {
 		i = bytes.LastIndexByte(value, '}')

@@ -1,6 +1,10 @@
 package dag
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/dag/portable"
+)
 
 // SyntaxError describes where a document is not valid JSON.
 type SyntaxError struct {
@@ -74,7 +78,7 @@ func (w *window) end() error {
 // syntaxError returns the error for an unexpected byte c at the current position. c is 0 at the end
 // of the document.
 func (w *window) syntaxError(wants string, c byte) error {
-	found := fmt.Sprintf("found %q", c)
+	found := portable.Sprintf("found %q", c)
 	if c == 0 && w.offset() >= w.doc.Size() {
 		found = "the document ends"
 	}
@@ -179,7 +183,7 @@ func (w *window) separator(opened byte) (more bool, err error) {
 		w.pos++
 		return false, nil
 	case c != ',':
-		return false, w.syntaxError(fmt.Sprintf("wants a comma or %q", closing(opened)), c)
+		return false, w.syntaxError(portable.Sprintf("wants a comma or %q", closing(opened)), c)
 	}
 	w.pos++
 	if opened == '{' {

@@ -1,6 +1,10 @@
 package dag
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/dag/portable"
+)
 
 // documentSource iterates over the items of one document: the items of its top-level list if depth
 // is 1, the items of the lists in that list if depth is 2, and so on. Its position is the offset
@@ -139,7 +143,7 @@ func (s *documentSource) null() error {
 	if err := w.value(s.depth); err != nil {
 		return err
 	}
-	return fmt.Errorf("the value at byte %d, which begins with %q, is %w", at, c, ErrNotList)
+	return portable.Errorf("the value at byte %d, which begins with %q, is %w", at, c, ErrNotList)
 }
 
 func (s *documentSource) wrapError(err error) error {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // sortSteps sorts the steps 0..len(needs)-1 topologically, with ties in ascending order, so that
@@ -251,7 +253,7 @@ func (g *Graph) Release(done StepID, waiting func(StepID) (left int), ready func
 		case left == 0:
 			ready(d)
 		case left < 0:
-			panic(fmt.Sprintf("dag: step %q was released by %q more often than it has dependencies", g.Steps[d].Name, g.Steps[done].Name))
+			panic(portable.Sprintf("dag: step %q was released by %q more often than it has dependencies", g.Steps[d].Name, g.Steps[done].Name))
 		}
 	}
 }

@@ -2,12 +2,12 @@ package dag
 
 import (
 	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
 	"math"
-	"strings"
 	"sync"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 const renderBuffer = 32 << 10
@@ -131,11 +131,6 @@ func writeItem(w *bufio.Writer, s source, before string, room *[]byte) (ok bool,
 
 // memberName returns an object member's name as JSON, followed by a colon.
 func memberName(name string) []byte {
-	var b strings.Builder
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(name); err != nil {
-		panic("dag: a string that is not JSON: " + err.Error()) // json encodes every string
-	}
-	return []byte(strings.TrimSuffix(b.String(), "\n") + ":")
+	quoted, _ := portable.MarshalVerbatim(name) // a string cannot fail
+	return append(quoted, ':')
 }

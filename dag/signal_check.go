@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // Suits returns an error if a signal's value has the wrong JSON type for a condition that tests it.
@@ -94,7 +96,7 @@ func (r signalResolver) checkUntyped(c *Condition) error {
 	}
 	names := pointerTokens(at)
 	if at != "" && kindOf(r.value) != "an object" {
-		return wrongPart(nil, fmt.Errorf("must be an object with the field %.80q, but is %s", names[0], describeValue(r.value)))
+		return wrongPart(nil, portable.Errorf("must be an object with the field %.80q, but is %s", names[0], describeValue(r.value)))
 	}
 	part := Part(r.value, at)
 	// An omitted member stands for the zero value of its type.

@@ -2,9 +2,10 @@ package dag
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"slices"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // simplify returns the expression with its run-dependent parts replaced: OpFirst by its first
@@ -135,7 +136,7 @@ func (s *simplifier) as(e *Expr) (Expr, error) {
 		case s.gap.mismatch != nil:
 			return Expr{}, &typeError{why: s.gap.mismatch, onPath: true}
 		case s.gap.missing != "" && a.Written && a.Strict:
-			return Expr{}, fmt.Errorf("the result lacks the field %.80q, which its Go type always writes", s.gap.missing)
+			return Expr{}, portable.Errorf("the result lacks the field %.80q, which its Go type always writes", s.gap.missing)
 		case a.Written:
 			s.missing = s.gap.missing
 		}

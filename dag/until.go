@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // Moment evaluates the step's Until, and returns the time in Unix milliseconds, or 0 for null. It
@@ -27,7 +29,7 @@ func (s *Step) Moment(r Resolver) (int64, error) {
 	}
 	at, err := time.Parse(time.RFC3339Nano, *text)
 	if err != nil {
-		return 0, fmt.Errorf("%s is %.40q, and no date such as \"2030-12-24T18:00:00Z\"", s.Until, *text)
+		return 0, portable.Errorf("%s is %.40q, and no date such as \"2030-12-24T18:00:00Z\"", s.Until, *text)
 	}
 	return max(0, at.UnixMilli()), nil
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // validate reports every problem of g except for the order of its steps. Precondition: all
@@ -299,13 +301,13 @@ func (p *problems) addf(place *Step, format string, args ...any) {
 		p.more++
 		return
 	}
-	text := fmt.Sprintf(format, args...)
+	text := portable.Sprintf(format, args...)
 	switch place {
 	case nil:
 	case outputPlace:
 		text = "output: " + text
 	default:
-		text = fmt.Sprintf("step %.80q: %s", place.Name, text)
+		text = portable.Sprintf("step %.80q: %s", place.Name, text)
 	}
 	p.errs = append(p.errs, errors.New("dag: "+text))
 }

@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // ForVersion returns an error if the graph, which was decoded from data, uses features that a
@@ -98,7 +99,7 @@ func olderError(data []byte, version4 bool) error {
 			other := "_" + field[1:]
 			swap[field], swap[other] = other, field
 			for _, format := range []string{"unknown field %q", "the field %q is repeated"} {
-				a, b := fmt.Sprintf(format, field), fmt.Sprintf(format, other)
+				a, b := portable.Sprintf(format, field), portable.Sprintf(format, other)
 				texts = append(texts, a, b, b, a)
 			}
 		}
@@ -157,7 +158,7 @@ func rejectLaterField(dec *json.Decoder) error {
 		}
 		switch {
 		case fieldsSince[field] > 4:
-			return fmt.Errorf("json: unknown field %q", field)
+			return unknownField(field)
 		case field == "graph" || field == "value" || field == "is":
 			err = dec.Decode(new(json.RawMessage))
 		default:

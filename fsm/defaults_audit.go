@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -38,7 +39,7 @@ func auditDefaults(t *kernel.Tx, c *fsmpb.Command, session uint64, before *txn.D
 			fmt.Fprintf(&tasks, " %s=%s", k.Name, dag.EncodeDefaults(o))
 		}
 	}
-	what := fmt.Sprintf("worker=%.64q changed=%d", s.Worker, changed)
+	what := portable.Sprintf("worker=%.64q changed=%d", s.Worker, changed)
 	if len(announcement.Scope) > 0 {
 		what += fmt.Sprintf(" scope=%.200s", strings.Join(announcement.Scope, ","))
 	}

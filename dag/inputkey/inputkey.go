@@ -10,6 +10,8 @@ import (
 	"io"
 	"maps"
 	"slices"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // OfBytes returns the key of a document's exact bytes. Older jobs have keys of this kind.
@@ -52,7 +54,7 @@ func appendValue(b []byte, v any) []byte {
 		}
 		return append(b, "false"...)
 	case string:
-		return appendString(b, v)
+		return portable.AppendString(b, v)
 	case json.Number:
 		return appendNumber(b, v.String())
 	case []any:
@@ -70,40 +72,10 @@ func appendValue(b []byte, v any) []byte {
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = append(appendString(b, name), ':')
+			b = append(portable.AppendString(b, name), ':')
 			b = appendValue(b, v[name])
 		}
 		return append(b, '}')
 	}
 	return append(b, "null"...)
-}
-
-// appendString appends s as a JSON string. It does not use encoding/json, whose escaping has
-// changed between Go releases.
-func appendString(b []byte, s string) []byte {
-	const digits = "0123456789abcdef"
-	b = append(b, '"')
-	for _, r := range s {
-		switch {
-		case r == '"' || r == '\\':
-			b = append(b, '\\', byte(r))
-		case r == '\b':
-			b = append(b, `\b`...)
-		case r == '\f':
-			b = append(b, `\f`...)
-		case r == '\n':
-			b = append(b, `\n`...)
-		case r == '\r':
-			b = append(b, `\r`...)
-		case r == '\t':
-			b = append(b, `\t`...)
-		case r < ' ' || r == '<' || r == '>' || r == '&':
-			b = append(b, '\\', 'u', '0', '0', digits[r>>4], digits[r&15])
-		case r == '\u2028' || r == '\u2029':
-			b = append(b, '\\', 'u', '2', '0', '2', digits[r&15])
-		default:
-			b = append(b, string(r)...)
-		}
-	}
-	return append(b, '"')
 }

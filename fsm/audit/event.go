@@ -3,6 +3,7 @@ package audit
 import (
 	"strings"
 
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -131,7 +132,7 @@ type Filter struct {
 
 func (f *Filter) matches(d *Deed) bool {
 	return (f.Namespace == "" || f.Namespace == d.Namespace) && (f.Who == "" || f.Who == d.Who || f.Who == d.Certificate) &&
-		(f.Call == "" || strings.EqualFold(f.Call, d.Call)) &&
+		(f.Call == "" || portable.EqualFold(f.Call, d.Call)) &&
 		(f.Text == "" || strings.Contains(d.What, f.Text) || strings.Contains(d.From, f.Text)) &&
 		d.AtMS >= f.SinceMS && (f.UntilMS == 0 || d.AtMS < f.UntilMS)
 }

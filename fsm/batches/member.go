@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -216,7 +217,7 @@ func (b *batch) callbackInput(callback int, data []byte) []byte {
 	if callback == onDeath {
 		job = b.firstFailed.String()
 	}
-	doc, err := json.Marshal(struct {
+	doc, err := portable.Marshal(struct {
 		Event     string          `json:"event"`
 		Batch     string          `json:"batch"`
 		Name      string          `json:"name"`

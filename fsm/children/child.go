@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -177,7 +178,7 @@ func lockOf(o *dag.Options, input []byte) (*fsmpb.Unique, error) {
 	}
 	key := dag.PartitionOf(input, o.LockBy)
 	if key == "" {
-		return nil, fmt.Errorf("the child's input has no string or number at %q to lock in scope %s; a codec hides it too", o.LockBy, o.LockScope)
+		return nil, portable.Errorf("the child's input has no string or number at %q to lock in scope %s; a codec hides it too", o.LockBy, o.LockScope)
 	}
 	return &fsmpb.Unique{Key: key, OnConflict: fsmpb.Unique_WAIT, SharedScope: o.LockScope}, nil
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // field describes one field of an expression: its name and its range of values.
@@ -52,7 +54,7 @@ func Parse(text, seed string) (*Spec, error) {
 		expr = m
 	}
 	if err := checkUnsupported(expr); err != nil {
-		return nil, fmt.Errorf("cron %q: %w", text, err)
+		return nil, portable.Errorf("cron %q: %w", text, err)
 	}
 	parts := strings.Fields(expr)
 	s := &Spec{second: 1}
@@ -64,7 +66,7 @@ func Parse(text, seed string) (*Spec, error) {
 		sets = append([]*uint64{&s.second}, sets...)
 		fields = append([]field{seconds}, fields...)
 	default:
-		return nil, fmt.Errorf("cron %q has %d fields: give five (minute, hour, day of month, month, day of week), or six with the second first",
+		return nil, portable.Errorf("cron %q has %d fields: give five (minute, hour, day of month, month, day of week), or six with the second first",
 			text, len(parts))
 	}
 	var errs []error
@@ -76,14 +78,14 @@ func Parse(text, seed string) (*Spec, error) {
 		*sets[i] = set
 	}
 	if len(errs) > 0 {
-		return nil, fmt.Errorf("cron %q: %w", text, errors.Join(errs...))
+		return nil, portable.Errorf("cron %q: %w", text, errors.Join(errs...))
 	}
 	s.weekday = s.weekday&0x7f | s.weekday>>7&1
 	date := parts[len(parts)-3:]
 	s.realTime = isWildcard(parts[len(parts)-4])
 	s.eitherDay = !isWildcard(date[0]) && !isWildcard(date[2])
 	if !s.possible() {
-		return nil, fmt.Errorf("cron %q never ticks: none of its months has such a day", text)
+		return nil, portable.Errorf("cron %q never ticks: none of its months has such a day", text)
 	}
 	return s, nil
 }
@@ -122,7 +124,7 @@ func (f *field) parse(text, seed string) (set uint64, err error) {
 	for item := range strings.SplitSeq(text, ",") {
 		bits, err := f.item(item, seed)
 		if err != nil {
-			return 0, fmt.Errorf("%s %q: %w", f.name, text, err)
+			return 0, portable.Errorf("%s %q: %w", f.name, text, err)
 		}
 		set |= bits
 	}
@@ -135,7 +137,7 @@ func (f *field) item(text, seed string) (set uint64, err error) {
 	step := 1
 	if stepped {
 		if step, err = strconv.Atoi(by); err != nil || step < 1 || step > f.high {
-			return 0, fmt.Errorf("the step %q is not a number from 1 to %d", by, f.high)
+			return 0, portable.Errorf("the step %q is not a number from 1 to %d", by, f.high)
 		}
 	}
 	top := f.high
@@ -208,7 +210,7 @@ func (f *field) value(text string) (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < f.low || n > f.high || text[0] == '+' {
-		return 0, fmt.Errorf("%q is not from %d to %d%s", text, f.low, f.high, f.orNames())
+		return 0, portable.Errorf("%q is not from %d to %d%s", text, f.low, f.high, f.orNames())
 	}
 	return n, nil
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -100,7 +101,7 @@ func WithoutTimer(data []byte, timer string) ([]byte, error) {
 	}
 	key, err := hex.DecodeString(timer)
 	if err != nil || !isTimer(key) {
-		return nil, fmt.Errorf("fsm: %q is no timer: it is in the last words of the node, %d letters and digits", timer, 2*timerSize)
+		return nil, portable.Errorf("fsm: %q is no timer: it is in the last words of the node, %d letters and digits", timer, 2*timerSize)
 	}
 	if slices.ContainsFunc(timers, func(k []byte) bool { return bytes.Equal(k, key) }) {
 		return data, nil

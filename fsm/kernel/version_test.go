@@ -33,6 +33,9 @@ const lastClosedVersion = meta.Version6
 // compensated item, for example): they must stay wrong at that version. A history is cut before the
 // first entry that its binary could not finish, or whose outcome depended on a cache.
 //
+// The files "portability-*" of version 6 have inputs that Go 1.26 and 1.27 treat differently, at
+// several cluster versions. All hashes are those of Go 1.26 on amd64.
+//
 // Each file of an archive is a sequence of entries: index, term, length and data, then the length
 // of the state hash after the entry (0 if it was not recorded) and the hash. Numbers are varints.
 func TestVersion_OldLogsLeadToTheSameState(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
@@ -20,7 +21,7 @@ type JobID [16]byte
 func ParseJobID(s string) (JobID, error) {
 	u, err := ulid.ParseStrict(s)
 	if err != nil {
-		return JobID{}, fmt.Errorf("fsm: %q is no job id: it has 26 letters and digits, as `fanfold job list` prints them", s)
+		return JobID{}, portable.Errorf("fsm: %q is no job id: it has 26 letters and digits, as `fanfold job list` prints them", s)
 	}
 	return JobID(u), nil
 }

@@ -1,8 +1,7 @@
 package schedules
 
 import (
-	"fmt"
-
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/cron"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -19,7 +18,7 @@ func cronProblem(namespace, name, text string) string {
 	if cron.Whole(text, namespace+"/"+name) == text {
 		return ""
 	}
-	return fmt.Sprintf("cron %q was stored without its Sunday, by an older version: set the schedule again", text)
+	return portable.Sprintf("cron %q was stored without its Sunday, by an older version: set the schedule again", text)
 }
 
 // warnCronProblem logs the result of cronProblem, if there is one.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -68,11 +69,9 @@ type received struct {
 
 func (r *received) doc(atMS int64) []byte {
 	r.At = time.UnixMilli(atMS).UTC().Format("2006-01-02T15:04:05.000Z07:00")
-	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetEscapeHTML(false)
-	record.Must(enc.Encode(r))
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+	doc, err := portable.MarshalVerbatim(r)
+	record.Must(err)
+	return doc
 }
 
 func (l *bufferedSignal) doc() []byte {

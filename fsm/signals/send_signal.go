@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -154,12 +155,12 @@ func (t Tx) targetJob(c *fsmpb.SendSignal) (*kernel.Job, *kernel.Refusal) {
 	what := "job"
 	switch {
 	case c.JobKey != "":
-		what = fmt.Sprintf("job with the key %q", c.JobKey)
+		what = portable.Sprintf("job with the key %q", c.JobKey)
 		if id, ok := t.JobOfKey(c.Namespace, c.JobKey); ok {
 			j = t.Job(id)
 		}
 	case c.Unique != "":
-		what = fmt.Sprintf("job of %s with the unique key %q", c.Workflow, c.Unique)
+		what = portable.Sprintf("job of %s with the unique key %q", c.Workflow, c.Unique)
 		if id, ok := unique.In(t.Tx).HolderOf(c.Namespace, c.Workflow, c.Unique); ok {
 			j = t.Job(id)
 		}

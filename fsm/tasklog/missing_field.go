@@ -2,10 +2,10 @@ package tasklog
 
 import (
 	"bytes"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -29,7 +29,7 @@ func (t Tx) FieldMissing(j *kernel.Job, i uint32, field string) {
 		r := job.DecodeResult(b)
 		c.fence, c.attempt = r.Fence, max(r.By.Number, 1)
 	}
-	text := fmt.Sprintf("%s%s lacks the field %q, which a condition tests and its Go type always writes. It counts as zero: was it renamed?",
+	text := portable.Sprintf("%s%s lacks the field %q, which a condition tests and its Go type always writes. It counts as zero: was it renamed?",
 		warningPrefix, j.Plan.Steps[i].Step.Name, field)
 	logged := warningsOf(t, c.ref, c.fence)
 	t.Spend(kernel.KeyCost * (3 + len(logged)))

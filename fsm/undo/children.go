@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -32,7 +31,7 @@ func (t Tx) addChildren(j *kernel.Job, i uint32, doc *jsonList) (added bool, err
 		t.Spend(kernel.KeyCost)
 		if id := record.JobID(value); t.mayNeedCompensation(j, i, id) {
 			ids.open()
-			ids.WriteString(strconv.Quote(id.String()))
+			ids.WriteString(`"` + id.String() + `"`)
 		}
 		return true
 	})

@@ -34,7 +34,7 @@ func (t Tx) addFunction(j *kernel.Job, i uint32, b *dag.Builder, doc *jsonList, 
 		name := fmt.Sprintf("%s/%.30s.%d", functionPrefix(j, i), stepLabel(e.Name), n)
 		if e.Kind == job.EntryCall {
 			doc.open()
-			doc.WriteString("[" + strconv.Quote(e.Child.String()) + "]")
+			doc.WriteString(`["` + e.Child.String() + `"]`)
 			queue := j.Plan.Steps[i].Step.Options.Queue
 			b.Compensate(name, dag.Step{Task: name, Input: doc.last(), After: last, Options: dag.Options{Queue: queue}})
 		} else if err := t.addRegistered(j, e, name, b, doc, last); err != nil {

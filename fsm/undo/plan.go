@@ -2,13 +2,13 @@ package undo
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -128,7 +128,7 @@ func (d *jsonList) writeTask(in, out []byte, key string) error {
 		d.WriteString(`,"out":`)
 		d.Write(out)
 	}
-	name, err := json.Marshal(key)
+	name, err := portable.Marshal(key)
 	d.WriteString(`,"key":`)
 	d.Write(name)
 	d.WriteByte('}')

@@ -1,10 +1,10 @@
 package webhooks
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -100,9 +100,8 @@ func errorOf(j *kernel.Job, at record.TaskRef, e *fsmpb.Error) *eventError {
 }
 
 // eventBody returns the request body in the format of Standard Webhooks: type, timestamp and data.
-// It is the same on every replica, because encoding/json writes struct fields in declaration order.
 func eventBody(event string, wallMS int64, data eventData) []byte {
-	b, err := json.Marshal(struct {
+	b, err := portable.Marshal(struct {
 		Type      string    `json:"type"`
 		Timestamp string    `json:"timestamp"`
 		Data      eventData `json:"data"`

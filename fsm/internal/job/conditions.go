@@ -2,9 +2,9 @@ package job
 
 import (
 	"bytes"
-	"encoding/json"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -22,7 +22,7 @@ type Decision struct {
 
 // DecisionKey identifies the decision that a condition belongs to.
 func DecisionKey(c *dag.Condition) record.KeyHash {
-	text, err := json.Marshal(&c.Of)
+	text, err := portable.Marshal(&c.Of)
 	record.Must(err)
 	return record.KeyHashOf(string(text))
 }

@@ -1,6 +1,8 @@
 package job
 
 import (
+	"errors"
+
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
@@ -17,8 +19,15 @@ func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) {
 		return NoOptions, nil
 	}
 	o := new(fsmpb.JobOptions)
-	return o, proto.Unmarshal(raw, o)
+	if proto.Unmarshal(raw, o) != nil {
+		return o, errMalformedOptions
+	}
+	return o, nil
 }
+
+// errMalformedOptions replaces the errors of the protobuf library, which varies their text from one
+// binary to the next on purpose. A journal can store the error.
+var errMalformedOptions = errors.New("proto: cannot parse invalid wire-format data")
 
 // Numbers of the JobOptions fields that can change after submission.
 const (

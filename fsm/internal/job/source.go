@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -57,7 +58,7 @@ func (s Source) Document(e *dag.Expr) (dag.Document, error) {
 	}
 	b := s.ResultOf(s.R, ref)
 	if b == nil {
-		return nil, fmt.Errorf("step %q has no result (yet)", s.Graph.Step(e.StepID()).Name)
+		return nil, portable.Errorf("step %q has no result (yet)", s.Graph.Step(e.StepID()).Name)
 	}
 	r := DecodeResult(b)
 	// The items in the result of a dag.StepJobs step are already wrapped in {"value":...}.

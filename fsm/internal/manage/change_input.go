@@ -281,7 +281,7 @@ func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refu
 	if err != nil {
 		return job.Value{}, refusal.New(refusal.CodeInvalid, "the new input cannot be read: %v", err)
 	}
-	doc := fmt.Appendf(nil, `{%q:%s,%q:%s}`, dag.ForkInput, given, dag.ForkSteps, old.Steps)
+	doc := fmt.Appendf(nil, `{"%s":%s,"%s":%s}`, dag.ForkInput, given, dag.ForkSteps, old.Steps)
 	t.Spend(len(doc) / txn.WriteBytesPerCost)
 	return payload.NewValue(t, j, doc, func() record.JobID {
 		return job.DerivedID(t.Wall, "fork input", string(j.ID[:]), strconv.FormatUint(t.NextSeq(), 10))

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strconv"
 
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -87,15 +88,14 @@ func StoreError(t *txn.Tx, j *job.Job, ref record.TaskRef, fence record.Fence, e
 }
 
 // settledError encodes an error as the JSON value {"error": {"type": ..., "message": ...}}, with
-// "details" if it has any. encoding/json writes a struct's fields in declaration order, so every
-// replica writes the same bytes.
+// "details" if it has any.
 func settledError(e *fsmpb.Error) job.Value {
 	type errorDoc struct {
 		Type    string          `json:"type"`
 		Message string          `json:"message"`
 		Details json.RawMessage `json:"details,omitempty"`
 	}
-	b, err := json.Marshal(struct {
+	b, err := portable.Marshal(struct {
 		Error errorDoc `json:"error"`
 	}{errorDoc{e.Type, e.Message, json.RawMessage(e.Details)}})
 	record.Must(err)

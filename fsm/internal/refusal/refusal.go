@@ -2,18 +2,19 @@
 // the helpers that validate names and build messages.
 //
 // A rejection is a normal, replicated outcome, unlike a storage fault or a bug. It must depend only
-// on the command and the state. The package imports only the standard library.
+// on the command and the state.
 package refusal
 
 import (
-	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // New returns a Refusal with a formatted message.
 func New(code Code, format string, args ...any) *Refusal {
-	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
+	return &Refusal{Code: code, Message: portable.Sprintf(format, args...)}
 }
 
 // Truncate shortens s to at most n bytes. It cuts at a character boundary, because invalid UTF-8

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -114,7 +115,7 @@ func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 	t.M.State.Crashes++
 	limit, convicted := j.CrashLimit(ref), v.culprit != record.Fence{}
 	isolate := !convicted && v.needsTrial(s, f, l, tk.Crashes, limit)
-	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
+	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: portable.Sprintf("the worker %q was lost", s.Worker)}
 	counts := false
 	switch {
 	case f == v.culprit:

@@ -1,8 +1,7 @@
 package worker
 
 import (
-	"fmt"
-
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -220,10 +219,10 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 // another.
 func countCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	t.M.State.Crashes++
-	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
+	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: portable.Sprintf("the worker %q was lost", s.Worker)}
 	if tk.Crashes+1 >= j.Plan.Steps[ref.Step].Retry.CrashLimit {
 		lease.CancelOtherAttempt(t, ref, tk, f)
-		e.Message = fmt.Sprintf(t.StoredText(
+		e.Message = portable.Sprintf(t.StoredText(
 			"the worker crashed %d times while running this task, which is its crash limit (the last worker was %q); see that worker's log",
 			"the task lost its worker %d times, its crash limit (the last one was %q); see that worker's log"), tk.Crashes+1, s.Worker)
 	}

@@ -1,8 +1,7 @@
 package worker
 
 import (
-	"fmt"
-
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -75,7 +74,7 @@ func lostLease(t *txn.Tx, c *fsmpb.ReleaseTask, s *dispatch.Session, crashLimit 
 // The worker is alive, so the task is requeued without counting a crash. A task with a crash limit
 // of 1 dies instead, because it must not start twice.
 func endLostLease(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
-	e := &fsmpb.Error{Type: "fanfold.LeaseLost", Message: fmt.Sprintf("the worker %q could not reach the cluster in time, and gave up the task", s.Worker)}
+	e := &fsmpb.Error{Type: "fanfold.LeaseLost", Message: portable.Sprintf("the worker %q could not reach the cluster in time, and gave up the task", s.Worker)}
 	if j.CrashLimit(ref) == 1 {
 		e.Message += "; with a crash limit of 1, it does not run again"
 		lease.CancelOtherAttempt(t, ref, tk, f)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -78,7 +79,7 @@ func withoutVersion6(encoded []byte) []byte {
 		key, _ := d.Token()
 		name, _ := key.(string)
 		_ = d.Decode(new(json.RawMessage)) // the document is valid
-		if slices.ContainsFunc([]string{"durable", "partition_as", "lock_by", "lock_scope"}, func(s string) bool { return strings.EqualFold(s, name) }) {
+		if slices.ContainsFunc([]string{"durable", "partition_as", "lock_by", "lock_scope"}, func(s string) bool { return portable.EqualFold(s, name) }) {
 			member := out[start:d.InputOffset()]
 			member = member[bytes.IndexByte(member, '"'):]
 			copy(member, `"":0`+strings.Repeat(" ", len(member)))

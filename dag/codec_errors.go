@@ -1,0 +1,179 @@
+package dag
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/fanfold/fanfold/dag/portable"
+)
+
+// A job stores the reason why its plan could not be decoded, so every replica must word that reason
+// identically. The wording of encoding/json changes between Go releases. This file therefore finds
+// the mistake a second time, and describes it as Go 1.26 did, whose texts are in existing states.
+
+// decodeError is an error of encoding/json with a text of our own.
+type decodeError struct {
+	text  string
+	cause error
+}
+
+func (e *decodeError) Error() string { return e.text }
+func (e *decodeError) Unwrap() error { return e.cause }
+
+// explain rewords the error with which encoding/json has refused to decode data into a T. strict
+// says that unknown fields were disallowed.
+func explain[T any](cause error, data []byte, strict bool) error {
+	if text := syntaxMistake(data); text != "" {
+		return &decodeError{text, cause}
+	}
+	c := typeChecker{window: newWindow(Bytes(data)), data: data, strict: strict}
+	if err := c.check(reflect.TypeFor[T](), "", nil); err != nil {
+		return &decodeError{err.Error(), cause}
+	}
+	return &decodeError{"json: cannot unmarshal the document", cause}
+}
+
+// syntaxContexts pairs the start of a SyntaxError's Problem with the stored wording.
+var syntaxContexts = [][2]string{
+	{"wants a value", "looking for beginning of value"},
+	{"wants a member's name", "looking for beginning of object key string"},
+	{"wants a colon", "after object key"},
+	{"wants a comma or '}'", "after object key:value pair"},
+	{"wants a comma or ']'", "after array element"},
+	{"wants the end of the document", "after top-level value"},
+	{"a control character", "in string literal"},
+	{"wants one of the escapes", "in string escape code"},
+	{"wants four hexadecimal digits", `in \u hexadecimal character escape`},
+}
+
+// syntaxMistake describes the first place where data is not JSON, or returns "".
+func syntaxMistake(data []byte) string {
+	// A token that is cut off counts as followed by a space. Check does not say what it expected
+	// in place of a zero byte, so it gets another control character.
+	data = append(bytes.Clone(data), ' ')
+	e, ok := errors.AsType[*SyntaxError](Check(Bytes(bytes.ReplaceAll(data, []byte{0}, []byte{1}))))
+	switch {
+	case !ok:
+		return ""
+	case strings.HasPrefix(e.Problem, "nested deeper"):
+		return portable.Sprintf("invalid character %q exceeded max depth", data[e.Offset-1])
+	case e.Offset == int64(len(data)):
+		return "unexpected end of JSON input"
+	}
+	return portable.Sprintf("invalid character %q %s", data[e.Offset], syntaxContext(e.Problem, string(data[:e.Offset])))
+}
+
+// syntaxContext names the place of a syntax error, given the text before it.
+func syntaxContext(problem, before string) string {
+	for _, pair := range syntaxContexts {
+		if strings.HasPrefix(problem, pair[0]) {
+			return pair[1]
+		}
+	}
+	for _, word := range []string{"true", "false", "null"} {
+		if strings.HasPrefix(problem, "wants "+word) {
+			return fmt.Sprintf("in literal %s (expecting '%c')", word, word[len(before)-strings.LastIndexByte(before, word[0])])
+		}
+	}
+	switch before = strings.TrimRight(before, "+-"); {
+	case strings.HasSuffix(before, "."):
+		return "after decimal point in numeric literal"
+	case strings.HasSuffix(before, "e"), strings.HasSuffix(before, "E"):
+		return "in exponent of numeric literal"
+	}
+	return "in numeric literal"
+}
+
+// typeChecker finds the first value of a valid document that does not fit its Go type.
+type typeChecker struct {
+	*window
+	data   []byte
+	strict bool
+}
+
+// check consumes a value for the type t. path leads to it, and ends in the struct called owner.
+func (c typeChecker) check(t reflect.Type, owner string, path []string) error {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if first, _ := c.token(); first == 'n' || t == reflect.TypeFor[Raw]() {
+		return c.value(0)
+	}
+	start := c.pos
+	opened, err := c.scalarOrOpen()
+	if err != nil {
+		return err
+	}
+	switch found, fits := classify(string(c.data[start:c.pos]), t); {
+	case !fits && owner == "":
+		return fmt.Errorf("json: cannot unmarshal %s into Go value of type %s", found, t)
+	case !fits:
+		return fmt.Errorf("json: cannot unmarshal %s into Go struct field %s.%s of type %s", found, owner, strings.Join(path, "."), t)
+	case opened == 0:
+		return nil
+	}
+	empty, err := c.first(opened)
+	for more := !empty; more && err == nil; more, err = c.separator(opened) {
+		if opened == '{' {
+			err = c.checkMember(t, path)
+		} else {
+			err = c.check(t.Elem(), owner, path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// checkMember consumes the value of the member whose name was just read, for the struct t.
+func (c typeChecker) checkMember(t reflect.Type, path []string) error {
+	key, _ := unquote(c.data[c.member[0]-1 : c.member[1]+1])
+	if field, path := findField(t, key, path); field != nil {
+		return c.check(field, t.Name(), path)
+	}
+	if c.strict {
+		return unknownField(key)
+	}
+	return c.value(0)
+}
+
+func unknownField(name string) error { return portable.Errorf("json: unknown field %q", name) }
+
+// findField returns the type of the field that receives a member, or nil, and extends path to it.
+func findField(t reflect.Type, key string, path []string) (reflect.Type, []string) {
+	for f := range t.Fields() {
+		if f.Anonymous { // the graph, which is the last field of its envelope
+			return findField(f.Type.Elem(), key, append(path, f.Name))
+		}
+		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); f.IsExported() && portable.EqualFold(name, key) {
+			return f.Type, append(path, name)
+		}
+	}
+	return nil, nil
+}
+
+// classify names a scalar other than null, or an opening bracket, and reports whether it fits t.
+func classify(token string, t reflect.Type) (found string, fits bool) {
+	switch zero := reflect.Zero(t); {
+	case token == "{":
+		return "object", t.Kind() == reflect.Struct
+	case token == "[":
+		return "array", t.Kind() == reflect.Slice
+	case token[0] == '"':
+		return "string", t.Kind() == reflect.String
+	case token == "true", token == "false":
+		return "bool", t.Kind() == reflect.Bool
+	case zero.CanInt():
+		_, err := strconv.ParseInt(token, 10, t.Bits())
+		return "number " + token, err == nil
+	case zero.CanUint():
+		_, err := strconv.ParseUint(token, 10, t.Bits())
+		return "number " + token, err == nil
+	}
+	return "number", false
+}
