@@ -2,7 +2,6 @@ package sdk
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -12,6 +11,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // States of a batch, in addition to [Success] and [Canceled].
@@ -75,7 +75,7 @@ func Callback[T, Out any](u Submittable[BatchOutcome[T], Out], data T) *BatchCal
 
 func newCallback(u definition, data any) *BatchCallback {
 	graph, err := u.encodedGraph()
-	doc, dataErr := json.Marshal(data)
+	doc, dataErr := jsontype.Encode(data)
 	return &BatchCallback{graph: graph, data: doc, err: errors.Join(err, dataErr)}
 }
 

@@ -20,7 +20,7 @@ func Marshal(t reflect.Type, v any) ([]byte, error) {
 			return doc, nil
 		}
 	}
-	return json.Marshal(v)
+	return Encode(v)
 }
 
 // quotePlain encodes a string in which encoding/json would escape nothing, and returns nil for some

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"unicode"
 )
 
 // Field is a struct field that encoding/json encodes.
@@ -79,14 +78,16 @@ func (c *collector) collect(t reflect.Type, index []int, direct bool, above []re
 			continue
 		}
 		name, rest, _ := strings.Cut(tag, ",")
-		if c.exact && strings.ContainsFunc(name, invalidInTag) {
-			name = ""
+		options := strings.Split(rest, ",")
+		if c.exact {
+			name = effectiveName(name)
 		}
 		inner, pointed := f.Type, false
 		if inner.Kind() == reflect.Pointer {
 			inner, pointed = inner.Elem(), true
 		}
-		at, embedded := append(slices.Clip(index), i), f.Anonymous && inner.Kind() == reflect.Struct
+		at := append(slices.Clip(index), i)
+		embedded := (f.Anonymous || c.exact && f.IsExported() && flattens(options)) && inner.Kind() == reflect.Struct
 		if embedded && name == "" && (f.IsExported() || !pointed || c.exact) {
 			c.collect(inner, at, direct && !pointed, above)
 			continue
@@ -94,7 +95,6 @@ func (c *collector) collect(t reflect.Type, index []int, direct bool, above []re
 		if !f.IsExported() && !(embedded && c.exact) {
 			continue
 		}
-		options := strings.Split(rest, ",")
 		field := Field{
 			Name: name, GoName: f.Name, Type: f.Type, Index: at, Direct: direct,
 			Quoted:   slices.Contains(options, "string") && quotable(f.Type),
@@ -106,10 +106,6 @@ func (c *collector) collect(t reflect.Type, index []int, direct bool, above []re
 		}
 		c.all = append(c.all, field)
 	}
-}
-
-func invalidInTag(r rune) bool {
-	return !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
 }
 
 // quotable reports whether encoding/json honors the string option for a field of type t.

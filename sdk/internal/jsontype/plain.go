@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -163,9 +164,12 @@ func decodeMap(s *scanner, v reflect.Value, elem plainDecoder) bool {
 }
 
 // embedsDeeply reports whether a struct has more than two levels of embedded structs, or an embedded
-// pointer. Members and encoding/json can then disagree about names that occur twice.
+// pointer, or embeds by a tag. Members and encoding/json can then disagree about some names.
 func embedsDeeply(t reflect.Type, level int) bool {
 	for f := range t.Fields() {
+		if flattens(strings.Split(f.Tag.Get("json"), ",")[1:]) {
+			return true
+		}
 		if k := f.Type.Kind(); f.Anonymous && (k == reflect.Pointer || k == reflect.Struct && (level == 2 || embedsDeeply(f.Type, level+1))) {
 			return true
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 type (
@@ -130,7 +132,7 @@ func TestDecodePlain_LeavesOtherTypesAndUsedValuesToEncodingJSON(t *testing.T) {
 	}
 }
 
-func TestMarshal_WritesAStringAsEncodingJSONDoes(t *testing.T) {
+func TestMarshal_WritesAStringAsGo126Does(t *testing.T) {
 	specials := []string{"", "é", "\u2028", "\u2029", "€", "\ufffd"}
 	for c := range 256 {
 		specials = append(specials, string([]byte{byte(c)}))
@@ -139,7 +141,7 @@ func TestMarshal_WritesAStringAsEncodingJSONDoes(t *testing.T) {
 		for at := range 12 {
 			text := strings.Repeat("a", at) + special + strings.Repeat("b", 11-at)
 			got, _ := Marshal(reflect.TypeFor[string](), text)
-			if want, _ := json.Marshal(text); string(got) != string(want) {
+			if want, _ := portable.Marshal(text); string(got) != string(want) {
 				t.Fatalf("%q: got %s, want %s", text, got, want)
 			}
 		}

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // Fingerprint identifies the types of a task by a hash of their JSON shapes, as 16 hexadecimal
@@ -131,7 +133,7 @@ func writeStructShape(b *strings.Builder, t reflect.Type, above []reflect.Type) 
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		fmt.Fprintf(b, "%q:", f.Name)
+		b.WriteString(portable.Sprintf("%q:", f.Name))
 		if f.Quoted {
 			b.WriteString("string")
 			continue
@@ -146,14 +148,14 @@ func IsBytes(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && !EncodesItself(t.Elem())
 }
 
-// EncodesItself reports whether t or *t has a MarshalJSON or MarshalText method.
+// EncodesItself reports whether t or *t has a method such as MarshalJSON or MarshalText.
 func EncodesItself(t reflect.Type) bool {
-	return implements(t, jsonMarshaler) || implements(t, textMarshaler)
+	return implements(t, jsonMarshaler) || implements(t, textMarshaler) || hasNewerMethod(t, false)
 }
 
-// DecodesItself reports whether t or *t has an UnmarshalJSON or UnmarshalText method.
+// DecodesItself reports whether t or *t has a method such as UnmarshalJSON or UnmarshalText.
 func DecodesItself(t reflect.Type) bool {
-	return implements(t, jsonUnmarshaler) || implements(t, reflect.TypeFor[encoding.TextUnmarshaler]())
+	return implements(t, jsonUnmarshaler) || implements(t, reflect.TypeFor[encoding.TextUnmarshaler]()) || hasNewerMethod(t, true)
 }
 
 // IsKey reports whether t is always encoded as a string, an integer or a bool, which are the values

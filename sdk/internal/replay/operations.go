@@ -114,6 +114,9 @@ func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input []by
 	id := x.next(name)
 	if input != nil {
 		r.Sum = sumOfInput(x.key.job, input)
+		if e := x.byName[id]; e != nil && e.sum != r.Sum {
+			r.Sum = sumOfInput(x.key.job, unescapeInvalid(input))
+		}
 	}
 	if e := x.find(id, r.Kind, r.Sum); e != nil {
 		return e

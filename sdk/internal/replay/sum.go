@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/fnv"
+	"strings"
 )
 
 // sumOfInput returns the checksum by which a replay recognizes the input of a call. Members of
@@ -25,6 +26,12 @@ func sumOfInput(job string, doc []byte) uint64 {
 	h.Write([]byte(job))
 	h.Write(doc)
 	return h.Sum64()
+}
+
+// unescapeInvalid spells invalid UTF-8 as release 0.4 did when it was built with Go 1.27, so that
+// its journals replay too.
+func unescapeInvalid(doc []byte) []byte {
+	return []byte(strings.NewReplacer(`\\`, `\\`, `\ufffd`, "\ufffd").Replace(string(doc)))
 }
 
 // zeroTime is how encoding/json writes the zero time.Time.

@@ -124,7 +124,7 @@ func (p *probe) setField(fill func(field reflect.Value)) bool {
 // marshal returns the JSON of v, or nil if the user's methods fail or panic.
 func marshal(v any) (doc []byte) {
 	defer func() { _ = recover() }()
-	doc, _ = json.Marshal(v)
+	doc, _ = jsontype.Encode(v)
 	return doc
 }
 

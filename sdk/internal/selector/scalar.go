@@ -37,7 +37,7 @@ func Zero(t reflect.Type) dag.Raw {
 // Encodings returns the JSON of a key, and a second form if a method on its pointer gives another.
 // encoding/json calls such a method only where the value is addressable.
 func Encodings(key any) ([]dag.Raw, error) {
-	doc, err := json.Marshal(key)
+	doc, err := jsontype.Encode(key)
 	if err != nil || !jsontype.IsKey(reflect.TypeOf(key)) {
 		return nil, fmt.Errorf("%v is not a string, integer or bool", key)
 	}

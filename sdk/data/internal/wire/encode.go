@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Integers are varints, and floats are little-endian. A string has its length in front. A slice,
@@ -96,7 +98,7 @@ func (n *Type) marshal(p unsafe.Pointer) ([]byte, error) {
 	if n.kind == kindBinary {
 		return v.(encoding.BinaryMarshaler).MarshalBinary()
 	}
-	return json.Marshal(v)
+	return jsontype.Encode(v)
 }
 
 // appendMap sorts the entries, so that equal maps have equal bytes.
@@ -155,7 +157,7 @@ func (n *Type) appendAny(to []byte, p unsafe.Pointer, depth int) ([]byte, error)
 		held.Elem().Set(v)
 		return dynamic[i].append(append(to, byte(i+2)), held.UnsafePointer(), depth)
 	}
-	doc, err := json.Marshal(v.Interface())
+	doc, err := jsontype.Encode(v.Interface())
 	if err == nil && string(doc) == "{}" {
 		// An empty object may mean that the type has only unexported fields, which Compile rejects.
 		_, err = Compile(v.Type())
