@@ -9,11 +9,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/cluster/jsonsyntax"
 )
 
 // maxErrorText limits how much of a request an error repeats, in characters.
@@ -62,7 +63,7 @@ func (Codec) Unmarshal(data []byte, message any) error {
 		return errors.New("the body is empty: send {} for a call without fields")
 	}
 	if !json.Valid(data) { // protojson would blame the first inline document instead
-		return syntaxError(data, json.Unmarshal(data, new(json.RawMessage)))
+		return syntaxError(data)
 	}
 	if object := gjson.ParseBytes(data); object.IsObject() {
 		var err error
@@ -83,13 +84,12 @@ func (Codec) Unmarshal(data []byte, message any) error {
 	return err
 }
 
-// syntaxError adds the line and column to a JSON syntax error.
-func syntaxError(body []byte, err error) error {
-	var wrong *json.SyntaxError
-	if !errors.As(err, &wrong) {
-		return err
+// syntaxError describes the first error in invalid JSON, with its line and column.
+func syntaxError(body []byte) error {
+	wrong := jsonsyntax.Check(body)
+	if wrong == nil {
+		return errors.New("the body is not JSON")
 	}
-	before := body[:max(0, min(int(wrong.Offset)-1, len(body)))]
-	return fmt.Errorf("the body is not JSON (line %d:%d): %w", 1+bytes.Count(before, []byte("\n")),
-		1+utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]), wrong)
+	line, column := jsonsyntax.Position(body, wrong.Offset)
+	return fmt.Errorf("the body is not JSON (line %d:%d): %w", line, column, wrong)
 }

@@ -3,7 +3,6 @@ package inbound
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"mime"
 	"net/http"
 	"regexp"
@@ -13,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/jsonsyntax"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -52,13 +52,12 @@ func ParsePayload(h http.Header, body []byte) ([]byte, error) {
 		}
 		return nil, convert.Invalid("the body is not UTF-8 at byte %d: configure the sender to use JSON in UTF-8", at)
 	}
-	var wrong *json.SyntaxError
-	if err := json.Unmarshal(body, new(json.RawMessage)); !errors.As(err, &wrong) {
+	wrong := jsonsyntax.Check(body)
+	if wrong == nil {
 		return nil, convert.Invalid("the body is not JSON: configure the sender to use application/json")
 	}
-	before := body[:max(0, min(int(wrong.Offset)-1, len(body)))]
-	return nil, convert.Invalid("the body is not JSON at line %d, column %d: %v", 1+bytes.Count(before, []byte("\n")),
-		1+utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:]), wrong)
+	line, column := jsonsyntax.Position(body, wrong.Offset)
+	return nil, convert.Invalid("the body is not JSON at line %d, column %d: %v", line, column, wrong)
 }
 
 // GitHubBodyBytes is the default body limit of a GitHub source. GitHub sends up to 25 MB, and does

@@ -10,6 +10,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/cluster/jsonsyntax"
 )
 
 // JSON returns the JSON document in raw, without surrounding white space. An error names the line,
@@ -72,27 +74,25 @@ func unpairedSurrogate(doc []byte) int {
 
 // position formats the line and column of a byte offset. Columns count characters.
 func position(text []byte, at int) string {
-	before := text[:at]
-	line := bytes.LastIndexByte(before, '\n') + 1
-	return fmt.Sprintf("line %d, column %d", 1+bytes.Count(before, []byte("\n")), 1+utf8.RuneCount(before[line:]))
+	line, column := jsonsyntax.Position(text, at)
+	return fmt.Sprintf("line %d, column %d", line, column)
 }
 
 // diagnose returns the offset and cause of the first error in invalid JSON.
 func diagnose(text []byte) (at int, cause string) {
-	var failed *json.SyntaxError
-	if err := json.Unmarshal(text, new(json.RawMessage)); !errors.As(err, &failed) {
-		return 0, fmt.Sprint(err)
+	failed := jsonsyntax.Check(text)
+	if failed == nil {
+		return 0, "invalid JSON"
 	}
-	at = min(max(int(failed.Offset)-1, 0), len(text))
-	rest := text[at:]
-	if strings.HasPrefix(failed.Error(), "unexpected end") {
+	if failed.Context == jsonsyntax.Truncated && bytes.ContainsAny(text, `"[{`) {
 		end := len(bytes.TrimRightFunc(text, unicode.IsSpace))
 		return end, "unexpected end of input: a closing quote, bracket or brace is missing"
 	}
-	c, _ := utf8.DecodeRune(rest)
+	at = failed.Offset
+	c, _ := utf8.DecodeRune(text[at:])
 	before := bytes.TrimRightFunc(text[:at], unicode.IsSpace)
 	switch {
-	case strings.Contains(failed.Error(), "exceeded max depth"):
+	case failed.Context == jsonsyntax.TooDeep:
 		return at, "nested too deeply: the maximum is 10000 levels"
 	case (c == '}' || c == ']' || c == ',') && bytes.HasSuffix(before, []byte(",")):
 		return len(before) - 1, "extra comma: remove it"
@@ -102,18 +102,18 @@ func diagnose(text []byte) (at int, cause string) {
 		return at, `single-quoted string: JSON requires "double quotes"`
 	case strings.ContainsRune("“”„‟‘’«»", c):
 		return at, fmt.Sprintf(`typographic quote (%c): JSON requires the plain "`, c)
-	case c == '\n' && strings.Contains(failed.Error(), "in string literal"):
+	case c == '\n' && failed.Context == jsonsyntax.InString:
 		return at, `line break inside a string: use \n, or close the quote`
-	case c == '\t' && strings.Contains(failed.Error(), "in string literal"):
+	case c == '\t' && failed.Context == jsonsyntax.InString:
 		return at, `tab inside a string: use \t`
-	case strings.Contains(failed.Error(), " escape"):
+	case failed.Context == jsonsyntax.InEscape, failed.Context == jsonsyntax.InHexEscape:
 		return max(0,
 			bytes.LastIndexByte(text[:at], '\\')), `unescaped backslash inside a string, as in a Windows path: use \\`
 	case c >= '0' && c <= '9' && bytes.HasSuffix(text[:at], []byte("0")):
 		return at - 1, `number with a leading 0: remove the 0, or put the value in "quotes"`
 	case c > unicode.MaxASCII && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)):
 		return at, fmt.Sprintf("invisible character (%U): remove it, or use a plain space", c)
-	case strings.Contains(failed.Error(), "after top-level value"):
+	case failed.Context == jsonsyntax.AfterDocument:
 		return at, fmt.Sprintf("unexpected %q after the end of the document", c)
 	}
 	if start, word := wordAround(text, at); word != "" {

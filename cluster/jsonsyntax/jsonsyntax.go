@@ -1,0 +1,189 @@
+// Package jsonsyntax locates the first syntax error in a JSON document, for error messages. The
+// offsets and texts of encoding/json's errors are no basis for them: they differ between Go versions.
+package jsonsyntax
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+)
+
+// maxDepth is the nesting limit of encoding/json.
+const maxDepth = 10_000
+
+// Context says what was being read when an error occurred.
+type Context string
+
+// The contexts that callers tell apart. There are others.
+const (
+	Truncated     Context = "unexpected end of JSON input"
+	TooDeep       Context = "exceeded max depth"
+	InString      Context = "in string literal"
+	InEscape      Context = "in string escape code"
+	InHexEscape   Context = `in \u hexadecimal character escape`
+	AfterDocument Context = "after top-level value"
+)
+
+// Error is a syntax error.
+type Error struct {
+	Offset  int  // of the invalid character, or of the last byte of a truncated document
+	Char    rune // the invalid character
+	Context Context
+}
+
+func (e *Error) Error() string {
+	if e.Context == Truncated {
+		return string(Truncated)
+	}
+	return fmt.Sprintf("invalid character %q %s", e.Char, e.Context)
+}
+
+// Check returns the first error in doc, or nil if json.Valid accepts it.
+func Check(doc []byte) *Error {
+	s := scanner{doc: doc}
+	if s.value(0); s.at < len(doc) {
+		s.fail(AfterDocument)
+	}
+	return s.err
+}
+
+// Position returns the line and column of a byte offset, both from 1. Columns count characters.
+func Position(doc []byte, offset int) (line, column int) {
+	before := doc[:offset]
+	return 1 + bytes.Count(before, []byte("\n")), 1 + utf8.RuneCount(before[bytes.LastIndexByte(before, '\n')+1:])
+}
+
+const (
+	space  = " \t\r\n"
+	digits = "0123456789"
+)
+
+// scanner consumes nothing after its first error, so its methods need not check for one.
+type scanner struct {
+	doc []byte
+	at  int
+	err *Error
+}
+
+func (s *scanner) fail(c Context) {
+	switch {
+	case s.err != nil:
+	case s.at == len(s.doc):
+		s.err = &Error{Offset: max(s.at-1, 0), Context: Truncated}
+	default:
+		char, _ := utf8.DecodeRune(s.doc[s.at:])
+		s.err = &Error{s.at, char, c}
+	}
+	s.at = len(s.doc)
+}
+
+// next reports whether the next byte is in set.
+func (s *scanner) next(set string) bool {
+	return s.at < len(s.doc) && strings.IndexByte(set, s.doc[s.at]) >= 0
+}
+
+// accept consumes the next byte if it is in set.
+func (s *scanner) accept(set string) bool {
+	found := s.next(set)
+	if found {
+		s.at++
+	}
+	return found
+}
+
+func (s *scanner) expect(set string, c Context) {
+	if !s.accept(set) {
+		s.fail(c)
+	}
+}
+
+func (s *scanner) skip(set string) {
+	for s.next(set) {
+		s.at++
+	}
+}
+
+// value consumes a value and the white space around it.
+func (s *scanner) value(depth int) {
+	s.skip(space)
+	switch {
+	case depth == maxDepth && s.next("[{"):
+		s.fail(TooDeep)
+	case s.accept("["):
+		s.list(depth+1, s.value, "]", "after array element")
+	case s.accept("{"):
+		s.list(depth+1, s.member, "}", "after object key:value pair")
+	case s.accept(`"`):
+		s.restOfString()
+	case s.next("-" + digits):
+		s.number()
+	case s.next("t"):
+		s.literal("true")
+	case s.next("f"):
+		s.literal("false")
+	case s.next("n"):
+		s.literal("null")
+	default:
+		s.fail("looking for beginning of value")
+	}
+	s.skip(space)
+}
+
+func (s *scanner) list(depth int, element func(depth int), end string, afterElement Context) {
+	s.skip(space)
+	for more := !s.next(end); more; more = s.accept(",") {
+		element(depth)
+	}
+	s.expect(end, afterElement)
+}
+
+func (s *scanner) member(depth int) {
+	s.skip(space)
+	s.expect(`"`, "looking for beginning of object key string")
+	s.restOfString()
+	s.skip(space)
+	s.expect(":", "after object key")
+	s.value(depth)
+}
+
+func (s *scanner) restOfString() {
+	for s.at < len(s.doc) && s.doc[s.at] >= ' ' && s.doc[s.at] != '"' {
+		switch {
+		case !s.accept(`\`):
+			s.at++
+		case s.accept("u"):
+			for range 4 {
+				s.expect(digits+"abcdefABCDEF", InHexEscape)
+			}
+		default:
+			s.expect(`"\/bfnrt`, InEscape)
+		}
+	}
+	s.expect(`"`, InString)
+}
+
+func (s *scanner) number() {
+	s.accept("-")
+	if !s.accept("0") {
+		s.expect(digits, "in numeric literal")
+		s.skip(digits)
+	}
+	if s.accept(".") {
+		s.expect(digits, "after decimal point in numeric literal")
+		s.skip(digits)
+	}
+	if s.accept("eE") {
+		s.accept("+-")
+		s.expect(digits, "in exponent of numeric literal")
+		s.skip(digits)
+	}
+}
+
+func (s *scanner) literal(word string) {
+	for i, c := range word {
+		if !s.accept(word[i : i+1]) {
+			s.fail(Context(fmt.Sprintf("in literal %s (expecting %q)", word, c)))
+		}
+	}
+}
