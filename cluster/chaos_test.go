@@ -14,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestChaos injects random partitions, crashes that lose unsynced writes, lost disks, restarts and
@@ -25,7 +26,7 @@ import (
 func TestChaos(t *testing.T) {
 	usual, from := 2, 5
 	// -short is for the race detector, under which some seeds take minutes.
-	if os.Getenv("FANFOLD_TEST_FULL") != "" && !testing.Short() {
+	if testrun.Full() && !testing.Short() {
 		usual, from = 8, 1
 	}
 	seeds, first := number("FANFOLD_CHAOS_SEEDS", usual), number("FANFOLD_CHAOS_SEED", from)

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestTree_EveryValueIsTakenOnce walks the levels of random trees: the children of a level are the
 // values of the level below, each once and in order; every node is its children's parent; one root.
 func TestTree_EveryValueIsTakenOnce(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		tree := Tree{
 			Leaves: rapid.Uint64Range(0, 3_000).Draw(t, "leaves"),
 			FanIn:  rapid.Uint32Range(0, 40).Draw(t, "fan-in"),

@@ -7,6 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func mustParse(tb testing.TB, text string) *Graph {
@@ -135,7 +137,7 @@ func TestBuild_GraphSharesNothingWithTheBuilder(t *testing.T) {
 // TestBuild_OrderDependsOnTheGraphOnly: random graphs, their steps added in random order, come out
 // in an order that respects all edges, which decodes, and a second build gives the same bytes.
 func TestBuild_OrderDependsOnTheGraphOnly(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 30).Draw(t, "steps")
 		order := rapid.Permutation(numbersTo(n)).Draw(t, "order")
 		b, again := NewBuilder("w"), NewBuilder("w")

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // metered is a job's input that counts the bytes read from it.
@@ -84,7 +84,7 @@ func TestIndex_ChangesNoResult(t *testing.T) {
 	docs := []string{long + `4]`, long + `}`, strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001)}
 	large := len(docs)
 	random, picksOfLarge := 300, 2
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if testrun.Full() {
 		random, picksOfLarge = 1000, 20
 	}
 	for range random {

@@ -12,12 +12,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestList_MatchesNaiveModel compares lists over random documents and expressions, read with random
 // restarts, with a model that parses everything.
 func TestList_MatchesNaiveModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		v := values{docs: map[string]string{}, maps: map[string]elements{"map": nil}}
 		depth := rapid.IntRange(1, 3).Draw(t, "depth")
 		v.docs["input"] = drawList(t, depth)

@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestDelayMS_StaysInItsRange: for random policies a delay is within [d*(100-j)/100, d], never
 // above the cap, and grows with failures when there is no jitter.
 func TestDelayMS_StaysInItsRange(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		r := Retry{
 			FirstMS:       rapid.Int64Range(0, MaxDurationMS).Draw(t, "first"),
 			FactorMilli:   rapid.Uint32Range(1000, MaxFactorMilli).Draw(t, "factor"),

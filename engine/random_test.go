@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestRandom_EveryJobEndsOnceWhateverHappensToStreamsAndTerms lets workers come, go, fall silent,
@@ -19,7 +19,7 @@ import (
 // one accepted result for each of its tasks.
 func TestRandom_EveryJobEndsOnceWhateverHappensToStreamsAndTerms(t *testing.T) {
 	seeds := uint64(4)
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if testrun.Full() {
 		seeds = 12
 	}
 	for seed := range seeds {

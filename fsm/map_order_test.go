@@ -25,7 +25,7 @@ import (
 const orderMarker = "Order-independent:"
 
 // notReplicated are the packages below fsm and dag whose code never applies a log entry.
-var notReplicated = []string{"fsm/fsmtest", "fsm/golden", "fsm/internal/fixedseed", "fsm/internal/samples", "dag/fuzz"}
+var notReplicated = []string{"fsm/fsmtest", "fsm/golden", "fsm/internal/samples", "dag/fuzz"}
 
 // readOnlyTypes cannot write the state, so their methods may iterate in any order: views answer
 // queries, and checkers verify invariants.

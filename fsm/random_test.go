@@ -2,7 +2,6 @@ package fsm_test
 
 import (
 	"fmt"
-	"os"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -10,13 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 	"github.com/fanfold/fanfold/fsm/internal/samples"
 	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
-
-// fullRun makes slow tests run all their seeds and cases.
-var fullRun = os.Getenv("FANFOLD_TEST_FULL") != ""
 
 // TestRandomCommands drives the machine with random commands, clock jumps, restarts and snapshot
 // restores. It checks the invariants after every entry, and the guarantees after every action. At
@@ -33,7 +29,7 @@ func TestRandomCommands_SmallBudget(t *testing.T) {
 }
 
 func randomCommands(t *testing.T, first ...*fsmpb.Command) {
-	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
+	testrun.CheckN(t, 20, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		defer func() { s.H.M.Close() }()
 		s.H.Apply(first...)
@@ -107,7 +103,7 @@ func TestRandomCommands_Stretches(t *testing.T) {
 
 func randomLeaseRanges(t *testing.T) {
 	joined := 0
-	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
+	testrun.CheckN(t, 20, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		defer func() { s.H.M.Close() }()
 		s.ShortItems(rt)
@@ -156,7 +152,7 @@ func randomLeaseRanges(t *testing.T) {
 
 // TestRandomCommands_SlowItems concentrates on the speculative execution of slow map items.
 func TestRandomCommands_SlowItems(t *testing.T) {
-	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
+	testrun.CheckN(t, 20, func(rt *rapid.T) {
 		if rapid.IntRange(0, 3).Draw(rt, "skip") > 0 { // run a quarter as many histories as the other tests
 			return
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // inFlight is a job that starts at cluster version 4 and has to finish correctly at the newest one.
@@ -106,7 +107,7 @@ func inFlightJobs(t *testing.T) map[string]inFlight {
 // turn: mid-saga, mid-compensation, while it awaits its retry, with children running, and so on.
 func TestUpgrade_JobsInFlightFinishCorrectly(t *testing.T) {
 	stride := 2 // the default run upgrades before every second entry
-	if fullRun {
+	if testrun.Full() {
 		stride = 1
 	}
 	for name, job := range inFlightJobs(t) {

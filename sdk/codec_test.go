@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func testCodec(t testing.TB, active string, ids ...string) *Client {
@@ -61,7 +62,7 @@ func anyDoc(t *rapid.T, depth int) any {
 // Documents survive a round trip, alone and inside the values that the engine builds. A list keeps
 // its length at every depth.
 func TestCodec_EveryDocumentComesBack(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		c := testCodec(&testing.T{}, "1", "1")
 		doc, err := json.Marshal(anyDoc(t, 3))
 		if err != nil {

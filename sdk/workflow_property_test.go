@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/selector"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -242,7 +242,7 @@ func graphChoice(g *dag.Graph, r dag.Resolver) (taken string, err error) {
 // one document of each type.
 func TestSwitch_TakesTheBranchThatGoTakes(t *testing.T) {
 	types := 120
-	if os.Getenv("FANFOLD_TEST_FULL") != "" && !testing.Short() {
+	if testrun.Full() && !testing.Short() {
 		types = 600
 	}
 	synctest.Test(t, func(t *testing.T) {

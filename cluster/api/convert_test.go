@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/dag/inputkey"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -24,7 +25,7 @@ func TestValidJSON_IsThatOfEncodingJSON(t *testing.T) {
 		` [ 1 , 2.0 , "x" , {"a" : {"b" : [ ] } } ] `, `"é\t"`, `"a long and plain string"`, `-12.5E-3`, `0`, `null`, "",
 	}
 	valid := 0
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		doc := []byte(rapid.SampledFrom(documents).Draw(t, "document"))
 		for range rapid.IntRange(0, 3).Draw(t, "changes") {
 			at := rapid.IntRange(0, len(doc)).Draw(t, "at")

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // These tests follow the manual's procedures for changing the members of a deployed cluster.
@@ -72,7 +74,7 @@ func (d *deployment) run(address string, args ...string) (output string, ok bool
 }
 
 func TestDeploy_TheStatefulSetScalesUpDownAndUpAgain(t *testing.T) {
-	if os.Getenv("FANFOLD_TEST_FULL") == "" {
+	if !testrun.Full() {
 		t.Skip("takes ten seconds; set FANFOLD_TEST_FULL")
 	}
 	d, three := newDeployment(t), readStatefulSet(t)

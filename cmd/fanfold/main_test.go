@@ -13,6 +13,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -21,9 +22,6 @@ var withoutAWS = map[string]string{
 	"AWS_EC2_METADATA_DISABLED": "true", "AWS_ENDPOINT_URL": "disabled",
 	"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
 }
-
-// full selects the long variants of tests.
-var full = os.Getenv("FANFOLD_TEST_FULL") != ""
 
 // minParallel is the least default of -parallel. The scripts mostly wait for elections and timers,
 // so one script per CPU would leave a small machine idle.
@@ -86,7 +84,7 @@ func scriptParams(dir string) testscript.Params {
 			for name, value := range withoutAWS {
 				env.Setenv(name, value)
 			}
-			if !full {
+			if !testrun.Full() {
 				// The scripts start a thousand short processes. These settings halve the CPU time of each start.
 				// They do not apply to the nodes that the commands node, join and servers start.
 				env.Setenv("GOGC", "400")

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // Without the limit, a node takes about 340 MiB for 8,000 of these tasks, and 400 MiB for 15,000.
@@ -15,7 +17,7 @@ func TestMemoryLimit_ANodeStaysBelowIt(t *testing.T) {
 	}
 	t.Parallel()
 	tasks := "8000"
-	if full {
+	if testrun.Full() {
 		tasks = "15000"
 	}
 	cmd := exec.CommandContext(t.Context(), "fanfold", "bench", "drain", "--tasks", tasks, "--payload",

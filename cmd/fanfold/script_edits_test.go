@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // misbehave starts both scripts. The files in $CONTROL make one process fail or hang, and never
@@ -105,7 +107,7 @@ var keptSome = regexp.MustCompile(`keeping (the results of )?[1-9]`)
 // random failures, interruptions and edits. Whenever it succeeds, it must print what a shell does.
 func scriptEdits(ts *testscript.TestScript, _ bool, args []string) {
 	rounds := 3
-	if full {
+	if testrun.Full() {
 		rounds = 8
 	}
 	if n := os.Getenv("FANFOLD_TEST_EDITS"); n != "" {

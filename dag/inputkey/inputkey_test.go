@@ -3,8 +3,9 @@ package inputkey
 import (
 	"encoding/json"
 	"math"
-	"math/rand/v2"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestCanonical pins the canonical form, on which the stored keys of existing jobs depend.
@@ -51,12 +52,13 @@ func TestCanonical_IsWhatEncodingJSONWrites(t *testing.T) {
 			t.Errorf("%s is %s, %v", doc, got, err)
 		}
 	}
+	r := testrun.Rand(t)
 	for range 20_000 {
-		if f := math.Float64frombits(rand.Uint64()); !math.IsNaN(f) && !math.IsInf(f, 0) {
+		if f := math.Float64frombits(r.Uint64()); !math.IsNaN(f) && !math.IsInf(f, 0) {
 			check(f)
 		}
-		check(math.Round(rand.ExpFloat64()*1e6) / 1000)
-		check(map[string]any{string([]rune{rune(rand.IntN(0x3000))}): rand.Int64(), "a": rand.Uint64()})
+		check(math.Round(r.ExpFloat64()*1e6) / 1000)
+		check(map[string]any{string([]rune{rune(r.IntN(0x3000))}): r.Int64(), "a": r.Uint64()})
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // accepted reports whether Parse accepts an expression. If so, it checks that there is a next tick,
@@ -52,8 +53,7 @@ func (s *Spec) shows(t time.Time) bool {
 
 // This test generates random expressions from the grammar, most of them valid.
 func TestParse_WhatIsAcceptedTicks(t *testing.T) {
-	seed := rand.Uint64()
-	r := rand.New(rand.NewPCG(seed, 0))
+	r := testrun.Rand(t)
 	taken := 0
 	for range 600 {
 		var parts []string
@@ -67,7 +67,7 @@ func TestParse_WhatIsAcceptedTicks(t *testing.T) {
 	if taken < 200 {
 		t.Errorf("of 600 expressions %d were accepted", taken)
 	}
-	t.Logf("seed %d, %d accepted", seed, taken)
+	t.Logf("%d accepted", taken)
 }
 
 func randomField(r *rand.Rand, f field) string {

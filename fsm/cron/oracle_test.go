@@ -4,12 +4,13 @@ import (
 	"archive/zip"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 var allZones = flag.Bool("zones", false, "hold the oracle against every zone of the database, not a sample: minutes")
@@ -137,7 +138,7 @@ func TestOracle_EveryZoneWhoseClocksChange(t *testing.T) {
 	}
 	if !*allZones {
 		always := []string{"Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Africa/Casablanca", "Africa/Cairo", "Antarctica/Troll"}
-		rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+		testrun.Rand(t).Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 		names = append(always, names[:4]...)
 	}
 	ticks := 0

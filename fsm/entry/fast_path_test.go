@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // drawMessage fills a message with random values and leaves some fields unset. If bad is set, some
@@ -66,7 +67,7 @@ func drawHot(t *rapid.T, bad bool) *fsmpb.Command {
 
 // AppendCommand must produce the library's bytes and errors: invalid UTF-8 must not reach the log.
 func TestAppendCommand_IsWhatTheLibraryWrites(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		c := drawHot(t, rapid.Bool().Draw(t, "with bad strings"))
 		want, refused := proto.MarshalOptions{Deterministic: true}.Marshal(&fsmpb.Entry{Commands: []*fsmpb.Command{c}})
 		got, err := entry.AppendCommand([]byte("before"), c)
@@ -85,7 +86,7 @@ func TestAppendCommand_IsWhatTheLibraryWrites(t *testing.T) {
 // DecodeEntry must agree with the library for all kinds of commands, and for corrupt entries.
 func TestDecodeEntry_IsWhatTheLibraryReads(t *testing.T) {
 	others := fsmtest.GoldenCommands()
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		data := entry.AppendHeader(nil, rapid.Int64().Draw(t, "now"))
 		for range rapid.IntRange(0, 4).Draw(t, "commands") {
 			c := rapid.SampledFrom(others).Draw(t, "other")

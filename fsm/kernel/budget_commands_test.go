@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/webhooks"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // These tests check the work budget's guarantee: for any commands in any state, no entry costs much
@@ -346,7 +347,7 @@ func TestBudget_EveryCommand(t *testing.T) {
 func TestBudget_MixedCommands(t *testing.T) {
 	names := slices.Sorted(maps.Keys(scenarios))
 	seeds := uint64(2)
-	if fullRun {
+	if testrun.Full() {
 		seeds = 8
 	}
 	for seed := range seeds {

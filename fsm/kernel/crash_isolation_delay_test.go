@@ -3,7 +3,6 @@ package kernel_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // startFleet starts workers that have 100 slots in all, and 100 tasks: jobs, or the items of a map.
@@ -82,7 +82,7 @@ func TestSuspects_EvictionsDelayHealthyTasksByABoundedTime(t *testing.T) {
 // kill some. The others still finish in time.
 func TestSuspects_RandomEvictions(t *testing.T) {
 	seeds := []uint64{0, 57, 89} // in the last two, hosts open at different times
-	for seed := uint64(100); seed < 500 && os.Getenv("FANFOLD_TEST_FULL") != ""; seed++ {
+	for seed := uint64(100); seed < 500 && testrun.Full(); seed++ {
 		seeds = append(seeds, seed)
 	}
 	for _, seed := range seeds {

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestCrash_StateIsAPrefixOfTheLog simulates a power failure after a random entry, which keeps a
@@ -21,7 +22,7 @@ import (
 // disabled; see docs/decisions/0038-what-the-state-writes.md.
 func TestCrash_StateIsAPrefixOfTheLog(t *testing.T) {
 	seeds := uint64(30)
-	if fullRun {
+	if testrun.Full() {
 		seeds = 80
 	}
 	log := crashLog(t)

@@ -10,9 +10,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func queueLimit(kind fsmpb.LimitKind, n uint64, period int64, per bool) *fsmpb.Limit {
@@ -30,7 +30,7 @@ const (
 // TestLimits_AreNeverExceededInAnyWindow checks guarantee 10 against the start times of all
 // attempts, across clock jumps, lost workers, restarts and restores.
 func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
-	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
+	testrun.CheckN(t, 20, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		defer func() { s.H.M.Close() }()
 		l := fsmtest.DrawLimit(rt)

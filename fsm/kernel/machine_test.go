@@ -2,7 +2,6 @@ package kernel_test
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -11,9 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// fullRun makes slow tests run all their seeds and cases.
-var fullRun = os.Getenv("FANFOLD_TEST_FULL") != ""
 
 func TestChain_OneEntryAStep(t *testing.T) {
 	h := fsmtest.NewHarness(t)

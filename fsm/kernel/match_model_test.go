@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // lockstep applies the same commands to the machine and to the model.
@@ -71,7 +71,7 @@ func (d *lockstep) maybeFlush(t *rapid.T) {
 // implements docs/internals/scheduling.md. It compares every grant, in order, across random
 // commands, clock jumps, restarts and snapshot restores.
 func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
-	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
+	testrun.CheckN(t, 20, func(rt *rapid.T) {
 		d := &lockstep{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
 		defer func() { d.s.H.M.Close() }()
 		defer func(was int) { kernel.IndexedClasses = was }(kernel.IndexedClasses)

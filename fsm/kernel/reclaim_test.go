@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/reclaim"
 	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // reportedDisk is a disk of 100 GiB that reports the given free space.
@@ -81,7 +82,7 @@ func TestReclaim_ReturnsTheSpaceOfPurgedJobs(t *testing.T) {
 	}{
 		{"all", 20_000, 10}, {"most", 20_000, 8}, {"all blobs", 400_000, 10}, {"most blobs", 400_000, 9},
 	} {
-		if c.tenths == 10 && !fullRun { // a partial purge is the harder case
+		if c.tenths == 10 && !testrun.Full() { // a partial purge is the harder case
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {

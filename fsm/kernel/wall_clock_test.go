@@ -11,11 +11,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
 	"github.com/fanfold/fanfold/fsm/view"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 const hourMS = 3_600_000
@@ -159,7 +159,7 @@ func TestSchedule_AnIntervalGoesByElapsedTime(t *testing.T) {
 // the schedule remembers its past runs. No scheduled time may get two jobs, and each one that the
 // clock passes normally must get one.
 func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
-	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
+	testrun.CheckN(t, 20, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		h := s.H
 		defer func() { s.H.M.Close() }()

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // tickModel is a naive model of an interval schedule, which enumerates every run.
@@ -77,7 +78,7 @@ func (m *tickModel) make(at int64) {
 // TestSchedule_OneJobForEachTick checks that a schedule creates exactly the jobs that the model
 // does, each once, across restarts, gaps between entries, pauses, and jobs that end at random.
 func TestSchedule_OneJobForEachTick(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	testrun.Check(t, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		h := s.H
 		defer func() { s.H.M.Close() }()

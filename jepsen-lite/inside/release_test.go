@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // marks are strings that only fault injection puts into a binary: function names, which Go keeps
@@ -25,7 +26,7 @@ var marks = []string{
 func TestRelease_HasNoFaults(t *testing.T) {
 	for _, c := range []struct{ program, tags string }{{"cmd/fanfold", ""}, {"jepsen-lite", ""}, {"jepsen-lite", "chaos"}} {
 		t.Run(c.program+" "+c.tags, func(t *testing.T) {
-			if c.program != "cmd/fanfold" && os.Getenv("FANFOLD_TEST_FULL") == "" {
+			if c.program != "cmd/fanfold" && !testrun.Full() {
 				t.Skip("set FANFOLD_TEST_FULL to build this binary")
 			}
 			t.Parallel()

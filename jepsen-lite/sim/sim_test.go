@@ -11,6 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/jepsen-lite/checker"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func TestCluster_SeedsHold(t *testing.T) { hold(t, TierCluster, 4) }
@@ -84,7 +85,7 @@ func TestWrites_NothingIsLost(t *testing.T) {
 			t.Errorf("node %d writes only %d times", node, writes)
 		}
 		for i := range 2 {
-			if i != node%2 && os.Getenv("FANFOLD_TEST_FULL") == "" {
+			if i != node%2 && !testrun.Full() {
 				continue
 			}
 			p.Crash = &CrashAt{Node: node, Write: writes * (2 + 3*i) / 6, After: i == 0}

@@ -16,13 +16,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
 
 func sameOrder[K cmp.Ordered](t *testing.T, gen *rapid.Generator[K]) {
 	t.Helper()
 	keys := keyCodec[K]()
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.Check(t, func(r *rapid.T) {
 		a, b := gen.Draw(r, "a"), gen.Draw(r, "b")
 		x, err := keys.append(nil, &a)
 		if err != nil {
@@ -94,7 +95,7 @@ func TestValueCodec_ReadsLists(t *testing.T) {
 func readsLists[E comparable](t *testing.T, gen *rapid.Generator[E]) {
 	t.Helper()
 	c := valueCodec[[]E]()
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.Check(t, func(r *rapid.T) {
 		list := rapid.OneOf(rapid.SliceOf(gen), rapid.Just([]E(nil))).Draw(r, "list")
 		doc, err := c.append(nil, &list)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -289,7 +290,7 @@ func programCount(few, many int) uint64 {
 	switch {
 	case *programs > 0:
 		return uint64(*programs)
-	case full:
+	case testrun.Full():
 		return uint64(many)
 	}
 	return uint64(few)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -20,8 +19,6 @@ import (
 	"github.com/fanfold/fanfold/sdk/durable"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
-
-var full = os.Getenv("FANFOLD_TEST_FULL") != ""
 
 var (
 	errDeclined = sdk.DeclareError("durable_test.declined", errors.New("declined"))

@@ -1,19 +1,17 @@
 package sdktest
 
 import (
-	"os"
 	"runtime/debug"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
-// Full reports whether the slow tests run at their full size and with new random seeds, as in CI.
-// Most of their cost is the check of the whole state after each log entry, which grows with the
-// square of the number of jobs.
-var Full = os.Getenv("FANFOLD_TEST_FULL") != ""
-
-// Sized returns the size of a test: quick by default, and full if Full is set.
+// Sized returns the size of a slow test: quick by default, and full in a full run. Most of its cost
+// is the check of the whole state after each log entry, which grows with the square of the number
+// of jobs.
 func Sized[T any](quick, full T) T {
-	if Full {
+	if testrun.Full() {
 		return full
 	}
 	return quick

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -27,7 +28,7 @@ func firstSeed() uint64 {
 	switch {
 	case *seed != 0:
 		return *seed
-	case sdktest.Full || *long > 1:
+	case testrun.Full() || *long > 1:
 		return uint64(time.Now().UnixNano())
 	}
 	return 2 // its faults cause lost sessions and stale reports

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -143,7 +144,7 @@ func TestCluster_ABatchCallsBackOnceOverFailovers(t *testing.T) {
 
 // TestCluster_TenThousandTasksInOneCall: each is stored once and runs once.
 func TestCluster_TenThousandTasksInOneCall(t *testing.T) {
-	if sdktest.Full {
+	if testrun.Full() {
 		synctest.Test(t, func(t *testing.T) { tenThousandTasks(t, sdktest.NewCluster(t, 1)) })
 		return
 	}

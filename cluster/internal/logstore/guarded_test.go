@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // guard wraps a store in memory; fails collects the fatal errors.
@@ -36,7 +38,7 @@ func bounds(t *testing.T, log raft.LogStore) string {
 }
 
 func TestGuardedLog_TruncationNeverPassesWhatIsFlushed(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.Check(t, func(r *rapid.T) {
 		g, fails := guard(t, 100)
 		flushed := rapid.Uint64Range(0, 100).Draw(r, "flushed")
 		g.Floor = func() uint64 { return flushed }

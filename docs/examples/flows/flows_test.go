@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -118,7 +118,7 @@ func TestBuy_IsAllOrNothing(t *testing.T) {
 
 func TestSubscription(t *testing.T) {
 	wantBills := 2 // an idle node takes more than a second of CPU time for each virtual month
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if testrun.Full() {
 		wantBills = 10
 	}
 	synctest.Test(t, func(t *testing.T) {

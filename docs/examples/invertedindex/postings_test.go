@@ -6,10 +6,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func TestPostings_KeepAscendingNumbers(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.Check(t, func(r *rapid.T) {
 		files := rapid.SliceOfDistinct(rapid.IntRange(0, 1<<30), rapid.ID).Draw(r, "files")
 		slices.Sort(files)
 		words := make(builder)

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func write(t testing.TB, dir string, files map[string]string) {
@@ -73,7 +75,7 @@ func TestFind_OfOneFileOrOfNothing(t *testing.T) {
 
 // TestCut_LosesNoWord cuts random texts anywhere and finds every word once, in its file.
 func TestCut_LosesNoWord(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.Check(t, func(r *rapid.T) {
 		dir, err := os.MkdirTemp(t.TempDir(), "")
 		if err != nil {
 			r.Fatal(err)

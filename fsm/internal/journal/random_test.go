@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 var histories = flag.Uint64("histories", 0, "how many random histories to run; 0: a few")
@@ -217,7 +217,7 @@ func (h *history) finish() {
 // The harness checks all invariants after every entry.
 func TestRandomHistories(t *testing.T) {
 	n := uint64(6)
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if testrun.Full() {
 		n = 60
 	}
 	n = cmp.Or(*histories, n)

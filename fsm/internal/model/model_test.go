@@ -12,10 +12,8 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/model"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
-
-// fullRun makes slow tests run all their seeds and cases.
-var fullRun = os.Getenv("FANFOLD_TEST_FULL") != ""
 
 var (
 	histories = flag.Uint64("histories", amount(400, 1500), "how many histories TestHistories generates")
@@ -25,7 +23,7 @@ var (
 
 // amount returns a number of histories for the default run or for a full one.
 func amount(quick, full uint64) uint64 {
-	if fullRun {
+	if testrun.Full() {
 		return full
 	}
 	return quick

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -16,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // A step of a family's history is longer than the longest interval at which a key polls for a
@@ -123,7 +123,7 @@ func runFamilies(t *testing.T, seed uint64, version uint32) error {
 
 func TestFamilies(t *testing.T) {
 	n := uint64(len(familyPolicies))
-	if *histories != 0 || os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if *histories != 0 || testrun.Full() {
 		n = cmp.Or(*histories, defaultHistories) / 5
 	}
 	for s := *seed; s < *seed+n; s++ {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // A step of a schedule's history takes one second, and a run is due at every fourth. The rate
@@ -115,7 +115,7 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 
 func TestSchedules(t *testing.T) {
 	n := uint64(2 * len(overlaps))
-	if *histories != 0 || os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if *histories != 0 || testrun.Full() {
 		n = cmp.Or(*histories, defaultHistories) / 5
 	}
 	for s := *seed; s < *seed+n; s++ {

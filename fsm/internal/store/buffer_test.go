@@ -2,7 +2,6 @@ package store
 
 import (
 	"maps"
-	"os"
 	"slices"
 	"testing"
 
@@ -10,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func TestBuffer_MatchesAMap(t *testing.T) {
@@ -20,7 +19,7 @@ func TestBuffer_MatchesAMap(t *testing.T) {
 	}
 	defer s.Close()
 	stored := map[string]string{}
-	fixedseed.Check(t, os.Getenv("FANFOLD_TEST_FULL") != "", func(t *rapid.T) {
+	testrun.CheckN(t, 20, func(t *rapid.T) {
 		var b Buffer
 		want, buffered := maps.Clone(stored), map[string]bool{}
 		key := func() []byte {

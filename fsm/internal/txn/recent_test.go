@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // IsNew must never return true for a job that exists, because that job would be created twice.
@@ -15,7 +16,7 @@ func TestRecent_NeverDeniesAJobThatWasCreated(t *testing.T) {
 		binary.BigEndian.PutUint64(id[:], n)
 		return id
 	}
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.Check(t, func(r *rapid.T) {
 		known, created := recentJobIDs{Floor: id(1000)}, map[uint64]bool{}
 		at, spread := uint64(1000), rapid.Uint64Range(1, 5000).Draw(r, "spread")
 		seed := rapid.Uint64().Draw(r, "seed")

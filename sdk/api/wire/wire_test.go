@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"pgregory.net/rapid"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
@@ -20,7 +21,7 @@ var messages = []proto.Message{
 }
 
 func TestCodec_WritesAndReadsWhatTheLibraryDoes(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testrun.Check(t, func(t *rapid.T) {
 		m := rapid.SampledFrom(messages).Draw(t, "kind").ProtoReflect().New().Interface()
 		draw(t, m.ProtoReflect(), rapid.Bool().Draw(t, "with bad strings"))
 		_, refused := proto.Marshal(m)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"io"
 	"net/http"
-	"os"
 	"testing"
 	"time"
 
@@ -12,13 +11,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // FuzzList checks that, for any response body, a listing invents no files, stops after an error,
 // and fails if the status is an error.
 func FuzzList(f *testing.F) {
 	mutations := 250
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if testrun.Full() {
 		mutations = 1000
 	}
 	fuzz.Batch{Mutations: mutations, Seeds: fuzz.Texts(

@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/sdktest"
@@ -96,7 +96,7 @@ func TestExplain_ReachesTheCause(t *testing.T) {
 	n := *rounds
 	if n == 0 {
 		n = 2 * len(causes)
-		if os.Getenv("FANFOLD_TEST_FULL") != "" {
+		if testrun.Full() {
 			n *= 5
 		}
 	}

@@ -12,6 +12,8 @@ import (
 	"unsafe"
 
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 func appendString(to []byte, v unsafe.Pointer) ([]byte, error) {
@@ -21,7 +23,7 @@ func appendString(to []byte, v unsafe.Pointer) ([]byte, error) {
 // TestBuffer_WritesWhatWasAddedInOrder adds records of all sizes, spills at random points, and
 // reads the file back.
 func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.CheckN(t, 30, func(r *rapid.T) {
 		d := Partitioner{Buckets: rapid.IntRange(1, 9).Draw(r, "buckets")}
 		if rapid.Bool().Draw(r, "ranges") {
 			d.Bounds = [][]byte{}
@@ -82,7 +84,7 @@ func TestBuffer_WritesWhatWasAddedInOrder(t *testing.T) {
 
 // TestMerger_OfAnyNumberOfFiles merges files of random sizes.
 func TestMerger_OfAnyNumberOfFiles(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	testrun.CheckN(t, 30, func(r *rapid.T) {
 		var want []string
 		var cursors []*Cursor
 		for i := range rapid.IntRange(0, 20).Draw(r, "files") {

@@ -1,0 +1,27 @@
+package testrun
+
+import (
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestSeeds_AreRandomOnlyInAFullRun(t *testing.T) {
+	if chosen("rapid.seed", "0") || chosen("rapid.checks", "100") {
+		t.Skip("rapid's flags override the defaults")
+	}
+	draws := func() (all []uint64) {
+		Check(t, func(r *rapid.T) { all = append(all, rapid.Uint64().Draw(r, "n")) })
+		return all
+	}
+	for full, want := range map[string]bool{"": true, "1": false} {
+		t.Setenv("FANFOLD_TEST_FULL", full)
+		if same := slices.Equal(draws(), draws()); same != want {
+			t.Errorf("FANFOLD_TEST_FULL=%s: Check repeats its values: %t", full, same)
+		}
+		if a, b := Rand(t).Uint64(), Rand(t).Uint64(); (a == b) != want {
+			t.Errorf("FANFOLD_TEST_FULL=%s: Rand starts with %d, and then with %d", full, a, b)
+		}
+	}
+}
