@@ -3,6 +3,7 @@ package sdk
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -27,6 +28,7 @@ type builder struct {
 	when     []dag.Condition // conditions of the enclosing branches
 	again    *dag.Again
 	errs     []error
+	checking bool // for Check: warnings are errors
 	done     bool // build has returned, so this builder's Refs are invalid
 }
 
@@ -50,6 +52,15 @@ func (b *builder) input() anchor { return anchor{b: b, expr: dag.Expr{Op: dag.Op
 
 func (b *builder) fail(at, format string, args ...any) {
 	b.errs = append(b.errs, fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...)))
+}
+
+// warn reports a mistake that some correct programs contain.
+func (b *builder) warn(at, message string) {
+	if b.checking {
+		b.fail(at, "%s", message)
+		return
+	}
+	warnOnce(slog.Default(), at, "fanfold: "+message, "at", at, "workflow", b.name)
 }
 
 func (b *builder) failAll(at string, errs []error) {

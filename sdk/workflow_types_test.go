@@ -236,6 +236,34 @@ func TestInto_OverwritesWhatItsFunctionStores(t *testing.T) {
 	wantEqual(t, fmt.Sprint(sdktest.Run(t, w, []string{"a"})), "{[a]}")
 }
 
+func TestPick_WarnsOnceAboutAnAssignment(t *testing.T) {
+	type order struct{ Currency, Fallback string }
+	build := func(o sdk.Ref[order]) sdk.Ref[string] {
+		return sdk.Then(sdk.Pick(o, func(o *order) *string {
+			if o.Currency == "" {
+				o.Currency = "EUR"
+			}
+			return &o.Currency
+		}), identity[string]("same"))
+	}
+	warnings := captureWarnings(t)
+	for _, currency := range []string{"USD", ""} {
+		wantEqual(t, sdktest.Run(t, sdk.NewWorkflow("w", build), order{Currency: currency}), currency)
+	}
+	wantEqual(t, strings.Count(warnings.String(), "changes the field"), 1)
+	wantText(t, warnings, "at=sdk/workflow_types_test.go:")
+	wantText(t, sdk.Check("w", build), "workflow_types_test.go:", "changes the field")
+
+	// The assignment must not hide a choice that only a later sample reveals.
+	wantText(t, sdk.Check("w", picking(func(o *order) *string {
+		if o.Fallback != "" {
+			return &o.Fallback
+		}
+		o.Currency = "EUR"
+		return &o.Currency
+	})), "depending on the value")
+}
+
 func TestPick_RejectsLogic(t *testing.T) {
 	type order struct {
 		Cents, Limit int

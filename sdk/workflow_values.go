@@ -64,7 +64,6 @@ func Into[T, F any](r Ref[F], field func(*T) *F) Field[T] {
 
 func newPart(of anchor, field selector.Func) part {
 	at := caller(2)
-	field.Overwritten = true
 	f, err := resolveField(field, false, at)
 	if err == nil && len(f.Names) > 1 {
 		err = fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON, and is not nested", field.Owner)
@@ -171,7 +170,8 @@ func constant(near Anchor, at string, typ, v any) anchor {
 // as in encoding/json, and a field that is missing, or behind a nil pointer, is zero.
 //
 // field runs only while the workflow is built, on sample values, so it cannot compute anything. A
-// function that is seen to assign to the field, or to choose between fields, is a build error.
+// function that is seen to choose between fields is a build error. An assignment to the field has
+// no effect on jobs: it logs a warning, and is an error in [Check].
 func Pick[T, F any](v Ref[T], field func(*T) *F) Ref[F] {
 	return Ref[F]{at: pickField(v.at, caller(1), selectorOf(field))}
 }
@@ -185,6 +185,9 @@ func pickField(v anchor, at string, field selector.Func) anchor {
 	if err != nil {
 		b.fail(at, "Pick: %v", err)
 		return b.failed()
+	}
+	if f.Assigned { // a default, for example, is harmless as long as every job sets the field
+		b.warn(at, "Pick: the function changes the field that it selects, but no job sees that change: "+selector.LogicAdvice)
 	}
 	picked := dag.Pick(v.expr, dag.Pointer(f.Names...))
 	picked.As = &dag.As{Path: f.Path}

@@ -15,8 +15,6 @@ import (
 type Func struct {
 	Owner reflect.Type // T
 	Call  func(owner any) any
-	// Overwritten means that the field is assigned afterwards, so what Call stores in it is moot.
-	Overwritten bool
 }
 
 // Field is the place of a selected field in the JSON of its owner.
@@ -28,6 +26,8 @@ type Field struct {
 	// Respelled means that the JSON holds the field's value, but not in the text that its type
 	// writes. Tasks decode it correctly, but the cluster cannot compare it.
 	Respelled bool
+	// Assigned means that the function was seen to change the field, which no job does.
+	Assigned bool
 }
 
 // maxPointers is how many pointers a function may follow to its field.
@@ -36,14 +36,14 @@ const maxPointers = 4
 // Resolve finds the field that f selects. encoded says that the value may have been encoded from
 // its Go type; otherwise only its decoding matters.
 func (f Func) Resolve(encoded bool) (Field, error) {
+	var found Field
 	hops, pointers, err := f.locate()
 	if err == nil {
-		err = f.checkPure(hops, pointers)
+		found.Assigned, err = f.findLogic(hops, pointers)
 	}
 	if err != nil {
 		return Field{}, err
 	}
-	var found Field
 	addressable := false // encoding/json calls methods on pointers only then
 	for i, h := range hops {
 		part := Field{Names: []string{h.field.Name}, Path: []dag.Member{memberOf(h.owner, h.field)}}
@@ -148,10 +148,9 @@ func follow(owner reflect.Value, hops []hop) (v reflect.Value, ok bool) {
 	return v, true
 }
 
-// checkPure looks for logic in the function, which no job would ever run: it calls the function on
-// several values, and rejects it if it selects another field or changes the selected one.
-func (f Func) checkPure(hops []hop, pointers int) error {
-	const advice = "it runs only while the workflow is built, so compute the value in a task"
+// findLogic looks for logic in the function, which no job would ever run, by calling it on several
+// values. It reports whether the function changes its field, and rejects it if it selects another.
+func (f Func) findLogic(hops []hop, pointers int) (assigned bool, err error) {
 	for _, s := range samples {
 		owner := s.new(f.Owner, pointers+1)
 		selected, panicked := f.call(owner)
@@ -160,15 +159,18 @@ func (f Func) checkPure(hops []hop, pointers int) error {
 			continue
 		}
 		if !isAt(field, selected) {
-			return fmt.Errorf("the function selects a field depending on the value: %s", advice)
+			return false, fmt.Errorf("the function selects a field depending on the value: %s", LogicAdvice)
 		}
 		before, ok := follow(s.new(f.Owner, pointers+1), hops)
-		if ok && !f.Overwritten && before.CanInterface() && !reflect.DeepEqual(before.Interface(), field.Interface()) {
-			return fmt.Errorf("the function changes the field that it selects: %s", advice)
+		if ok && before.CanInterface() && !reflect.DeepEqual(before.Interface(), field.Interface()) {
+			assigned = true
 		}
 	}
-	return nil
+	return assigned, nil
 }
+
+// LogicAdvice ends a message about logic in a function.
+const LogicAdvice = "it runs only while the workflow is built, so compute the value in a task"
 
 // memberOf describes how encoding/json decodes a field of a struct without JSON methods.
 func memberOf(owner reflect.Type, f jsontype.Field) dag.Member {
