@@ -89,6 +89,9 @@ type JobError struct {
 	Cause string
 	// Details holds the fields of a declared error type, as decoded JSON.
 	Details any
+	// UndoBlocked says why a compensation that is UNDOING cannot proceed, if that is known: for
+	// example, no worker runs its task in its queue.
+	UndoBlocked string
 }
 
 // Unwrap returns the error that is declared with the code in Cause or Type, for errors.Is and
@@ -125,6 +128,10 @@ func (e *JobError) Error() string {
 		b.WriteString("; a finally step FAILED")
 	case e.Undo == "STUCK":
 		b.WriteString("; its compensation FAILED")
+	case e.UndoBlocked != "" && e.FinallyOnly:
+		b.WriteString("; a finally step cannot proceed: " + e.UndoBlocked)
+	case e.UndoBlocked != "":
+		b.WriteString("; its compensation cannot proceed: " + e.UndoBlocked)
 	}
 	if e.EarlierRunsKept {
 		b.WriteString("; the effects of runs that had continued as new remain")

@@ -60,7 +60,7 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 		var failed *JobError
 		if errors.As(err, &failed) {
 			var u *apiv1.UndoStatus
-			failed.Undo, u = c.awaitUndo(ctx, id, r.Undo)
+			failed.Undo, failed.UndoBlocked, u = c.awaitUndo(ctx, id, r.Undo)
 			failed.FinallyOnly, failed.EarlierRunsKept = u.GetFinallyOnly(), u.GetKeepsEarlierRuns()
 		}
 		return nil, err
@@ -75,25 +75,38 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 	return data, nil
 }
 
-// awaitUndo waits for the compensation of a job and returns its outcome and its last known status.
-// One compensation job can follow another: first for the losers of a race, then for the rest.
-func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) (string, *apiv1.UndoStatus) {
+// awaitUndo waits for the compensation of a job and returns its outcome, what blocks it, and its
+// last known status. One compensation job can follow another: first for the losers of a race, then
+// for the rest.
+func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) (state, blocked string, last *apiv1.UndoStatus) {
 	for u.GetState() == "UNDOING" {
 		by, err := c.awaits.await(ctx, u.GetId())
+		if e, ok := errors.AsType[*blockedError](err); ok {
+			blocked = e.reason
+		}
 		if err != nil || by.Refused != nil {
 			break
 		}
 		if State(by.State) != Success {
-			return "STUCK", u
+			return "STUCK", "", u
 		}
 		job, err := c.Status(ctx, id)
 		if err != nil || job.GetUndo() == nil || job.GetUndo().GetId() == u.GetId() {
-			return "UNDONE", cmp.Or(job.GetUndo(), u)
+			return "UNDONE", "", cmp.Or(job.GetUndo(), u)
 		}
 		u = job.GetUndo()
 	}
-	return u.GetState(), u
+	return u.GetState(), blocked, u
 }
+
+// blockedError ends the wait for a job that is known to be unable to proceed.
+type blockedError struct {
+	cause  error // of the context
+	reason string
+}
+
+func (e *blockedError) Error() string { return e.cause.Error() + ": " + e.reason }
+func (e *blockedError) Unwrap() error { return e.cause }
 
 // awaiter multiplexes all Await calls of a client over one stream. When the stream breaks, it opens
 // another and subscribes again to every job that has waiters, so no result is lost with a
@@ -144,7 +157,7 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 	case <-ctx.Done():
 		a.drop(id, w) // no examination changes w afterwards
 		if w.reason != "" {
-			return nil, fmt.Errorf("%w: %s", context.Cause(ctx), w.reason)
+			return nil, &blockedError{context.Cause(ctx), w.reason}
 		}
 		return nil, context.Cause(ctx)
 	}

@@ -58,6 +58,47 @@ func TestAwait_SaysThatNoWorkerCanRunTheJob(t *testing.T) {
 	})
 }
 
+// In 0.2, compensations and child jobs ran in the queue "default", whatever their workflow's queue.
+func TestAwait_NamesAnInheritedQueueWithoutWorkers(t *testing.T) {
+	render := identity[int]("render")
+	fail := sdk.NewTask("fail", func(context.Context, int) (int, error) { return 0, sdk.Permanent(errors.New("no")) })
+	unbook := func(context.Context, sdk.Undo[int, int]) (int, error) { return 0, nil }
+	saga := func(undo *sdk.Task[sdk.Undo[int, int], int]) *sdk.Workflow[int, int] {
+		return sdk.NewWorkflow("saga", func(n sdk.Ref[int]) sdk.Ref[int] {
+			return sdk.Then(sdk.Then(n, sdk.WithUndo(render, undo)), fail)
+		}, sdk.Queue("gpu"))
+	}
+	parent := func(child *sdk.Workflow[int, int]) *sdk.Workflow[int, int] {
+		return sdk.NewWorkflow("parent", func(n sdk.Ref[int]) sdk.Ref[int] { return sdk.ThenJob(n, child) }, sdk.Queue("gpu"))
+	}
+	mail, undo := identity[int]("mail"), sdk.NewTask("unbook", unbook)
+	notify := func(n sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(n, mail) }
+	inCluster(t, func(t *testing.T, c *sdktest.Cluster) {
+		logged := new(logText)
+		c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Logger = logged.logger() })
+		c.StartWorker(sdk.WorkerConfig{}, mail, undo)
+		c.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"gpu": 1}}, render, fail)
+		await := func(w *sdk.Workflow[int, int]) error {
+			ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+			defer cancel()
+			job, err := w.Submit(ctx, c.Client(), 1)
+			check(t, err)
+			_, err = job.Await(ctx)
+			return err
+		}
+		const reason = "no connected worker runs task unbook in queue gpu"
+		err := await(saga(undo))
+		wantEqual(t, errors.Is(err, sdk.ErrJobFailed), true)
+		wantText(t, err, "failed at step fail: no; its compensation cannot proceed", reason)
+		wantEqual(t, strings.Count(logged.String(), reason), 1)
+		wantText(t, await(parent(saga(undo))), reason)
+		wantText(t, await(parent(sdk.NewWorkflow("notify", notify))), "no connected worker runs task mail in queue gpu")
+
+		wantText(t, await(saga(sdk.NewTask("unbook", unbook, sdk.Queue("default")))), "its steps were compensated")
+		check(t, await(parent(sdk.NewWorkflow("notify", notify, sdk.Queue("default")))))
+	})
+}
+
 func TestAwait_ManyClientsTogetherExamineFewJobs(t *testing.T) {
 	const clients = 200
 	missing := sdk.Declare[int, int]("missing")
