@@ -2,6 +2,7 @@ package sdktest
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ type script struct {
 	workers    int
 	registered []sdk.Registrable
 	named      []sdk.Registrable // tasks that options refer to
+	standIns   []sdk.Registrable // for those of them that get no handler
 	fakes      map[string]sdk.Registrable
 	submit     []sdk.SubmitOption
 	plan       *plan // nil: no faults are scheduled
@@ -67,7 +69,7 @@ func Fake[In, Out any](task *sdk.Task[In, Out], fn sdk.Func[In, Out]) Option {
 // FailFirst makes the task's first n attempts, counted across all items, fail with err.
 func FailFirst[In, Out any](task *sdk.Task[In, Out], n int, err error) Option {
 	return func(s *script) {
-		s.named = append(s.named, task)
+		addNamed(s, task)
 		s.failures = append(s.failures, &countdown{task.Name(), n, err})
 	}
 }
@@ -77,9 +79,17 @@ func FailFirst[In, Out any](task *sdk.Task[In, Out], n int, err error) Option {
 // expired lease, and the cluster must reject it. The worker's other tasks lose their leases too.
 func LoseLease[In, Out any](task *sdk.Task[In, Out], nth int) Option {
 	return func(s *script) {
-		s.named = append(s.named, task)
+		addNamed(s, task)
 		s.lostLeases = append(s.lostLeases, &countdown{task: task.Name(), left: nth})
 	}
+}
+
+// addNamed makes the workers accept a task even without a handler, so that its faults can occur.
+func addNamed[In, Out any](s *script, task *sdk.Task[In, Out]) {
+	s.named = append(s.named, task)
+	s.standIns = append(s.standIns, task.Bind(func(context.Context, In) (out Out, _ error) {
+		return out, sdk.Permanent(fmt.Errorf("sdktest: task %s is declared without a function: give it one with Fake or Register", task.Name()))
+	}))
 }
 
 // registrables returns what the workers register. Tasks without a handler are left out, because
@@ -99,7 +109,7 @@ func (s *script) registrables(unit sdk.Registrable) (all []sdk.Registrable) {
 		}
 	}
 	add(append(s.registered, unit), func(name string) bool { return s.fakes[name] != nil })
-	add(s.named, func(name string) bool { return has[name] })
+	add(append(s.named, s.standIns...), func(name string) bool { return has[name] })
 	return all
 }
 

@@ -35,12 +35,16 @@ func Run[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 	return out
 }
 
-// Try is like [Run], but returns the error of a failed job.
+// Try is like [Run], but returns the error of a failed job, which is an [*sdk.JobError], or the
+// reason why the job cannot finish, which is not.
 func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts ...Option) (Out, error) {
 	t.Helper()
 	var r result[Out]
 	s := newScript(opts)
 	synctest.Test(t, func(t *testing.T) { r = execute(t, unit, in, s) })
+	if errors.Is(r.broken, errCannotFinish) {
+		return r.out, r.broken
+	}
 	if r.broken != nil {
 		t.Fatalf("sdktest: %v", r.broken)
 	}

@@ -94,6 +94,25 @@ func TestTry_FailedJob(t *testing.T) {
 	}
 }
 
+func TestTry_ReturnsTheErrorOfATaskWithoutAHandler(t *testing.T) {
+	far := sdk.Declare[int, string]("far")
+	for _, c := range []struct {
+		option sdktest.Option
+		want   string
+		failed bool
+	}{
+		{sdktest.FailFirst(far, 1, sdk.Permanent(errors.New("declined"))), "declined", true},
+		{sdktest.FailFirst(far, 1, errors.New("flaky")), "task far is declared without a function", true},
+		{sdktest.LoseLease(far, 1), "task far is declared without a function", true},
+		{sdktest.Workers(1), "task far has no handler", false},
+	} {
+		_, err := sdktest.Try(t, far, 1, c.option)
+		if !strings.Contains(fmt.Sprint(err), c.want) || errors.Is(err, sdk.ErrJobFailed) != c.failed {
+			t.Errorf("got %v, want %q (a failed job: %v)", err, c.want, c.failed)
+		}
+	}
+}
+
 func TestRun_DeclaredTaskRunsItsFake(t *testing.T) {
 	far := sdk.Declare[int, string]("far")
 	got := sdktest.Run(t, far, 1, sdktest.Workers(2),

@@ -3,6 +3,7 @@ package sdktest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -20,6 +21,8 @@ const (
 	// endlessRuns is twice the maximum of attempts, so only snoozing and continue-as-new reach it.
 	endlessRuns = 20_000
 )
+
+var errCannotFinish = errors.New("the job cannot finish")
 
 // needs is what a graph requires of a run.
 type needs struct {
@@ -75,7 +78,7 @@ func (h *harness) count(ctx context.Context, input []byte, next sdk.Handler) ([]
 	h.activity++
 	h.runs[id]++
 	if h.runs[id] == endlessRuns {
-		h.abort(fmt.Errorf("the job does not finish: step %s has run %d times, by snoozing or by continue-as-new", info.Step, endlessRuns))
+		h.abort(fmt.Errorf("%w: step %s has run %d times, by snoozing or by continue-as-new", errCannotFinish, info.Step, endlessRuns))
 	}
 	h.mu.Unlock()
 	defer func() {
@@ -118,7 +121,7 @@ func (h *harness) watch(ctx context.Context, timeout time.Duration) {
 		case d.timer:
 			active = time.Now()
 		case d.noHandler && !d.other || idle >= stuckAfter:
-			h.abort(fmt.Errorf("the job cannot finish:\n\t%s", strings.Join(d.lines, "\n\t")))
+			h.abort(fmt.Errorf("%w:\n\t%s", errCannotFinish, strings.Join(d.lines, "\n\t")))
 		}
 	}
 }
