@@ -19,8 +19,9 @@ type TLS struct {
 	folder *certs.Folder
 	logger *slog.Logger
 
-	mu   sync.Mutex // guards what follows
-	open map[*peerConn]bool
+	mu        sync.Mutex // guards what follows
+	open      map[*peerConn]bool
+	isRevoked func(id string) bool // nil unless Watch is running
 }
 
 // peerConn lies below a *tls.Conn, which cannot be wrapped because net/http checks for that type.
@@ -31,12 +32,19 @@ type peerConn struct {
 
 	isRaft bool // accepted on the Raft port
 	listed bool // its node has been seen among the members
+
+	// rejectedAt is when the connection was accepted, if its node was already revoked by then.
+	rejectedAt time.Time
 }
 
 const (
 	reloadEvery = time.Second
 	expiresSoon = 30 * 24 * time.Hour
 	remindEvery = 24 * time.Hour // between warnings about expiry
+
+	// rejectionGrace is how long a revoked node may keep a new API connection. The API rejects its
+	// calls, and closing it at once could replace that explanation with a network error.
+	rejectionGrace = 10 * time.Second
 )
 
 // OpenTLS reads the certificates of a node. It returns nil if dir is "".
@@ -73,8 +81,33 @@ func (s *TLS) accept(ctx context.Context, conn net.Conn) (*tls.Conn, error) {
 	if err := secured.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
-	s.track(raw, secured.ConnectionState().PeerCertificates)
+	s.trackAPI(raw, secured.ConnectionState().PeerCertificates)
 	return secured, nil
+}
+
+// trackAPI is like track, for a connection that was accepted on the API port.
+func (s *TLS) trackAPI(conn *peerConn, chain []*x509.Certificate) {
+	s.mu.Lock()
+	if s.revoked(chain) {
+		conn.rejectedAt = time.Now()
+	}
+	s.mu.Unlock()
+	s.track(conn, chain)
+}
+
+// revoked reports whether chain belongs to a revoked node. Precondition: mu is held.
+func (s *TLS) revoked(chain []*x509.Certificate) bool {
+	if len(chain) == 0 || s.isRevoked == nil {
+		return false
+	}
+	who := certs.Of(chain[0])
+	return who.Role == certs.Node && s.isRevoked(who.Name)
+}
+
+func (s *TLS) setIsRevoked(isRevoked func(id string) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isRevoked = isRevoked
 }
 
 // Identify returns whose certificate an API client has presented, or the zero value without one.
@@ -110,6 +143,8 @@ func (s *TLS) Watch(ctx context.Context, isListed, isRevoked func(id string) boo
 	if s == nil {
 		return nil
 	}
+	s.setIsRevoked(isRevoked)
+	defer s.setIsRevoked(nil)
 	ticker := time.NewTicker(reloadEvery)
 	defer ticker.Stop()
 	lastError, reminded := "", time.Time{}
@@ -132,7 +167,7 @@ func (s *TLS) Watch(ctx context.Context, isListed, isRevoked func(id string) boo
 		if err == nil {
 			lastError = ""
 		}
-		closed += s.closeRemoved(isListed, isRevoked)
+		closed += s.closeRemoved(isListed)
 		if changed || closed > 0 {
 			s.logger.Info("certificates checked", "changed", changed, "expire", s.folder.Current().Cert.Leaf.NotAfter, "connections_closed", closed)
 		}
@@ -163,7 +198,7 @@ func (s *TLS) closeInvalid(changed bool) (closed int) {
 
 // closeRemoved closes the Raft connections of former members, and all connections of revoked nodes.
 // A node that was never listed may be newer than the list, so its Raft connections stay.
-func (s *TLS) closeRemoved(isListed, isRevoked func(id string) bool) int {
+func (s *TLS) closeRemoved(isListed func(id string) bool) int {
 	s.mu.Lock()
 	var removed []*peerConn
 	for conn := range s.open {
@@ -171,7 +206,7 @@ func (s *TLS) closeRemoved(isListed, isRevoked func(id string) bool) int {
 			continue
 		}
 		if !conn.isRaft {
-			if who := certs.Of(conn.chain[0]); who.Role == certs.Node && isRevoked(who.Name) {
+			if s.revoked(conn.chain) && time.Since(conn.rejectedAt) > rejectionGrace {
 				removed = append(removed, conn)
 			}
 			continue

@@ -10,7 +10,9 @@ import (
 	"net"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -119,16 +121,45 @@ func TestTLS_ARemovedNodeLosesItsConnections(t *testing.T) {
 		s.track(&peerConn{Conn: here, owner: s, isRaft: true}, []*x509.Certificate{secureOf(t, dir+"/"+id).folder.Current().Cert.Leaf})
 	}
 	isListed := func(id string) bool { return members[id] }
-	if n := s.closeRemoved(isListed, nil); n != 0 {
+	if n := s.closeRemoved(isListed); n != 0 {
 		t.Errorf("%d connections were closed before anybody was removed", n)
 	}
 	delete(members, "n2")
-	if n := s.closeRemoved(isListed, nil); n != 1 {
+	if n := s.closeRemoved(isListed); n != 1 {
 		t.Errorf("%d connections were closed", n)
 	}
 	if _, err := conns["n2"].Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("that of the removed node: %v", err)
 	}
+}
+
+// A connection from before the revocation may carry a stream, and is closed at the next check. A
+// later one stays until the API has had time to explain the rejection.
+func TestTLS_ARevokedNodeCanReadItsRejection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, _ := newCA(t)
+		s := secureOf(t, dir+"/n1")
+		var revoked atomic.Bool
+		go s.Watch(t.Context(), nil, func(string) bool { return revoked.Load() })
+		synctest.Wait()
+		connect := func() net.Conn {
+			here, there := net.Pipe()
+			s.trackAPI(&peerConn{Conn: here, owner: s}, []*x509.Certificate{secureOf(t, dir+"/n2").folder.Current().Cert.Leaf})
+			return there
+		}
+		start, before := time.Now(), connect()
+		revoked.Store(true)
+		after := connect()
+		closedAfter := func(conn net.Conn, want time.Duration) {
+			t.Helper()
+			_ = conn.SetReadDeadline(start.Add(time.Minute))
+			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) || time.Since(start) != want {
+				t.Errorf("%v after %v, want EOF after %v", err, time.Since(start), want)
+			}
+		}
+		closedAfter(before, reloadEvery)
+		closedAfter(after, rejectionGrace+reloadEvery)
+	})
 }
 
 // Stalled handshakes must not lock other clients out.
