@@ -50,9 +50,19 @@ func TestLimit_RateOfAnotherN(t *testing.T) {
 	}
 	l.N = queues.LimitNMax
 	h.Apply(fsmtest.SetLimitOf(l))
-	h.Apply(fsmtest.Submit("b", g, "[1]"))
+	if r := h.Apply(fsmtest.Submit("b", g, "[1,1,1,1]")); len(r.Grants) != 0 {
+		t.Fatalf("%d tasks started although the burst is used up", len(r.Grants))
+	}
 	h.Reopen()
-	h.Apply()
+	const intervalMS = 2592 // 30 days / 1,000,000
+	for i := range 3 {
+		h.Now += intervalMS - 1
+		early := len(h.Apply().Grants)
+		h.Now++
+		if due := len(h.Apply().Grants); early != 0 || due != 1 {
+			t.Fatalf("interval %d: %d tasks started before its end and %d at its end, want 0 and 1", i, early, due)
+		}
+	}
 }
 
 // Partitions that only a limit still tracks count toward the maximum number of partitions.
