@@ -173,7 +173,12 @@ func serveSeen(t *testing.T, n *pipenet.Network, address string, s *scripted, se
 		server.Close()
 		cancel()
 	})
-	t.Cleanup(stop)
+	t.Cleanup(func() {
+		stop()
+		// net/http sleeps for 500 ms before it closes a connection with an unread request body, and a
+		// bubble must not end before its goroutines.
+		time.Sleep(time.Second)
+	})
 	return stop
 }
 
