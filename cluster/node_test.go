@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 func TestNode_OneNodeFoundsACluster(t *testing.T) {
@@ -110,15 +110,10 @@ func TestNode_HashesItsStateBesideWhatItApplies(t *testing.T) {
 	})
 }
 
-// freePorts reserves addresses for a moment.
-func freePorts(t *testing.T, count int) (addresses []string) {
-	for range count {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		addresses = append(addresses, l.Addr().String())
+func freePorts(t *testing.T, count int) []string {
+	addresses, err := child.Ports(count)
+	if err != nil {
+		t.Fatal(err)
 	}
 	return addresses
 }

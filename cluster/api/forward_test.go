@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
@@ -102,15 +103,11 @@ func TestForward_StaleReadsAreAnsweredWhereTheyAreAsked(t *testing.T) {
 
 func TestForward_ALeaderThatCannotBeReachedIsNoLeader(t *testing.T) {
 	w := newServerWorld(t)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	unused, err := child.Ports(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	nobody := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	w.follower.leader.Store(&nobody)
+	w.follower.leader.Store(&unused[0])
 	_, err = w.other.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: "x"}))
 	wantCode(t, err, "NO_LEADER")
 }

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // These tests start nodes with the arguments and variables from the files in docs/deploy. Only the
@@ -151,7 +153,7 @@ func newDeployment(t *testing.T) *deployment {
 
 // another returns a deployment with its own ports.
 func (d *deployment) another() *deployment {
-	free, err := ownPorts(10)
+	free, err := child.Ports(10)
 	if err != nil {
 		d.t.Fatal(err)
 	}

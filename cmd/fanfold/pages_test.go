@@ -14,6 +14,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -184,7 +185,7 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 	if args[0] == "go" { // run in the checkout, with the user's build cache
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Dir = filepath.Join("..", "..")
-		cmd.Env = append(os.Environ(), "FANFOLD_ADDR="+ts.Getenv("FANFOLD_ADDR"))
+		cmd.Env = append(buildflags.Env(), "FANFOLD_ADDR="+ts.Getenv("FANFOLD_ADDR"))
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			ts.Fatalf("%v\n%s", err, out)
@@ -210,7 +211,7 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 // $FANFOLD_ADDR.
 func scriptPeers(ts *testscript.TestScript, _ bool, args []string) {
 	n := mustInt(ts, args[0])
-	ports, err := ownPorts(2 * n)
+	ports, err := child.Ports(2 * n)
 	ts.Check(err)
 	var peers []string
 	for i := range n {

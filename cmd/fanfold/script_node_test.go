@@ -16,7 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
-	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -45,7 +45,7 @@ func scriptCode(ts *testscript.TestScript, neg bool, args []string) {
 func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
 	cluster, err := localcluster.NewCluster(ts.MkAbs("."), 1, "")
 	ts.Check(err)
-	ports, err := ownPorts(2)
+	ports, err := child.Ports(2)
 	ts.Check(err)
 	node := cluster.Nodes[0]
 	node.API, node.Raft = ports[0], ports[1]
@@ -93,7 +93,7 @@ func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
 
 // join ID [FLAG...]: starts another node, which joins the one that the command node started.
 func scriptJoin(ts *testscript.TestScript, neg bool, args []string) {
-	ports, err := ownPorts(2)
+	ports, err := child.Ports(2)
 	ts.Check(err)
 	cmd := exec.Command(fanfold(ts),
 		append([]string{"server", "--id", args[0], "--data", ts.MkAbs(args[0]), "--api", ports[0], "--raft", ports[1],

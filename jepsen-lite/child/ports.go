@@ -4,9 +4,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
-	"slices"
+	"runtime"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 // These ports lie below the ephemeral range, so that no outgoing connection takes the port of a
@@ -16,37 +17,67 @@ const (
 	lastPort  = 31_999
 )
 
-// recent holds the addresses that Ports has returned last. Such a port looks free until its node
-// starts, and while the node is killed.
-var recent struct {
+const (
+	blockSize = 20  // ports that a process claims at once
+	maxBlocks = 100 // far more than the clusters of one process use at a time
+)
+
+// A port looks free until its node starts, and while the node is killed. So that no other process
+// picks it meanwhile, a process claims a block of TCP ports by binding the UDP port of the block's
+// first number. That does not hinder the nodes, and ends with the process.
+var claimed struct {
 	sync.Mutex
-	addresses []string
+	blocks    []net.PacketConn // oldest first
+	next, end int              // the unused ports of the newest block
 }
 
-// maxRecent is far more than the clusters of one process use at a time.
-const maxRecent = 2000
-
-// Ports returns n different free loopback addresses, which it has not returned recently.
+// Ports returns n different free loopback addresses, which it has not returned recently in this or
+// any other running process.
 func Ports(n int) ([]string, error) {
-	recent.Lock()
-	defer recent.Unlock()
-	recent.addresses = recent.addresses[max(0, len(recent.addresses)-maxRecent):]
+	claimed.Lock()
+	defer claimed.Unlock()
 	var addresses []string
 	for tries := 0; len(addresses) < n; tries++ {
-		if tries > 1000 {
+		if tries > n+1000 {
 			return nil, errors.New("no free loopback port found between 20000 and 31999")
 		}
-		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(firstPort+rand.IntN(lastPort-firstPort+1)))
-		if !slices.Contains(recent.addresses, address) && Free(address) {
-			recent.addresses = append(recent.addresses, address)
+		if claimed.next == claimed.end && !claimBlock() {
+			continue
+		}
+		if address := loopback(claimed.next); Free(address) {
 			addresses = append(addresses, address)
 		}
+		claimed.next++
 	}
 	return addresses, nil
 }
 
+// claimBlock tries to claim a random block. Precondition: claimed is locked.
+func claimBlock() bool {
+	first := firstPort + blockSize*rand.IntN((lastPort-firstPort+1)/blockSize)
+	block, err := net.ListenPacket("udp", loopback(first))
+	if err != nil {
+		return false
+	}
+	if len(claimed.blocks) == maxBlocks {
+		_ = claimed.blocks[0].Close()
+		claimed.blocks = claimed.blocks[1:]
+	}
+	claimed.blocks = append(claimed.blocks, block)
+	claimed.next, claimed.end = first, first+blockSize
+	return true
+}
+
+func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+
 // Free reports whether one can listen on address.
 func Free(address string) bool {
+	// A child that is forked meanwhile would keep the port until its exec. On some other systems,
+	// package net takes this lock itself, and it is not reentrant.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return false

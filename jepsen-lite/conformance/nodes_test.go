@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -29,25 +28,10 @@ type nodes struct {
 	access    sdk.ClientConfig // for the suite's own clients
 }
 
-var usedAddresses sync.Map
-
-// freeAddress never returns an address twice, because a node that is down does not hold its port.
-func freeAddress(t *testing.T) string {
-	for {
-		found, err := child.Ports(1)
-		must(t, err)
-		if _, used := usedAddresses.LoadOrStore(found[0], true); !used {
-			return found[0]
-		}
-	}
-}
-
 // newNodes lays out a cluster, which start then starts.
 func newNodes(t *testing.T, count int, flags ...string) *nodes {
-	var addresses []string
-	for range 2 * count {
-		addresses = append(addresses, freeAddress(t))
-	}
+	addresses, err := child.Ports(2 * count)
+	must(t, err)
 	c := &nodes{t: t, layout: child.Layout(t.TempDir(), addresses), flags: flags, processes: make([]*child.Process, count)}
 	c.access.Logger = slog.New(slog.DiscardHandler)
 	for _, n := range c.layout {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 )
 
@@ -43,7 +44,11 @@ func TestDoor_RefusesWhileNobodyListens(t *testing.T) {
 	onLinux(t)
 	n := netem.New()
 	defer n.Close()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	ports, err := child.Ports(1) // an ephemeral port could be taken while the listener is closed
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", ports[0])
 	if err != nil {
 		t.Fatal(err)
 	}

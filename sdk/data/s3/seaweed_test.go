@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"iter"
 	"log"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -69,11 +68,10 @@ func start(t *testing.T, cmd *exec.Cmd) {
 }
 
 func freePorts(t *testing.T, n int) (ports []string) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		must(t, err)
-		defer l.Close()
-		ports = append(ports, strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
+	addresses, err := child.Ports(n)
+	must(t, err)
+	for _, address := range addresses {
+		ports = append(ports, strings.TrimPrefix(address, "127.0.0.1:"))
 	}
 	return ports
 }
