@@ -55,6 +55,17 @@ func TestRun_ServesQueuesThatAppearLater(t *testing.T) {
 	}
 }
 
+func TestRun_AcceptsALossyFieldThatIsNotUsed(t *testing.T) {
+	type reply struct {
+		N   int
+		Err error
+	}
+	answer := sdk.NewTask("answer", func(_ context.Context, n int) (reply, error) { return reply{N: n}, nil })
+	if got := sdktest.Run(t, answer, 7); got != (reply{N: 7}) {
+		t.Errorf("got %v", got)
+	}
+}
+
 // Each case runs in a child process, because it must fail its test.
 func TestRun_FailsWithTheReason(t *testing.T) {
 	cases := map[string]func(*testing.T){
@@ -62,7 +73,7 @@ func TestRun_FailsWithTheReason(t *testing.T) {
 		"task kit.mail has no handler": func(t *testing.T) { sdktest.Run(t, kitOuter, 0, sdktest.Fake(kitPay, attemptNumber)) },
 		"does not survive JSON": func(t *testing.T) {
 			type hidden struct{ n int }
-			sdktest.Run(t, sdk.Declare[hidden, int]("hidden"), hidden{n: 1})
+			sdktest.Run(t, sdk.Declare[hidden, int]("hidden"), hidden{n: 1}, sdktest.StrictTypes())
 		},
 		"registered twice": func(t *testing.T) {
 			sdktest.Run(t, kitPay, 0, sdktest.Register(kitPay.Bind(attemptNumber), kitPay.Bind(attemptNumber)))

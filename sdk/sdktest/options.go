@@ -24,6 +24,7 @@ type script struct {
 	plan       *plan // nil: no faults are scheduled
 	depth      int
 	skip       []string
+	strict     bool // see StrictTypes
 	err        error
 
 	mu         sync.Mutex // guards the counts in what follows
@@ -49,6 +50,10 @@ func newScript(opts []Option) *script {
 // Workers runs n workers with 8 slots for each queue. The default is 1, or 2 if a worker is to lose
 // its lease.
 func Workers(n int) Option { return func(s *script) { s.workers = n } }
+
+// StrictTypes fails the test if an input or result type can lose data in JSON, as a struct without
+// exported fields does. By default, that logs a warning.
+func StrictTypes() Option { return func(s *script) { s.strict = true } }
 
 // Register adds handlers, as [sdk.Worker.Register] does. Pass the list that the production worker
 // registers, with test doubles as its dependencies.

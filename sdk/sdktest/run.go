@@ -63,7 +63,14 @@ type result[Out any] struct {
 
 // execute runs one job in the current bubble.
 func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s *script) (r result[Out]) {
-	if err := errors.Join(s.err, checkTypes(unit, s)); err != nil {
+	loss := checkTypes(unit, s)
+	if loss != nil && !s.strict {
+		if _, repeated := reportedLosses.LoadOrStore(loss.Error(), nil); !repeated {
+			t.Logf("sdktest: warning: %v", loss)
+		}
+		loss = nil
+	}
+	if err := errors.Join(s.err, loss); err != nil {
 		return result[Out]{broken: err}
 	}
 	graph, options, err := link.Describe(unit, s.submit)
@@ -120,6 +127,9 @@ func awaitZero(handlers *atomic.Int64) {
 		time.Sleep(max(time.Second, time.Since(began)/4))
 	}
 }
+
+// reportedLosses has the errors of checkTypes that were logged, which Explore would repeat each run.
+var reportedLosses sync.Map
 
 // checkTypes finds types that lose their data in JSON, which a worker only logs.
 func checkTypes[In, Out any](unit sdk.Submittable[In, Out], s *script) error {
