@@ -50,6 +50,7 @@ from ._step import Condition, Step
 from ._submission import Debounce, KeepLatest, Throttle, Unique
 from ._task import Task, task
 from ._values import new_id
+from ._warnings import ValueWarning
 from ._worker import Worker
 
 __all__ = [
@@ -106,6 +107,7 @@ __all__ = [
     "TooLarge",
     "Unavailable",
     "Unique",
+    "ValueWarning",
     "WaitOver",
     "Worker",
     "Workflow",

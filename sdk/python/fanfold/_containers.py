@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ._equality import same
+from ._losses import Loss, collect, note, so_far
 from ._scalars import SCALARS, Converter, Mismatch, expected
 
 # While a union tries its members: the iterators that one of them has consumed, with their items.
@@ -87,10 +89,11 @@ def mapping(kind: type, key: Converter, item: Converter) -> Converter:
         if isinstance(doc, str):
             return doc
         text = json.dumps(doc)
-        if not same(decode_key(text), value):
-            raise Mismatch(
-                f"a key of type {type(value).__name__} needs a hint such as dict[int, V]"
-            )
+        if not same(arrives := decode_key(text), value):
+            what = f"a key of type {type(value).__name__}"
+            if arrives != value:
+                raise Mismatch(f"{what} needs a hint such as dict[int, V]")
+            note(f"{what} would arrive changed")
         return text
 
     def convert(value: Any, of_key: Callable[[Any], Any], of_item: Callable[[Any], Any]) -> Any:
@@ -114,7 +117,7 @@ def optional(inner: Converter) -> Converter:
         if value is None:
             return None
         if (doc := inner.encode(value)) is None:
-            raise Mismatch(f"this {type(value).__name__} would arrive as None")
+            note(f"this {type(value).__name__} would arrive as None")
         return doc
 
     parts = (SCALARS[type(None)], inner)
@@ -124,52 +127,68 @@ def optional(inner: Converter) -> Converter:
 def union(name: str, members: Sequence[Converter]) -> Converter:
     """One of several types. JSON has no type tags, so a value must identify its member."""
 
-    def choose(doc: Any) -> tuple[Converter, Any]:
+    def choose(doc: Any) -> tuple[Converter, Any, list[Loss]]:
         """Prefers the member that loses least, such as the dataclass that has all the fields."""
         lossy = []
         for member in members:
+            losses: list[Loss] = []
             try:
-                value = member.decode(doc)
-                again = member.encode(value)
+                value = collect(losses, member.decode, doc)
+                again = collect([], member.encode, value)
             except Mismatch:
                 continue
             if again == doc and isinstance(again, float) == isinstance(doc, float):
-                return member, value
-            lossy.append(((again == doc, _members_kept(doc, again)), member, value))
+                return member, value, losses
+            fits = not any(loss.misread for loss in losses)
+            lossy.append(((again == doc, _members_kept(doc, again), fits), member, value, losses))
         if not lossy:
             raise expected(name, doc)
         return max(lossy, key=lambda candidate: candidate[0])[1:]
 
-    def identify(value: Any) -> Any:
-        problem, converted, has_member = expected(name, value), [], False
+    def ambiguous(value: Any, arrives: Any) -> str:
+        return (
+            f"{name} is ambiguous in JSON: this {type(value).__name__} would arrive as "
+            f"{type(arrives).__name__}; use one type, or add a Literal field to each class"
+        )
+
+    def identify(value: Any) -> tuple[Any, list[Loss]]:
+        changed, has_member = [], False
         for member in members:
+            losses: list[Loss] = []
             try:
-                doc = member.encode(value)
+                doc = collect(losses, member.encode, value)
             except Mismatch:
                 continue
-            chosen, arrives = choose(doc)
+            chosen, arrives, _ = choose(doc)
             if same(arrives, value):
-                return doc
-            if chosen is member:  # as for a generator in place of a list
-                converted.append(doc)
-                continue
-            has_member = has_member or same(member.decode(doc), value)
-            problem = Mismatch(
-                f"{name} is ambiguous in JSON: this {type(value).__name__} would arrive as "
-                f"{type(arrives).__name__}; use one type, or add a Literal field to each class"
-            )
-        if converted and not has_member:
-            return converted[0]
-        raise problem
+                return doc, []
+            changed.append((chosen is member, arrives, doc, losses))
+            if chosen is not member and not has_member:
+                with contextlib.suppress(Mismatch):
+                    has_member = same(collect([], member.decode, doc), value)
+        for converted, _, doc, losses in changed:
+            if converted and not has_member:  # as for a generator in place of a list
+                return doc, losses
+        for converted, arrives, doc, losses in changed:
+            if converted or arrives == value:
+                return doc, [*losses, Loss(ambiguous(value, arrives))]
+        raise Mismatch(ambiguous(value, changed[-1][1])) if changed else expected(name, value)
 
     def encode(value: Any) -> Any:
         token = _consumed.set(_consumed.get({}))
         try:
-            return identify(value)
+            doc, losses = identify(value)
         finally:
             _consumed.reset(token)
+        so_far().extend(losses)
+        return doc
 
-    return Converter(encode, lambda doc: choose(doc)[1], "union", None, tuple(members))
+    def decode(doc: Any) -> Any:
+        _, value, losses = choose(doc)
+        so_far().extend(losses)
+        return value
+
+    return Converter(encode, decode, "union", None, tuple(members))
 
 
 def _members_kept(doc: Any, again: Any) -> int:

@@ -15,10 +15,12 @@ from typing import Any
 from ._containers import collection, fixed_tuple, mapping, optional, union
 from ._equality import is_model, same
 from ._errors import BadArguments
+from ._losses import Loss, collect, note
 from ._models import model
 from ._numbers import with_floats
 from ._records import record, typed_dict
 from ._scalars import SCALARS, Converter, Mismatch, scalar
+from ._warnings import warn_value
 
 _COLLECTIONS: dict[Any, type] = {
     **{kind: kind for kind in (list, set, frozenset, collections.deque)},
@@ -33,13 +35,19 @@ _Variables = Mapping[Any, Converter]  # the type arguments of a generic class
 
 
 def convert(what: str, direction: Callable[[Any], Any], value: Any) -> Any:
-    """Applies a converter's encode or decode, and names the value in its error."""
+    """Applies a converter's encode or decode, and names the value in its error or warnings."""
+    losses: list[Loss] = []
     try:
-        return direction(value)
+        converted = collect(losses, direction, value)
     except Mismatch as e:
-        raise BadArguments(f"{what}{e.path}: {e}") from None
+        # A field may be missing because its member has another name.
+        cause = f"; {losses[-1].problem}" if losses and losses[-1].misread else ""
+        raise BadArguments(f"{what}{e.path}: {e}{cause}") from None
     except RecursionError:
         raise BadArguments(f"{what} is nested too deeply, or contains itself") from None
+    for loss in dict.fromkeys(losses):
+        warn_value(f"{what}{loss.path}: {loss.problem}")
+    return converted
 
 
 def _plain(value: Any) -> Any:
@@ -146,7 +154,7 @@ def _choice(name: str, allowed: tuple[Any, ...]) -> Converter:
     def encode(value: Any) -> Any:
         doc = find(value, 0)
         if find(doc, 1) != value:
-            raise Mismatch(f"two values of {name} have the same form in JSON")
+            note(f"two values of {name} have the same form in JSON")
         return doc
 
     return scalar(Converter(encode, lambda v: find(v, 1)), *allowed)
@@ -169,7 +177,7 @@ def _enum(kind: type[enum.Enum]) -> Converter:
         sent = decode(value)
         doc = _plain(sent.value)
         if isinstance(doc, (list, dict)) and decode(doc) is not sent:
-            raise Mismatch(f"two members of {kind.__name__} have the same form in JSON")
+            note(f"two members of {kind.__name__} have the same form in JSON")
         return doc
 
     return scalar(Converter(encode, decode), *kind)

@@ -45,10 +45,13 @@ def same(a: Any, b: Any, private: bool = True) -> bool:
 
 def recreated(a: Any, b: Any) -> bool:
     """Like same, for state that a constructor sets up. One lock is as good as another."""
-    kind = type(a)
-    by_identity = not any("__eq__" in vars(base) for base in kind.__mro__[:-1])
-    opaque = kind is type(b) and by_identity and not (_is_record(a) or isinstance(a, enum.Enum))
-    return opaque or same(a, b)
+    return (type(a) is type(b) and is_opaque(a)) or same(a, b)
+
+
+def is_opaque(value: Any) -> bool:
+    """Whether it is an object such as a lock, which has no value to compare."""
+    by_identity = not any("__eq__" in vars(base) for base in type(value).__mro__[:-1])
+    return by_identity and not (value is None or _is_record(value) or isinstance(value, enum.Enum))
 
 
 def is_scratch(field: dataclasses.Field[Any]) -> bool:

@@ -4,9 +4,9 @@ The cluster passes JSON on, and the next worker cannot tell that a string was a 
 type hints are compared when the workflow is built. Only silent changes matter here: a result that
 does not fit at all fails the next task, and may never occur.
 
-A result is rejected if it would stay in its encoded form, as a Decimal does in a string, or if the
-parameter's hint would turn it into an unrelated value. The other changes may be intended, as when
-a task without hints expects a dataclass of plain values as a dict.
+A result gets a ValueWarning if it would stay in its encoded form, as a Decimal does in a string, or
+if the parameter's hint would turn it into an unrelated value. The other changes are only logged:
+they are often intended, as when a task without hints expects a dataclass of plain values as a dict.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class Change(NamedTuple):
 
     how: str
     wrong: bool = False  # no task could have intended it
-    encoded: bool = False  # it would not be decoded, which is an error even for one value of many
+    encoded: bool = False  # it would not be decoded, which counts even for one value of many
 
 
 class _Walk(NamedTuple):

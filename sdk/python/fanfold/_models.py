@@ -10,8 +10,9 @@ from decimal import Decimal
 from typing import Any
 
 from ._equality import is_model, recreated, same
+from ._losses import note
 from ._numbers import Rounded
-from ._records import misnamed, misspelled
+from ._records import misspelled, note_misnamed
 from ._scalars import Converter, Mismatch, expected
 from ._warnings import warn_once
 
@@ -25,7 +26,7 @@ def model(kind: Any) -> Converter:
         for part, members in _pairs(value, doc):
             if isinstance(members, Rounded):
                 if isinstance(part, Decimal) and part == Decimal(repr(float(members))):
-                    raise Mismatch("pydantic would round this Decimal: send it as a string")
+                    note("pydantic rounds this Decimal: send it as a string", misread=True)
             else:
                 _check_names(part, members)
         return value
@@ -38,33 +39,44 @@ def model(kind: Any) -> Converter:
         except ValueError as e:
             raise Mismatch(str(e)) from None
         if not same(arrives := decode(doc), value):
-            if not same(arrives, value, private=False):
-                raise _loss(value, arrives)
-            warn_once(f"{kind.__name__} has a private attribute whose value is not sent")
+            if same(arrives, value, private=False):
+                warn_once(f"{kind.__name__} has a private attribute whose value is not sent")
+            elif arrives.model_dump() != value.model_dump():
+                raise Mismatch(
+                    f"{kind.__name__} changes in JSON, as with a SecretStr or an Any field"
+                )
+            else:
+                _note_changes(value, arrives, "")
         return doc
 
     return Converter(encode, decode, "record", kind)
 
 
-def _loss(value: Any, arrives: Any) -> Mismatch:
-    for name, field in type(value).model_fields.items():
-        if field.exclude and not recreated(value.__dict__.get(name), arrives.__dict__.get(name)):
-            problem = "an excluded field is not sent, so its value would be lost"
-            return Mismatch(f"{problem}: remove exclude=True").within("." + name)
-    return Mismatch(
-        f"{type(value).__name__} changes in JSON, as with a SecretStr, an Any field, an excluded "
-        "field, or a subclass of a field's type"
-    )
+def _note_changes(value: Any, arrives: Any, path: str) -> None:
+    """Names the fields that differ. It gives no advice: an excluded one may be a password."""
+    if type(value) is not type(arrives):
+        note(f"this {type(value).__name__} would arrive as {type(arrives).__name__}", path)
+    elif is_model(type(value)):
+        for name, field in type(value).model_fields.items():
+            ours, theirs = value.__dict__.get(name), arrives.__dict__.get(name)
+            if field.exclude and not recreated(ours, theirs):
+                note("an excluded field is not sent, so the receiver lacks it", f"{path}.{name}")
+            elif not field.exclude and not same(ours, theirs, private=False):
+                _note_changes(ours, theirs, f"{path}.{name}")
+        if not same(value.model_extra or {}, arrives.model_extra or {}, private=False):
+            note("an extra field changes in JSON", path)
+    else:
+        note("a part of it changes in JSON, as with a subclass or an excluded field", path)
 
 
 def _check_names(value: Any, members: dict[str, Any]) -> None:
-    """Rejects a member that pydantic has dropped in favor of a field's default."""
+    """Finds a member that pydantic has dropped in favor of a field's default."""
     if value.model_extra:
         return
     if defaulted := type(value).model_fields.keys() - value.model_fields_set:
         unread = members.keys() - _member_names(value, members).values()
         for name, member in misspelled(defaulted, unread):
-            raise misnamed(member, name)
+            note_misnamed(member, name)
 
 
 def _member_names(value: Any, members: dict[str, Any]) -> dict[str, str]:

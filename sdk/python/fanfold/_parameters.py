@@ -22,7 +22,7 @@ from ._handover import change, is_object, joined, results
 from ._hints import alternatives, members, spelled
 from ._scalars import Converter
 from ._step import Step, has_step
-from ._warnings import warn_once
+from ._warnings import warn_once, warn_value
 
 Arguments = tuple[Sequence[Any], Mapping[str, Any]]
 _VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
@@ -88,8 +88,9 @@ class Parameters:
                 f"give the parameter the type hint {spelled(sent)}"
             )
             if found.wrong or found.encoded:
-                raise BadArguments(problem)
-            warn_once(problem)
+                warn_value(problem)
+            else:
+                warn_once(problem)
         return value
 
     def check_input(self, step: Step) -> None:

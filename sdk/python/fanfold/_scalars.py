@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import math
 import re
+import sys
 from collections.abc import Callable, Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
@@ -13,6 +14,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from ._equality import same
+from ._losses import note
 from ._numbers import Rounded
 
 _TOO_MANY_DIGITS = "the integer has too many digits for a float"
@@ -85,6 +87,8 @@ def _decode_int(value: Any) -> int:
         exact = value.exact if isinstance(value, Rounded) else Decimal(repr(value))
         if exact == int(exact):
             return int(exact)
+        note("the number is rounded to an int", misread=True)
+        return int(value)
     return _encode_int(value)
 
 
@@ -94,8 +98,8 @@ def _encode_float(value: object) -> float:
     if isinstance(value, float):
         if not math.isfinite(value):
             raise Mismatch(f"JSON has no {value}")
-    elif abs(value) > 2**53 and _decode_float(value) != value:
-        raise Mismatch(_TOO_MANY_DIGITS)
+    elif abs(value) > 2**53 and (abs(value) > sys.float_info.max or float(value) != value):
+        note(_TOO_MANY_DIGITS)
     return value
 
 
@@ -108,7 +112,7 @@ def _decode_float(value: Any) -> float:
         raise Mismatch("the number is too large for a float") from None
     # Go and Node.js write a large float as its shortest digits, followed by zeros.
     if value != nearest and value != Decimal(repr(nearest)):
-        raise Mismatch(_TOO_MANY_DIGITS)
+        note(_TOO_MANY_DIGITS, misread=True)
     return nearest
 
 
@@ -123,9 +127,15 @@ def _text(
             raise expected(name, value)
         text = write(value)
         # A subclass may hold more than its text shows, as may the zone of a time without a date.
-        if (type(value) is not kinds or kinds is time) and not same(decode(text), value):
-            raise Mismatch(f"this {type(value).__name__} would arrive as a different {name}")
+        if (type(value) is not kinds or kinds is time) and not restores(text, value):
+            note(f"this {type(value).__name__} would arrive as a different {name}")
         return text
+
+    def restores(text: str, value: Any) -> bool:
+        try:
+            return same(decode(text), value)
+        except Mismatch:  # the receiver may read it as str
+            return False
 
     def decode(value: Any) -> Any:
         if not isinstance(value, str):

@@ -85,7 +85,7 @@ def decoder_of(unit: Unit) -> Decoder | None:
     parameters = None if isinstance(unit, (str, Workflow)) else as_task(unit)._parameters
     if parameters is None:
         return None
-    return lambda doc: convert("the result", parameters.result.decode, doc)
+    return lambda doc: convert(f"{parameters._task}: the result", parameters.result.decode, doc)
 
 
 def job_message(graph: bytes, options: Mapping[str, Any]) -> dict[str, Any]:

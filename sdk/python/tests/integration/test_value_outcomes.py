@@ -16,6 +16,8 @@ from fanfold._values import base
 from fanfold._warnings import warn_once
 from fanfold.testing import running_worker
 
+pytestmark = pytest.mark.filterwarnings("error::fanfold.ValueWarning")
+
 
 class Pay(pydantic.BaseModel):
     amount: int
@@ -53,7 +55,7 @@ class Basket:
 @dataclass
 class Square:
     side: int
-    area: int = field(init=False)
+    area: int = field(init=False, compare=False)
 
     def __post_init__(self):
         self.area = self.side**2
@@ -177,9 +179,9 @@ def test_chains_that_lose_nothing_work(tasks, caplog, hint, value, parameter, ar
 @pytest.mark.parametrize(
     ("value", "message"),
     [
-        (Order(pay=Card(amount=5, last4="4242")), "Order changes in JSON"),
+        (Order(pay=Card(amount=5, last4="4242")), r"\.pay: this Card would arrive as Pay"),
         (Login(token="secret"), r"\.token: an excluded field is not sent"),
-        (Visit(login=Login(token="secret")), "Visit changes in JSON.* an excluded field"),
+        (Visit(login=Login(token="secret")), r"\.login\.token: an excluded field is not sent"),
         (basket(items=[7]), r"\.items: a field with init=False is not sent"),
     ],
 )

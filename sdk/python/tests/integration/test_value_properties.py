@@ -1,6 +1,7 @@
 """For any type hint, a value arrives unchanged or is rejected. A chain has a few exceptions.
 
-`describe` is the oracle. It shares nothing with the SDK's own comparison.
+A ValueWarning is an error here. `describe` is the oracle. It shares nothing with the SDK's own
+comparison.
 """
 
 import contextlib
@@ -18,11 +19,14 @@ from typing import Any, Literal, NamedTuple, TypedDict, Union
 from uuid import UUID
 
 import pydantic
+import pytest
 from hypothesis import HealthCheck, Phase, event, given, settings
 from hypothesis import strategies as st
 
 from fanfold import App, Invalid, Permanent, _app
 from fanfold._warnings import warn_once
+
+pytestmark = pytest.mark.filterwarnings("error::fanfold.ValueWarning")
 
 EXAMPLES = int(os.environ.get("FANFOLD_EXAMPLES", 0))  # random ones; by default, a fixed hundred
 thorough = settings(
@@ -275,7 +279,10 @@ def test_an_argument_arrives_unchanged_or_is_rejected(data, kind):
         event("rejected")
         assert not kind.plain
         return
-    done.get()  # what the sender accepts, the receiver does too
+    if done.failed():  # only the receiver runs the constructor
+        assert "constructor changes the value" in str(done.result)
+        assert not kind.plain and not seen
+        return
     assert not warned
     assert describe(seen) == describe([value])
 

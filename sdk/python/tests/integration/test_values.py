@@ -1,6 +1,7 @@
 import enum
 import json
 import threading
+import warnings
 from dataclasses import InitVar, dataclass, field
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
@@ -11,12 +12,14 @@ from uuid import UUID
 import pydantic
 import pytest
 
-from fanfold import BadArguments
+from fanfold import BadArguments, ValueWarning
 from fanfold._convert import convert, converter
 from fanfold._handover import change
 from fanfold._numbers import exact_value_of
 from fanfold._parameters import Parameters
 from fanfold._warnings import warn_once
+
+pytestmark = pytest.mark.filterwarnings("error::fanfold.ValueWarning")
 
 T = TypeVar("T")
 
@@ -108,6 +111,30 @@ class Scaled:
         self.size *= factor
 
 
+@dataclass
+class Stamped:
+    marks: dict[str, list[int]]
+
+    def __post_init__(self):
+        self.marks["seen"].append(1)
+
+
+@dataclass
+class Counted:
+    retry_count: int = 0
+
+
+class Dollars(Decimal):
+    def __str__(self):
+        return "$" + super().__str__()
+
+
+class Odd(enum.Enum):
+    NOTHING = None
+    TUPLE = (1,)
+    LIST = [1]  # noqa: RUF012
+
+
 class Cached(pydantic.BaseModel):
     _hits: int = 0
 
@@ -190,18 +217,38 @@ def test_the_forms_that_go_writes_are_read():
 
 
 @pytest.mark.parametrize(
-    ("hint", "text"),
+    ("hint", "text", "arrives"),
     [
-        (Account, b'{"RetryCount": 3}'),
-        (Order, b'{"pay": {"Amount": "5"}}'),
-        (Order, b'{"pay": {"amount": 12345678901234567.89}}'),
-        (float, b"9007199254740993"),
-        (int, b"9007199254740993.5"),
+        (Counted, b'{"RetryCount": 3}', Counted(0)),
+        (Counted, b'{"Retry_Count": "many"}', Counted(0)),
+        (Counted, b'{"Retry_Count": 1, "RETRY_COUNT": 2}', Counted(0)),
+        (Counted | Cat, b'{"RetryCount": 3}', Counted(0)),
+        (Order, b'{"pay": {"Amount": "5"}}', Order(pay=Pay())),
+        (Pay, b'{"amount": 12345678901234567.89}', Pay(amount=12345678901234568)),
+        (float, b"9007199254740993", 2.0**53),
+        (int, b"9007199254740993.5", 2**53 + 2),
+        (Scaled, b'{"size": 2}', Scaled(2)),
+        (Stamped, b'{"marks": {"seen": []}}', Stamped({"seen": []})),
     ],
 )
-def test_json_that_would_be_misread_is_rejected(hint, text):
+def test_json_that_may_be_misread_causes_a_warning(hint, text, arrives):
+    with pytest.warns(ValueWarning):
+        assert convert("value", converter(hint).decode, exact_value_of(text)) == arrives
     with pytest.raises(BadArguments):
         convert("value", converter(hint).decode, exact_value_of(text))
+
+
+def test_a_union_prefers_the_member_that_needs_no_warning():
+    assert convert("value", converter(float | Decimal).decode, 2**53 + 1) == 2**53 + 1
+    assert convert("value", converter(float | int).encode, 2**53 + 1) == 2**53 + 1
+    assert convert("value", converter(Counted | dict).decode, {"retryCount": 1}) == {
+        "retryCount": 1
+    }
+
+
+def test_the_error_for_a_missing_field_names_a_similar_member():
+    with pytest.raises(BadArguments, match=r"missing 1 required .* the member 'na_me' is not read"):
+        convert("value", converter(Cat).decode, {"na_me": "Tom"})
 
 
 def sent(hint, value):
@@ -211,9 +258,9 @@ def sent(hint, value):
 def test_a_private_attribute_is_reported_once(caplog):
     warn_once.cache_clear()
     cached = Cached()
-    for warnings in (0, 1, 1):
+    for logged in (0, 1, 1):
         assert converter(Cached | Crate).encode(cached) == {}
-        assert len(caplog.messages) == warnings
+        assert len(caplog.messages) == logged
         cached._hits = 1
 
 
@@ -236,47 +283,47 @@ def test_a_union_consumes_a_generator_once():
 @pytest.mark.parametrize(
     ("result", "parameter", "verdict"),
     [
-        (bytes, str, "rejects"),
-        (dict[int, int], Any, "rejects"),
-        (Decimal | int | None, Any, "rejects"),
-        (timedelta, int, "rejects"),
-        (Color, Any, "rejects"),
-        (set[Decimal], Any, "rejects"),
-        (dict[int, int], dict[str, int], "rejects"),
-        (dict[str, Decimal], Cat, "rejects"),
-        (dict[str, Decimal], dict[int, Any], "rejects"),
-        (Tree, Any, "rejects"),
-        (Point, dict, "rejects"),
-        (Order, dict[str, Any], "rejects"),
-        (Box[Box[Box[date]]], Any, "rejects"),
-        (Pay, TextPay, "rejects"),
-        (Link, Any, "rejects"),
-        (pydantic.RootModel[list[Decimal]], list[str], "rejects"),
-        (Point, dict[str, Decimal], "warns"),
-        (Folder, Any, "warns"),
-        (Box[Crate], dict, "warns"),
-        (str, UUID, "warns"),
-        (int, timedelta, "warns"),
-        (Card, Pay, "warns"),
-        (Crate, Any, "warns"),
-        (UUID, Any, "warns"),
-        (set[int], Any, "warns"),
-        (Box[Decimal], Box, "rejects"),
-        (list[Row], list[dict], "warns"),
-        (datetime, str | datetime, "rejects"),
-        (dict | None, dict, "warns"),
-        (Cat, Dog, "warns"),
-        (Size, Color, "warns"),
-        (Cat | Dog, Dog | Cat, "warns"),
-        (Cat, Dog | Cat, "rejects"),
-        (list[Cat | None], list[Dog | Cat | None], "rejects"),
-        (Color, Size | Color, "rejects"),
-        (Pay, Refund | Pay, "rejects"),
-        (Pay, LargePay | Pay, "warns"),
-        (Size, Color | Size, "warns"),
-        (set[int], Any | set[str], "warns"),
-        (timedelta, Decimal, "rejects"),
-        (bytes, Path, "rejects"),
+        (bytes, str, "warns"),
+        (dict[int, int], Any, "warns"),
+        (Decimal | int | None, Any, "warns"),
+        (timedelta, int, "warns"),
+        (Color, Any, "warns"),
+        (set[Decimal], Any, "warns"),
+        (dict[int, int], dict[str, int], "warns"),
+        (dict[str, Decimal], Cat, "warns"),
+        (dict[str, Decimal], dict[int, Any], "warns"),
+        (Tree, Any, "warns"),
+        (Point, dict, "warns"),
+        (Order, dict[str, Any], "warns"),
+        (Box[Box[Box[date]]], Any, "warns"),
+        (Pay, TextPay, "warns"),
+        (Link, Any, "warns"),
+        (pydantic.RootModel[list[Decimal]], list[str], "warns"),
+        (Point, dict[str, Decimal], "logs"),
+        (Folder, Any, "logs"),
+        (Box[Crate], dict, "logs"),
+        (str, UUID, "logs"),
+        (int, timedelta, "logs"),
+        (Card, Pay, "logs"),
+        (Crate, Any, "logs"),
+        (UUID, Any, "logs"),
+        (set[int], Any, "logs"),
+        (Box[Decimal], Box, "warns"),
+        (list[Row], list[dict], "logs"),
+        (datetime, str | datetime, "warns"),
+        (dict | None, dict, "logs"),
+        (Cat, Dog, "logs"),
+        (Size, Color, "logs"),
+        (Cat | Dog, Dog | Cat, "logs"),
+        (Cat, Dog | Cat, "warns"),
+        (list[Cat | None], list[Dog | Cat | None], "warns"),
+        (Color, Size | Color, "warns"),
+        (Pay, Refund | Pay, "warns"),
+        (Pay, LargePay | Pay, "logs"),
+        (Size, Color | Size, "logs"),
+        (set[int], Any | set[str], "logs"),
+        (timedelta, Decimal, "warns"),
+        (bytes, Path, "warns"),
         (Closed, Opened | Closed, ""),
         (int, float, ""),
         (int | None, int, ""),
@@ -291,7 +338,7 @@ def test_a_union_consumes_a_generator_once():
 )
 def test_the_hints_of_two_steps_are_compared(result, parameter, verdict):
     found = change(converter(result), converter(parameter))
-    assert (("rejects" if found.wrong or found.encoded else "warns") if found else "") == verdict
+    assert (("warns" if found.wrong or found.encoded else "logs") if found else "") == verdict
 
 
 @pytest.mark.parametrize(
@@ -308,16 +355,33 @@ def test_the_hints_of_two_steps_are_compared(result, parameter, verdict):
         (Box[int] | Crate, Crate(1)),
         (User, User(Born=DAY, password="secret")),
         (complex, 1j),
-        (Order, Order(pay=Card(amount=5, last4="4242"))),
-        (Scaled, Scaled(1)),
-        (float, 2**53 + 1),
-        (time, time(1, tzinfo=Seasonal())),
-        (Color | int, 1),
-        (Literal[Color.RED, 1], 1),
-        (list[int] | set[int], {1}),
     ],
 )
 def test_a_value_that_would_change_is_rejected(hint, value):
+    with warnings.catch_warnings(), pytest.raises(BadArguments):
+        warnings.simplefilter("ignore", ValueWarning)
+        convert("value", converter(hint).encode, value)
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "doc"),
+    [
+        (Order, Order(pay=Card(amount=5, last4="42")), {"pay": {"amount": "5"}, "active": True}),
+        (Order | Cat, Order(token="secret"), {"pay": None, "active": True}),
+        (float, 2**53 + 1, 2**53 + 1),
+        (time, time(1, tzinfo=Seasonal()), "01:00:00"),
+        (Decimal, Dollars(5), "$5"),
+        (Color | int, 1, 1),
+        (Literal[Color.RED, 1], 1, 1),
+        (list[int] | set[int], {1}, [1]),
+        (Odd | None, Odd.NOTHING, None),
+        (Odd, Odd.LIST, [1]),
+        (Row, {"id": ID, 1: 2}, {"id": str(ID), 1: 2}),
+    ],
+)
+def test_a_value_that_0_3_accepted_causes_a_warning(hint, value, doc):
+    with pytest.warns(ValueWarning):
+        assert convert("value", converter(hint).encode, value) == doc
     with pytest.raises(BadArguments):
         convert("value", converter(hint).encode, value)
 
