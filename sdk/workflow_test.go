@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -231,7 +232,9 @@ func TestNewTask_MistakesPanic(t *testing.T) {
 // Each marked line of the file is a workflow error that must be caught at compile time.
 func TestMistakes_DoNotCompile(t *testing.T) {
 	const file = "testdata/mistakes/mistakes.go"
-	out, err := exec.Command("go", "build", "-gcflags=-e", "./testdata/mistakes").CombinedOutput()
+	build := exec.Command("go", "build", "-gcflags=-e", "./testdata/mistakes")
+	build.Env = buildflags.Env()
+	out, err := build.CombinedOutput()
 	if err == nil {
 		t.Fatal("the file compiles")
 	}

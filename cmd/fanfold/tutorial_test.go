@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -27,6 +28,11 @@ var (
 // and checks the output blocks. It differs from a reader in using free ports and a tenth of the
 // files, and in building within this module; the quickstart's test covers go get.
 func TestTutorial(t *testing.T) {
+	for _, program := range []string{"sh", "awk", "grep", "seq"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
 	t.Parallel()
 	text, err := os.ReadFile("../../docs/tutorial.md")
 	if err != nil {
@@ -52,6 +58,7 @@ func TestTutorial(t *testing.T) {
 			outputs[len(outputs)-1] = body
 		case language == "sh" && strings.HasSuffix(body, "\ngo build\n"):
 			build := exec.Command("go", "build", "-o", filepath.Join(dir, "wordcount"), "../../docs/examples/tutorial")
+			build.Env = buildflags.Env()
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}

@@ -64,6 +64,7 @@ func inRepository(t *testing.T, arguments ...string) string {
 	t.Helper()
 	command := exec.Command("go", arguments...)
 	command.Dir = filepath.Join("..", "..")
+	command.Env = buildflags.Env()
 	var errOut bytes.Buffer
 	command.Stderr = &errOut
 	out, err := command.Output()

@@ -12,12 +12,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
 )
 
 // A model that called the code under test would repeat its faults.
 func TestModel_UsesOnlyTheDataTypesOfDag(t *testing.T) {
 	const dag = "github.com/fanfold/fanfold/dag"
-	listed, err := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", ".").Output()
+	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", ".")
+	list.Env = buildflags.Env()
+	listed, err := list.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
