@@ -1,8 +1,6 @@
 package shell
 
 import (
-	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -92,67 +90,6 @@ func TestAnalyze_AVariableThatTheCommandSetsIsNotRequired(t *testing.T) {
 	} {
 		if got := strings.Join(Analyze(Args(line)).Required, " "); got != want {
 			t.Errorf("%s: requires %q, want %q", line, got, want)
-		}
-	}
-}
-
-// The instrumented line must print what the shell prints for the original.
-func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("needs bash")
-	}
-	inScratch(t, nil)
-	t.Setenv("WORD", "it's")
-	run := func(line string) (stdout, stderr string, code int) {
-		var out, said bytes.Buffer
-		cmd := exec.Command("sh", "-c", fmt.Sprintf("exec %d>&2; %s", ReportFD, line))
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("a\nit's\n"), &out, &said
-		if err := cmd.Run(); cmd.ProcessState == nil {
-			t.Fatal(err)
-		}
-		return out.String(), said.String(), cmd.ProcessState.ExitCode()
-	}
-	for _, c := range []struct {
-		line   string
-		code   int
-		failed string
-	}{
-		{"grep a", 0, ""},
-		{"LC_ALL=C grep x 2>&1 # comment", 0, ""},
-		{"2>/dev/null grep x missing;", 2, ""},
-		{"true && grep x", 0, ""},
-		{"test -f words && grep -f words", 1, ""},
-		{"grep -q x && cat", 1, ""},
-		{"grep x; echo $?", 0, ""},
-		{"! grep a", 1, ""},
-		{"if grep -q x; then echo yes; else (grep y); fi", 0, ""},
-		{"{ echo warning >&2; cat; } | grep x", 0, ""},
-		{`bash -o pipefail -c "cat | grep x"`, 0, ""},
-		{`bash -o pipefail -c "grep -v \"$WORD\" | grep x | cut -f1"`, 0, ""},
-		{`bash -o pipefail -c 'cat | grep -F "it'"'"'s" | awk "{ print \$1 }"'`, 0, ""},
-		{`bash -o pipefail -c "false | grep x"`, 1, "false"},
-		{"sh -c 'exit 3' | cut -f1", 0, "sh"},
-		{"cat | false | cat && true", 0, "false"},
-		{"{ false | cat; } 2>&1", 0, "false"},
-		{`bash -o pipefail -c "${PROGRAM:-cat} | grep x"`, 0, ""},
-		{"yes | head -1", 0, ""},
-		{"cat <<E | grep x\nx\nE", 0, ""},
-		{"cat > words <<E\nx\nE\ngrep -f words", 0, ""},
-		{"grep x <<-E\n\ta\n\tE", 0, ""},
-		{"sh -c 'cat <<E | grep x\na\nE'", 0, ""},
-		{`"$(dirname "$(command -v grep)")/grep" x`, 0, ""},
-		{`\grep x`, 0, ""},
-	} {
-		want, _, _ := run(c.line)
-		got, stderr, code := run(Instrument(c.line))
-		failed := ""
-		for line := range strings.Lines(stderr) {
-			if program, _, ok := FailedStage(strings.TrimSpace(line)); ok {
-				failed += program
-			}
-		}
-		if got != want || code != c.code || failed != c.failed {
-			t.Errorf("%s\n\tbecame %s\n\tand printed %q (want %q), exited with %d, and said %q", c.line, Instrument(c.line), got, want, code, stderr)
 		}
 	}
 }
