@@ -62,6 +62,15 @@ func (b Bucket[E]) match(root, pattern, literal string) (found []E, isLiteral bo
 	if err != nil {
 		return nil, false, err
 	}
+	found, isLiteral, err = b.matchAny(root, pattern, literal, alternatives)
+	if err == nil && !isLiteral && len(found) == 0 && alternatives[0] != pattern { // the braces may be part of a name
+		return b.matchAny(root, pattern, "", []string{pattern})
+	}
+	return found, isLiteral, err
+}
+
+// matchAny is match for the given alternatives of the pattern, in which braces are text.
+func (b Bucket[E]) matchAny(root, pattern, literal string, alternatives []string) (found []E, isLiteral bool, _ error) {
 	byPrefix := map[string][][]string{}
 	var prefixes []string
 	if literal != "" {

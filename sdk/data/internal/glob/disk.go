@@ -50,6 +50,11 @@ func Disk(ctx context.Context, pattern string) ([]string, error) {
 			return nil, err
 		}
 	}
+	if len(w.found) == 0 && alternatives[0] != rest { // the braces may be part of a name
+		if err := w.walk(filepath.Clean(root), elementsOf(rest)); err != nil {
+			return nil, err
+		}
+	}
 	slices.Sort(w.found)
 	return slices.Compact(w.found), nil
 }

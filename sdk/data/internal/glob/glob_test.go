@@ -116,6 +116,16 @@ func TestPatterns_LiteralNamesAndMarkers(t *testing.T) {
 	}
 }
 
+func TestPatterns_BracesThatSelectNothingAreText(t *testing.T) {
+	bucket := tree(t, "in/set{1,2}-a.txt", "in/{1..3}/b", "in/{p,q}.csv", "in/p.csv")
+	for pattern, want := range map[string]string{
+		"in/set{1,2}-*.txt": "in/set{1,2}-a.txt", "**/{1..3}/*": "in/{1..3}/b", "*/{x,y}": "",
+		"in/{p,q}.csv": "in/{p,q}.csv", "*/{p,q}.csv": "in/p.csv", `*/\{p,q}.csv`: "in/{p,q}.csv",
+	} {
+		check(t, bucket, pattern, want)
+	}
+}
+
 func TestDisk_FollowsLinksOnce(t *testing.T) {
 	tree(t, "in/day/a", "real/a", "other")
 	for link, target := range map[string]string{"in/far": "../real", "in/current": "day", "in/day/up": "../..", "in/gone": "none", "in/loop": "loop"} {

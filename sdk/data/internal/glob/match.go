@@ -14,8 +14,11 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// special are the characters that can make a name a pattern.
-const special = `*?[\{`
+const (
+	wildcards = `*?[\`
+	// special are the characters that can make a name a pattern.
+	special = wildcards + "{"
+)
 
 // isPattern reports whether a name can match others. That includes one with accents, which macOS
 // stores as separate characters and other systems do not.
@@ -23,14 +26,14 @@ func isPattern(name string) bool {
 	return strings.ContainsAny(name, special) || !norm.NFC.IsNormalString(name) || !norm.NFD.IsNormalString(name)
 }
 
-// literalPrefix returns the start that all names which match a pattern have.
+// literalPrefix returns the start that all names which match a pattern have. Braces are text.
 func literalPrefix(pattern string) string {
-	if i := strings.IndexAny(pattern, special); i >= 0 {
+	if i := strings.IndexAny(pattern, wildcards); i >= 0 {
 		pattern = pattern[:i]
 	}
 	for i := 0; i < len(pattern); {
 		end := i + max(1, norm.NFC.NextBoundaryInString(pattern[i:], true))
-		if isPattern(pattern[i:end]) {
+		if pattern[i] != '{' && isPattern(pattern[i:end]) {
 			return pattern[:i]
 		}
 		i = end
@@ -72,8 +75,8 @@ func hidden(pattern, name string) bool {
 	return false
 }
 
-// elementsOf splits a brace-free pattern into path elements. A final slash or ** selects all files
-// below.
+// elementsOf splits a pattern whose braces are text into path elements. A final slash or ** selects
+// all files below.
 func elementsOf(pattern string) []string {
 	elements := strings.Split(pattern, "/")
 	switch last := len(elements) - 1; elements[last] {
