@@ -45,7 +45,7 @@ func (r *runner) fixedArgs(in *input) []string {
 
 // watch starts to track what an input's command names.
 func (r *runner) watch(in *input) *resume.Watch {
-	return r.shared.ForInput(r.fixedArgs(in), in.values, r.command.writesOut())
+	return r.shared.ForInput(r.fixedArgs(in), in.values, r.command.writesOut() && r.Output != "")
 }
 
 // checkShared records the shared versions of this run, and marks the earlier results as stale if

@@ -55,6 +55,7 @@ type Config struct {
 	Need     Amount      // how many inputs must succeed; zero means all
 	DryRun   bool        // only print the commands
 	Fresh    bool        // ignore earlier progress
+	Strict   bool        // fail if a worker lacks a variable, or {out} has no value
 	CopySlow bool        // speculative execution: run slow items twice near the end
 	Reuse    *data.Reuse // result cache settings; nil disables the cache
 	Remote   bool        // run the commands on workers that allow them
@@ -84,7 +85,10 @@ func Run(ctx context.Context, c Config) (err error) {
 		r.stdout = position{fileID(info), info.Size()}
 	}
 	if r.command.writesOut() && c.Output == "" {
-		return exit.Usagef("{out} requires --output")
+		if c.Strict {
+			return exit.Usagef("{out} requires --output")
+		}
+		fmt.Fprintln(c.Err, "warning: {out} in the command is empty without --output")
 	}
 	if c.DryRun {
 		return r.dryRun(ctx)

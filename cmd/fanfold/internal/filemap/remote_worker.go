@@ -41,7 +41,8 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	if err != nil {
 		return done{}, err
 	}
-	if err := shell.CheckVariables(o.Variables, o.Env); err != nil {
+	warnings, err := shell.CheckVariables(sdk.Info(ctx).Worker, o.Variables, o.Env, o.Lenient)
+	if err != nil {
 		return done{}, sdk.Permanent(err)
 	}
 	b.env = o.Env
@@ -60,7 +61,7 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	if end.canceled {
 		return done{}, taskErr
 	}
-	r := report{Name: p.Name, N: p.N, Args: args, End: end}
+	r := report{Name: p.Name, N: p.N, Args: args, End: end, Warnings: warnings}
 	content := out
 	if taskErr == nil && b.out != "" && t.writesOut() {
 		r.Printed = excerptOf(out, end.Printed)

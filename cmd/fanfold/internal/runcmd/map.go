@@ -125,6 +125,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	flags.StringVar(&need, "need", "", "stop after this many commands have succeeded, as a count or percentage: 10, 90%")
 	flags.StringVar(&c.JobLog, "joblog", "", "append a line per run to this file, in GNU parallel's joblog format")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
+	flags.BoolVar(&c.Strict, "strict", false, "fail instead of warning if a worker lacks a variable or {out} has no --output")
 	flags.BoolVar(&c.Remote, "remote", false,
 		"run the commands on workers started with fanfold worker exec --allow-commands")
 	flags.StringArrayVar(&env, "env", nil, envUsage)

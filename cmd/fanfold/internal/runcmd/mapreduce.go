@@ -119,6 +119,7 @@ environment.`,
 	jobs.VisitAll(func(f *pflag.Flag) { f.Shorthand = "j"; flags.AddFlag(f) })
 	userinput.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per task")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs")
+	flags.BoolVar(&c.Strict, "strict", false, "with --remote, fail instead of warning if a worker lacks a variable or a file is too large to ship")
 	flags.BoolVar(&c.Remote, "remote", false,
 		"run the commands on workers started with fanfold worker exec --allow-commands")
 	return cmd

@@ -1,6 +1,7 @@
 package shell
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -36,14 +37,28 @@ func (n Names) SetVariables() []string {
 	return slices.DeleteFunc(slices.Clone(n.Required), func(name string) bool { return os.Getenv(name) == "" })
 }
 
-// CheckVariables returns an error if a remote command would find one of the variables unset that
-// had a value where it was submitted. env has those that were sent along.
-func CheckVariables(names, env []string) error {
+// onWorker precedes the worker's name in a warning.
+const onWorker = " on worker "
+
+// CheckVariables looks for variables that had a value where a command was submitted, and are unset
+// on this worker. env has those that were sent along. They are warnings if lenient is set, because
+// the command may not need them, and otherwise an error.
+func CheckVariables(worker string, names, env []string, lenient bool) (warnings []string, _ error) {
 	for _, name := range names {
-		_, set := os.LookupEnv(name)
-		if !set && !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") }) {
-			return fmt.Errorf("the command uses $%s, which is not set on the worker: add --env %[1]s to pass its value", name)
+		if _, set := os.LookupEnv(name); set || slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") }) {
+			continue
 		}
+		text := fmt.Sprintf("the command uses $%s, which is not set%s: add --env %[1]s to pass its value", name, onWorker+worker)
+		if !lenient {
+			return nil, errors.New(text)
+		}
+		warnings = append(warnings, "warning: "+text+", and --fresh to discard the results without it")
 	}
-	return nil
+	return warnings, nil
+}
+
+// WarningKey returns the part of a warning that is the same on all workers.
+func WarningKey(warning string) string {
+	key, _, _ := strings.Cut(warning, onWorker)
+	return key
 }

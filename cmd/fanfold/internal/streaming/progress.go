@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/shell"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -87,8 +88,8 @@ func (s *session) showRemoteErrors(ctx context.Context, since time.Time) {
 func (s *session) warnOnce(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.warnings) < maxRemoteLines && !slices.Contains(s.warnings, text) {
-		s.warnings = append(s.warnings, text)
+	if key := shell.WarningKey(text); len(s.warnings) < maxRemoteLines && !slices.Contains(s.warnings, key) {
+		s.warnings = append(s.warnings, key)
 		s.display.Note(text)
 	}
 }

@@ -35,6 +35,7 @@ type Config struct {
 	Parallel   int      // concurrent tasks; ignored if Remote is set
 	Attempts   int
 	Fresh      bool // do not resume
+	Strict     bool // fail if a remote command may lack a file or variable
 	// Remote runs the commands on the workers that serve RemoteQueue instead of in this process.
 	Remote      bool
 	RemoteQueue string
@@ -117,7 +118,12 @@ func (s *session) prepare(ctx context.Context) (err error) {
 	}
 	if s.Remote {
 		s.files, err = s.selectFiles(s.all)
-		s.checkpoint.Remote = resume.KeyOf(append(s.files.names(), s.Spec.encode())...).Name()
+		parts := append(s.files.names(), s.Spec.encode())
+		if s.Strict {
+			parts = append(parts, "strict")
+		}
+		s.checkpoint.Remote = resume.KeyOf(parts...).Name()
+		s.Spec.Lenient = !s.Strict && len(s.Spec.Variables) > 0 // not in the key, so that a job of release 0.4 resumes
 	}
 	return err
 }

@@ -102,12 +102,17 @@ func (c *Config) selectFiles(w *resume.Watch) (_ shipment, err error) {
 			continue
 		case use == shell.Program && !strings.ContainsRune(path, filepath.Separator) && info.Mode()&0o111 == 0:
 			continue // a data file that happens to have the name of a program
-		case !use.Code() && !declared:
+		case use.Code() || declared:
+		case named+info.Size() <= maxNamedBytes:
 			named += info.Size()
-		}
-		if named > maxNamedBytes {
-			return nil, exit.With(exit.Usage, "add --file "+output.OneLine(path)+" to ship it anyway, or give a path that the workers have",
-				fmt.Errorf("the files that the commands name are larger than %s", output.Bytes(maxNamedBytes)))
+		default: // the workers may have it, as in `cd /shared && tool large.db`
+			problem := fmt.Errorf("%s is not shipped, because the files that the commands name exceed %d MiB", output.OneLine(path), maxNamedBytes>>20)
+			hint := "add --file " + output.OneLine(path) + " to ship it anyway, or give a path that the workers have"
+			if c.Strict {
+				return nil, exit.With(exit.Usage, hint, problem)
+			}
+			fmt.Fprintf(c.Err, "warning: %v: %s\n", problem, hint)
+			continue
 		}
 		if err := files.add(path, path); err != nil {
 			return nil, err
