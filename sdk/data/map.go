@@ -186,6 +186,9 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	if from.text != nil {
 		d := &from.text.Decoder
 		m.notices.Add(Counters{LinesIgnored: d.LinesIgnored, CellsReadAsZero: d.CellsReadAsZero, RecordsUnmatched: d.RecordsUnmatched})
+		if d.HeaderWarning != "" && m.limit == 0 { // a sample is read again
+			sdk.Log(ctx).Warn(d.HeaderWarning, "file", p.Path)
+		}
 	}
 	if err == nil && from.text != nil && from.text.Decoder.SawInvalidUTF8 {
 		sdk.Log(ctx).Warn("cells that are not UTF-8 keep their bytes: set ReadOptions.Encoding to convert them", "file", p.Path)

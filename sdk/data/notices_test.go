@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -60,4 +62,53 @@ func TestMapReduce_FilesAsPeopleSaveThemGiveTheCleanResultAndACount(t *testing.T
 			t.Errorf("%s: %v, %v", pattern, found, err)
 		}
 	}
+}
+
+func TestMapReduce_ADuplicateColumnIsOneWarningOrAnError(t *testing.T) {
+	t.Setenv(data.AddressVariable, t.TempDir())
+	type order struct{ ID string }
+	count := data.MapReduce("count", func(_ context.Context, o order, emit func(string, int)) error {
+		emit(o.ID, 1)
+		return nil
+	}, func(_ context.Context, _ string, values iter.Seq[int]) (sum int, _ error) {
+		for n := range values {
+			sum += n
+		}
+		return sum, nil
+	}).Reuse(data.Reuse{Version: "1"})
+	path := filepath.Join(t.TempDir(), "joined.csv")
+	if err := os.WriteFile(path, []byte("id,id\n"+strings.Repeat("first,last\n", 300)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	source := data.CSV[order](path)
+	source.SplitBytes = 1000
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		c.StartWorker(sdk.WorkerConfig{}, count)
+		job, err := count.Submit(t.Context(), c.Client(), source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		table, err := job.Await(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(table.Top(t.Context(), 10, cmp.Compare)); got != "[{first 300}] <nil>" {
+			t.Errorf("the result is %s", got)
+		}
+		var warnings []string
+		for entry, err := range c.Client().Logs(t.Context(), job.ID(), sdk.LogFilter{}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if line := entry.GetLine(); strings.Contains(line.GetText(), "column ID more than once") {
+				warnings = append(warnings, line.String())
+			}
+		}
+		if len(warnings) != 1 || !strings.Contains(warnings[0], "joined.csv") {
+			t.Errorf("the warnings are %q", warnings)
+		}
+	})
+	_, err := sdktest.Try(t, count.Workflow, source.With(data.ReadOptions{StrictHeader: true}))
+	wantError(t, err, "column ID more than once")
 }

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
@@ -103,7 +104,9 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 
 // hash writes everything that a mapper can observe of the piece to the hash.
 func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
-	fmt.Fprintf(to, "\n%s %d %#v ", p.Format, p.Side, p.Options.internal())
+	// Release 0.4 lacked the last option, and what it cached is still valid.
+	options := strings.Replace(fmt.Sprintf("%#v", p.Options.internal()), ", StrictHeader:false}", "}", 1)
+	fmt.Fprintf(to, "\n%s %d %s ", p.Format, p.Side, options)
 	switch {
 	case p.Format == "list":
 		return json.NewEncoder(to).Encode(p.Items)

@@ -198,6 +198,9 @@ type ReadOptions struct {
 	SkipBlankRows bool `json:"skip_blank_rows,omitempty"`
 	// KeepBlankRows reads such rows as records of nulls.
 	KeepBlankRows bool `json:"keep_blank_rows,omitempty"`
+	// StrictHeader fails the job if a column that is read appears more than once. By default that
+	// is a warning in the job's log: a struct gets the first such column, and a map the last.
+	StrictHeader bool `json:"strict_header,omitempty"`
 }
 
 func (o *ReadOptions) internal() format.Options {

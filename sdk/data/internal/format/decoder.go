@@ -24,6 +24,7 @@ type Options struct {
 	StrictQuotes  bool
 	SkipBlankRows bool
 	KeepBlankRows bool
+	StrictHeader  bool
 }
 
 // Decoder converts CSV cells and JSON documents to Go values. The conversions are compiled once for
@@ -39,6 +40,8 @@ type Decoder struct {
 	RawStrings bool
 	// SawInvalidUTF8 is set once a cell that is not valid UTF-8 has been stored in a string.
 	SawInvalidUTF8 bool
+	// HeaderWarning describes duplicate columns. Only the range with a file's first record sets it.
+	HeaderWarning string
 	// LinesIgnored, CellsReadAsZero and RecordsUnmatched are as in data.Counters.
 	LinesIgnored, CellsReadAsZero, RecordsUnmatched int64
 

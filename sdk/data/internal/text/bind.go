@@ -16,7 +16,8 @@ type binding struct {
 	names       []string
 	columns     []column // those that are read
 	asMap       bool
-	unnamed     []int // columns that a map cannot hold, so they must be empty
+	unnamed     []int    // columns that a map cannot hold, so they must be empty
+	duplicates  []string // names that are read and appear more than once
 	directories *directories
 }
 
@@ -93,15 +94,28 @@ func (c *CSV) bind(record reflect.Type) (_ *binding, err error) {
 	case c.titled && len(c.Decoder.Columns) == 0:
 		err = errors.New("the first line has no delimiter, but the following lines do: set ReadOptions.SkipLines if it is a title, or else Delimiter")
 	default:
-		err = b.bindMap(c.source.Name(), record)
+		b.bindMap(c.source.Name(), record)
 	}
 	if err != nil {
 		return nil, HeaderError{err}
 	}
+	if len(b.duplicates) > 0 {
+		slices.Sort(b.duplicates)
+		problem := fmt.Sprintf("the header has column %.200s more than once", strings.Join(slices.Compact(b.duplicates), ", "))
+		const advice = "give the columns distinct names with ReadOptions.Columns"
+		switch {
+		case c.Decoder.StrictHeader:
+			return nil, HeaderError{errors.New(problem + ": " + advice)}
+		case c.first && b.asMap:
+			c.Decoder.HeaderWarning = problem + ", and the last is read: " + advice
+		case c.first:
+			c.Decoder.HeaderWarning = problem + ", and the first is read: " + advice
+		}
+	}
 	return b, nil
 }
 
-func (b *binding) bindMap(path string, record reflect.Type) error {
+func (b *binding) bindMap(path string, record reflect.Type) {
 	b.asMap = true
 	count := make(map[string]int, len(b.names))
 	for _, name := range b.names {
@@ -115,11 +129,10 @@ func (b *binding) bindMap(path string, record reflect.Type) error {
 		case name == "":
 			b.unnamed = append(b.unnamed, i)
 		default:
-			return duplicate(columnName(b.names, i))
+			b.columns, b.duplicates = append(b.columns, column{index: i, cell: cell}), append(b.duplicates, name)
 		}
 	}
 	b.directories = directoriesOf(path, record, func(name string) bool { return count[name] > 0 })
-	return nil
 }
 
 func (b *binding) bindStruct(path string, record reflect.Type) error {
@@ -137,7 +150,8 @@ func (b *binding) bindStruct(path string, record reflect.Type) error {
 	for _, f := range fields {
 		switch found := b.find(f.Name); {
 		case len(found) > 1:
-			return duplicate(f.Name)
+			b.duplicates = append(b.duplicates, f.Name)
+			fallthrough
 		case len(found) == 1:
 			b.columns = append(b.columns, column{found[0], f, format.CellOf(f.Type)})
 		case b.directories.has(f.Name):
@@ -176,8 +190,4 @@ func (b *binding) find(name string) []int {
 		return exact
 	}
 	return folded
-}
-
-func duplicate(name string) error {
-	return fmt.Errorf("the header has column %s more than once: give the columns distinct names with ReadOptions.Columns", name)
 }

@@ -23,6 +23,7 @@ type CSV struct {
 	header  []byte   // as it is in the file
 	titled  bool     // the first row is probably a title
 	binding *binding // nil before the first Read
+	first   bool     // no record precedes the range
 }
 
 // Open reads the header and prepares to read a range of the file. The caller must call Close even
@@ -41,6 +42,7 @@ func (c *CSV) Open(f File, o format.Options, r Range) error {
 	if err := c.readHeader(); err != nil {
 		return err
 	}
+	c.first = r.From <= c.base+int64(c.pos)
 	if r.From > 0 { // the first range counts the title
 		c.Decoder.LinesIgnored = 0
 	}

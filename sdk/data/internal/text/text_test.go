@@ -113,7 +113,7 @@ func TestCSV_Shapes(t *testing.T) {
 		"a,b\n\"open,1\ny,2\n":            "[{y 2}] line 2: column a: the quoted cell is not closed",
 		"a,b\nx,1,\n":                     "line 2: the row has 3 columns instead of 2",
 		"a,b\n,\n":                        "[]",
-		"a,a,b\nx,y,1\n":                  "ReadOptions.Columns",
+		"a,a,b\nx,y,1\n":                  "[{x 1}]",
 		"a,b,c,c\nx,1,2,3\n":              "[{x 1}]",
 		"a;b\nx;1.000\n":                  "DecimalComma",
 		"a,b\nx,9223372036854775808\n":    "out of range",
@@ -131,6 +131,8 @@ func TestCSV_Options(t *testing.T) {
 		pair
 		At time.Time
 	}
+	expect[pair](t, "f.csv", "a,a,b\nx,y,1\n", format.Options{StrictHeader: true}, "ReadOptions.Columns")
+	expect[map[string]string](t, "f.csv", "a,a,b\nx,y,1\n", format.Options{}, "[map[a:y b:1]]")
 	expect[pair](t, "f.csv", "x,1\ny,2\n", format.Options{NoHeader: true}, "[{x 1} {y 2}]")
 	expect[pair](t, "f.csv", "t\n\nk:k\n1:x\n", format.Options{SkipLines: 2, Delimiter: ':', Columns: []string{"b", "a"}}, "[{x 1}]")
 	expect[pair](t, "f.csv", "a;b\n-;1.000,0\n;\n", format.Options{DecimalComma: true, Null: []string{"-"}, SkipBlankRows: true}, "[{ 1000}]")
