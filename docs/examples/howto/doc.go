@@ -1,4 +1,4 @@
-// Package howto holds the Go code that the guides show. A test in docs checks that the pages match
+// Package howto holds the Go code that the guides show. docs/checks verifies that the pages match
 // it, and the tests here run it.
 //
 // Its tests also run the packages wordcount, invertedindex and sdk/otel on a cluster, because each

@@ -1,4 +1,4 @@
-"""The client against a node at FANFOLD_ADDR, where nobody works. docs/python_test.go starts one."""
+"""The client against a node at FANFOLD_ADDR, where nobody works. docs/checks/python_test.go starts one."""
 
 import os
 import socket

@@ -1,4 +1,4 @@
-"""The worker against a node at FANFOLD_ADDR. docs/python_test.go starts one."""
+"""The worker against a node at FANFOLD_ADDR. docs/checks/python_test.go starts one."""
 
 import base64
 import logging

@@ -1,4 +1,4 @@
-package docs_test
+package checks_test
 
 import (
 	"path"

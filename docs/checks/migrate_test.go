@@ -1,6 +1,7 @@
-package docs_test
+package checks_test
 
 import (
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -63,14 +64,11 @@ func TestMigrate_NamesExist(t *testing.T) {
 // migrations returns the pages in docs/migrate.
 func migrations(t *testing.T) (pages []string) {
 	t.Helper()
-	all, err := filepath.Glob("migrate/*.md")
+	pages, err := fs.Glob(os.DirFS(manual), "migrate/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range all {
-		pages = append(pages, filepath.ToSlash(p))
-	}
-	systems, err := os.ReadDir(filepath.FromSlash("examples/migrate"))
+	systems, err := os.ReadDir(filepath.Join(manual, "examples/migrate"))
 	if err != nil || len(pages) != len(systems) {
 		t.Errorf("%d pages, %d folders of examples, %v", len(pages), len(systems), err)
 	}

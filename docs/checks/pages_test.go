@@ -1,5 +1,5 @@
-// Package docs_test keeps the pages true: what they name exists, and what they draw is what the program does.
-package docs_test
+// Package checks_test compares the manual with the code, and checks the repository's layout.
+package checks_test
 
 import (
 	"io/fs"
@@ -10,13 +10,16 @@ import (
 	"testing"
 )
 
-// repository is the root of the module, seen from this package.
-const repository = ".."
+// Directories, relative to this package.
+const (
+	manual     = ".."
+	repository = "../.."
+)
 
-// read returns a file by its path from this folder.
+// read returns a file by its path from the manual's directory.
 func read(t *testing.T, path string) string {
 	t.Helper()
-	content, err := os.ReadFile(filepath.FromSlash(path))
+	content, err := os.ReadFile(filepath.Join(manual, filepath.FromSlash(path)))
 	if err != nil {
 		t.Fatal(err)
 	}

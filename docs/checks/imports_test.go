@@ -1,4 +1,4 @@
-package docs_test
+package checks_test
 
 import (
 	"fmt"
@@ -108,7 +108,7 @@ const module = "github.com/fanfold/fanfold"
 
 // Test files are exempt: they may import anything that does not form a cycle.
 func TestImports_FollowTheLayers(t *testing.T) {
-	root := os.DirFS("..")
+	root := os.DirFS(repository)
 	problems, files := checkImports(t, root)
 	for _, p := range problems {
 		t.Error(p)
@@ -209,7 +209,7 @@ func (l importRules) checkFile(name string, src []byte) (problems []string) {
 	pkg := path.Dir(name)
 	layer, ok := l.layer(pkg)
 	if !ok {
-		return []string{fmt.Sprintf("%s: the package %s is in no layer: give it a line in docs/imports_test.go", name, pkg)}
+		return []string{fmt.Sprintf("%s: the package %s is in no layer: give it a line in docs/checks/imports_test.go", name, pkg)}
 	}
 	mode := parser.ImportsOnly
 	if layer == "fsm" || layer == "dag" {
@@ -237,11 +237,11 @@ func (l importRules) checkFile(name string, src []byte) (problems []string) {
 		}
 		if inside, ok := strings.CutPrefix(target, module+"/"); ok {
 			if rank := kernelRank(pkg); rank >= 0 && kernelRank(inside) >= rank {
-				add(spec.Pos(), "%s may not import %s, which does not precede it in kernelOrder (docs/imports_test.go)", pkg, inside)
+				add(spec.Pos(), "%s may not import %s, which does not precede it in kernelOrder (docs/checks/imports_test.go)", pkg, inside)
 			}
 			if to, ok := l.layer(inside); ok && !l.below[layer][to] {
 				add(spec.Pos(), "%s may not import %s: layer %s is not above %s; "+
-					"move the code to its layer, or pass it down as a parameter (docs/imports_test.go)", pkg, inside, layer, to)
+					"move the code to its layer, or pass it down as a parameter (docs/checks/imports_test.go)", pkg, inside, layer, to)
 			}
 		}
 		checkBans(layer, target, func(why string) { add(spec.Pos(), "%s may not import %s: %s", pkg, target, why) })

@@ -1,4 +1,4 @@
-package docs_test
+package checks_test
 
 import (
 	"os"
@@ -39,7 +39,7 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 		}
 		return found[0]
 	}
-	script, err := filepath.Abs("deploy/release.sh")
+	script, err := filepath.Abs(filepath.Join(manual, "deploy/release.sh"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,8 @@
-package docs_test
+package checks_test
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -32,7 +33,7 @@ var releasedAlerts = strings.Fields(`
 
 func TestManual_PathsOfReleasesStillExist(t *testing.T) {
 	for page, source := range releasedPaths {
-		if _, err := os.Stat(page); err != nil {
+		if _, err := os.Stat(filepath.Join(manual, page)); err != nil {
 			t.Errorf("docs/%s must stay where it is: its path appears in %s", page, source)
 		}
 	}
