@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +18,6 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
-	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
 // TestFirstSteps_AnEmptyFolderBecomesAProgram follows the quickstart outside this checkout: it runs
@@ -74,7 +75,11 @@ func TestFirstSteps_AClone(t *testing.T) {
 	user.run(block(t, "quickstart.md", "go mod init")[0])
 	user.pasteProgram()
 	for _, step := range block(t, "quickstart.md", "go mod edit") {
-		user.run(strings.Replace(step, "/path/to/the/clone", clone, 1))
+		args := strings.Fields(step) // before the path is inserted, which may contain spaces
+		for i := range args {
+			args[i] = strings.Replace(args[i], "/path/to/the/clone", clone, 1)
+		}
+		output(t, user.dir, user.env, args...)
 	}
 	user.run("go list -deps .")
 }
@@ -219,7 +224,7 @@ func fileURL(path string) string {
 	if !strings.HasPrefix(slashed, "/") {
 		slashed = "/" + slashed // C:/...
 	}
-	return "file://" + slashed
+	return (&url.URL{Scheme: "file", Path: slashed}).String()
 }
 
 func goEnv(t *testing.T, name string) string {
@@ -234,11 +239,11 @@ func goEnv(t *testing.T, name string) string {
 // node starts a single-node cluster that stops with the test, and returns its API address.
 func node(t *testing.T, change ...func(*cluster.Config)) string {
 	t.Helper()
-	ports, err := child.Ports(2)
+	api, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := cluster.Config{NodeID: "n1", DataDir: t.TempDir(), APIAddress: ports[0], RaftAddress: ports[1]}
+	config := cluster.Config{NodeID: "n1", DataDir: t.TempDir(), APIListener: api, RaftAddress: "127.0.0.1:0"}
 	for _, c := range change {
 		c(&config)
 	}
@@ -255,5 +260,5 @@ func node(t *testing.T, change ...func(*cluster.Config)) string {
 			t.Error(err)
 		}
 	})
-	return ports[0]
+	return api.Addr().String()
 }
