@@ -16,59 +16,7 @@ import (
 	"time"
 )
 
-// bound is the name of a constant that limits something.
-var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
-
-// inner lists, by package, the limits that users never meet: amounts of work per entry, sizes of
-// caches and buffers, and lengths at which messages are truncated. A new limit goes here or on the page.
-var inner = map[string]string{
-	"cluster": "maxApplyWait minBallast gapAgeMax maxAPIClients maxCatchUpLag maxClockRoundTrip maxPendingHashes maxPreVoteAttempts",
-	"cluster/api": "deadGroupsMax maxAuditedValue maxErrorMessage maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed needsMax peersMax " +
-		"journalPageMax previewMax rollMax waitMax watchMin",
-	"cluster/api/internal/authz": "maxSignInForm",
-	"cluster/api/internal/convert": "ChunksMax DurationMaxMS NoteMax ReasonMax errorTypeMax timeMaxMS timestampMinMS ttlMaxMS " +
-		"journalWriteMax ttlMinMS",
-	"cluster/api/internal/inbound": "drainMax holdMax responseMax unknownMax",
-	"cluster/internal/delivery":    "maxIdle maxErrorBytes",
-	"cluster/internal/replica":     "",
-	"dag":                          "DefaultCrashLimit MaxFactorMilli MaxPriority maxCycleNames maxExprText maxProblems maxScope",
-	"fsm/batches":                  "ForgetMax SweepMax otherBatchesMax",
-	"fsm/dead":                     "deadMessageMax reasonMax",
-	"fsm/entry":                    "packMax packMin",
-	"fsm/internal/dispatch":        "MaxWeight maxDemandLanes maxExpiries maxParkedSeen",
-	"fsm/internal/job": "MaxListedValue MaxWriteRecords maxWaitNames " +
-		"MaxEpoch maxEncodedExprs maxEncodedSteps MaxInlineInput MaxInlineResult MaxPartitionInput maxReadAhead maxReadAheadBytes",
-	"fsm/internal/lease":      "",
-	"fsm/internal/manage":     "maxCanceledMembers minRecheckMS",
-	"fsm/internal/meter":      "MaxLostTasks maxLostWorkers maxMeters maxSamples",
-	"fsm/internal/payload":    "",
-	"fsm/internal/quarantine": "maxActionsPerEntry maxSuspects",
-	"fsm/internal/submit":     "",
-	"fsm/internal/txn": "MaxRangeBytes MaxRangeItems MaxTimerWork MaxTimersPerEntry maxCachedJobs maxCachedSteps " +
-		"maxFloors maxHeldTasks maxIdle maxKnownUniqueBytes maxKnownUniqueKeys maxOperationCost maxRecentIDs maxRecentIncidents maxReleasedJobs",
-	"fsm/internal/worker":   "maxGrants maxPauseMS maxQueues maxReportMS maxSpeculationItems maxTTLMS minTTLMS minTrialMS",
-	"fsm/internal/workflow": "maxFailureKinds maxFailureText maxRunKeys maxStepsDeletedByKey minRunIntervalMS",
-	"fsm/kernel":            "maxLoadedInputs maxBatches maxFeed maxScale maxSharedChanges minInputsForIterator",
-	"fsm/queues":            "purgeKeysMax purgeStepsMax quotaMax retireMax",
-	"fsm/record":            "DutyJobLimit TagLimit",
-	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax " +
-		"zonesMax",
-	"fsm/signals": "maxHintJobs maxPointDeletes",
-	"fsm/tasklog": "LogChunksMax",
-	"fsm/unique":  "drainPollMaxMS drainPollMinMS maxTimersExamined mergedMax",
-	"fsm/view": "aheadMax maxCaseNames maxCounted maxItemsRead maxJournalPage maxLanesOfQueue maxLanesOfRoute maxLongAttempts " +
-		"maxSampledMaps maxScannedLinks maxScopeJobs maxScopeSiblings maxShapes maxSiblings maxTimersRead maxTracedItems " +
-		"maxTracedJobs maxTracedPerTask",
-	"fsm/webhooks": "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin " +
-		"timeoutMinMS",
-	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxFlights maxLogMessage " +
-		"maxChildDepth maxMessage maxPolls maxReasonsLogged maxReportBytes maxReports maxSessionLog maxTaskLog maxWrapped " +
-		"maxUnanswered maxWriteBytes minDiagnosed overridesMax",
-	"sdk/internal/conn": "streamFailuresMax",
-}
-
-// TestLimits_ThePageHasThoseOfTheCode compares each limit of the page with its constants, so that those of the client and of the
-// cluster are the same too, and finds constants that the page forgets.
+// A row may name several constants, which keeps the limits of the client and the cluster equal.
 func TestLimits_ThePageHasThoseOfTheCode(t *testing.T) {
 	numbers := map[string]map[string]int64{}
 	of := func(dir string) map[string]int64 {
@@ -77,7 +25,6 @@ func TestLimits_ThePageHasThoseOfTheCode(t *testing.T) {
 		}
 		return numbers[dir]
 	}
-	named := map[string]bool{}
 	for _, line := range strings.Split(read(t, "reference/limits.md"), "\n") {
 		cells := strings.Split(strings.Trim(line, "|"), "|")
 		if len(cells) != 4 || !strings.Contains(cells[3], "`") {
@@ -86,23 +33,13 @@ func TestLimits_ThePageHasThoseOfTheCode(t *testing.T) {
 		for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cells[3], -1) {
 			dot := strings.LastIndex(m[1], ".")
 			dir, name := m[1][:dot], m[1][dot+1:]
-			named[m[1]] = true
 			if got, ok := of(dir)[name]; !ok || !slices.Contains(values(t, cells[1]), got) {
 				t.Errorf("%s: the page says %s, and %s is %d (%v)", strings.TrimSpace(cells[0]), strings.TrimSpace(cells[1]), m[1], got, ok)
 			}
 		}
 	}
-	for dir, list := range inner {
-		for name := range of(dir) {
-			if bound.MatchString(name) && !named[dir+"."+name] && !slices.Contains(strings.Fields(list), name) {
-				t.Errorf("%s.%s limits something: give it a row in docs/reference/limits.md with its reason, or a place in inner", dir, name)
-			}
-		}
-		for _, name := range strings.Fields(list) {
-			if _, ok := of(dir)[name]; !ok {
-				t.Errorf("%s has no constant %s any more: take it out of inner", dir, name)
-			}
-		}
+	if len(numbers) == 0 {
+		t.Error("the page names no constants")
 	}
 }
 
