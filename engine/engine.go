@@ -35,7 +35,7 @@ type Config struct {
 	Time *Clock
 	// Depth is how many entries may be in flight, not counting throttled ones. Default 2, limit 16.
 	// More gains at most 6% and multiplies the latency of a full pipeline
-	// (docs/decisions/0037-an-entry-on-its-way.md).
+	// (docs/decisions/log-replication.md).
 	Depth int
 	// EntryCommands limits the commands in an entry. Default 1,000, limit 10,000.
 	EntryCommands int

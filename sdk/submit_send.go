@@ -124,7 +124,7 @@ func deliver(batch []*submission, results []*apiv1.SubmitResult) (left []*submis
 // submitStreams is a pool of streams for submissions, each of which carries one request and
 // response at a time. Compared with unary calls, a stream saves the HTTP headers, and both sides
 // read the connection in the goroutine that is waiting for it
-// (docs/decisions/0039-streams-and-prefetch.md).
+// (docs/decisions/streams-and-prefetch.md).
 type submitStreams struct {
 	life context.Context // of the client
 

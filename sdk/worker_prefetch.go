@@ -17,7 +17,7 @@ const (
 	// NoPrefetch is the value of WorkerConfig.Prefetch that disables prefetching.
 	NoPrefetch = -1
 
-	prefetchDefault = 2048                  // per queue; more does not help (docs/decisions/0039-streams-and-prefetch.md)
+	prefetchDefault = 2048                  // per queue; more does not help (docs/decisions/streams-and-prefetch.md)
 	prefetchAhead   = 10 * time.Millisecond // how much work to prefetch
 	prefetchShort   = 5 * time.Millisecond  // longer tasks are not prefetched
 	prefetchHold    = 50 * time.Millisecond // a task that has waited this long is released

@@ -12,7 +12,7 @@ import (
 
 // Open opens or creates the log in dir, which must exist. It drops a torn tail, which was never
 // acknowledged. It returns ErrCorrupt for any damage that can be distinguished from a torn tail
-// (docs/decisions/0022).
+// (docs/decisions/raft-log-format.md).
 func Open(fs vfs.FS, dir string, o Options) (l *Log, err error) {
 	if o.SegmentBytes == 0 {
 		o.SegmentBytes = 16 << 20

@@ -24,7 +24,7 @@
 // which Raft tolerates.
 //
 // Space past the end is filled with zeros in chunks, and files are recycled, because fdatasync is
-// twice as fast when it does not have to allocate blocks (docs/decisions/0022-own-log.md).
+// twice as fast when it does not have to allocate blocks (docs/decisions/raft-log-format.md).
 package wal
 
 import (

@@ -156,7 +156,7 @@ func TestManual_EveryPageIsInItsContents(t *testing.T) {
 			if !ok || rel == "README.md" || below == "docs" && strings.HasPrefix(rel, "decisions/") && rel != "decisions/README.md" {
 				continue
 			}
-			if !strings.Contains(text, "]("+rel+")") {
+			if !strings.Contains(text, "]("+rel+")") && !strings.HasPrefix(read(t, "../"+page), "This page has moved to ") {
 				t.Errorf("%s/README.md does not name %s", below, rel)
 			}
 		}

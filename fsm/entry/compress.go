@@ -17,7 +17,7 @@ const (
 )
 
 // Packer compresses entries before they are proposed. That shortens submissions, which wait until
-// every byte of the entry is on the replicas' disks (docs/decisions/0037-an-entry-on-its-way.md).
+// every byte of the entry is on the replicas' disks (docs/decisions/log-replication.md).
 // The zero value is ready to use. A Packer is not safe for concurrent use.
 type Packer struct{ scratch []byte }
 

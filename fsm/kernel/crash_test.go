@@ -19,7 +19,7 @@ import (
 // TestCrash_StateIsAPrefixOfTheLog simulates a power failure after a random entry, which keeps a
 // random part of the unsynced data. The recovered state must equal the state after some entry at or
 // after the last Flush, and the rest of the log must lead to the usual hash. Pebble's own log is
-// disabled; see docs/decisions/0038-what-the-state-writes.md.
+// disabled; see docs/decisions/state-store-writes.md.
 func TestCrash_StateIsAPrefixOfTheLog(t *testing.T) {
 	seeds := uint64(30)
 	if testrun.Full() {

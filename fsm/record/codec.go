@@ -9,7 +9,7 @@ import (
 
 // Format versions of records. A record is encoded by hand: a version byte, then varints and byte
 // strings in a fixed order. Protobuf would cost 0.6-1 µs and 4-20 allocations per record, ten times
-// as much, several times per task on every replica (docs/decisions/0006-hand-laid-records.md). The
+// as much, several times per task on every replica (docs/decisions/record-encoding.md). The
 // price is that a field can be added only at the end, and written only from a new cluster version
 // on. Golden bytes in each package's testdata pin the encoding.
 const (

@@ -42,7 +42,7 @@ var damaged = &Rule{"X5", "a node with corrupt or missing files recovers the rig
 
 // victim kills a node once the cluster can afford to lose its disk: every node has caught up and
 // knows the membership. The other two of three nodes are needed to readmit an empty one
-// (docs/decisions/0015).
+// (docs/decisions/disk-loss.md).
 func victim(ctx context.Context, s *site.Site, r *rand.Rand) (*site.Node, error) {
 	n, err := leaderOrAny(ctx, s, r)
 	if err != nil {

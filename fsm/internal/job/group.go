@@ -12,7 +12,7 @@ import (
 // only while it is live (at most MaxParallel at a time), or after it has ended without a result.
 //
 // A task record for every item would make starting a fan-out cost time in proportion to its size. A
-// bitmap of finished shards is not needed either (docs/decisions/0004-maps-without-bitmap.md): a
+// bitmap of finished shards is not needed either (docs/decisions/map-completion.md): a
 // shard below Next is done exactly when its result key exists, and that key is written anyway.
 type Group struct {
 	Total  uint64   // items of a map; leaves of a fold

@@ -13,7 +13,7 @@ import (
 // values in its own record, which is written at those moments anyway.
 //
 // The price is that the input is rewritten at every state change of the task, so the sizes are
-// limited (docs/decisions/0038-what-the-state-writes.md). The limits also keep the values in the
+// limited (docs/decisions/state-store-writes.md). The limits also keep the values in the
 // job cache below 5 MiB.
 
 const (

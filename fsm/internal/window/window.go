@@ -18,7 +18,7 @@ import (
 // so far, and reaches only 28,000 tasks a second. Holding the whole queue in memory needs memory in
 // proportion to the backlog. A Window reads Max items at a time, starting after the last key that
 // it has seen, so no iterator steps over consumed keys. That reaches a million tasks a second in
-// constant memory (docs/decisions/0007-lanes-with-a-window.md). An item that is inserted before
+// constant memory (docs/decisions/queue-storage.md). An item that is inserted before
 // that key, such as the requeued task of a lost worker, goes directly into memory. When the window
 // grows beyond 2*Max items, it is trimmed to Max.
 //

@@ -12,7 +12,7 @@ import (
 const WriteTimeout = 30 * time.Second
 
 // Duplex lets next serve Connect's bidirectional streams over HTTP/1.1, as the SDK opens them
-// (docs/decisions/0039-streams-and-prefetch.md). Connect rejects them because most HTTP/1.1 servers
+// (docs/decisions/streams-and-prefetch.md). Connect rejects them because most HTTP/1.1 servers
 // cannot read and write at the same time. Go's server can, so Duplex enables that and presents the
 // request as HTTP/2.
 func Duplex(next http.Handler) http.Handler {

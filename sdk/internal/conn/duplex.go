@@ -19,7 +19,7 @@ import (
 
 // Each bidirectional stream has its own HTTP/1.1 connection. Its two directions are then
 // independent, and frames are not passed between goroutines as they are in HTTP/2
-// (docs/decisions/0039-streams-and-prefetch.md). The code below replaces HTTP/2's pings, which
+// (docs/decisions/streams-and-prefetch.md). The code below replaces HTTP/2's pings, which
 // detect an unresponsive node.
 
 const (

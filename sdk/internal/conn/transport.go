@@ -21,7 +21,7 @@ import (
 // transport chooses a kind of connection for each call. Most calls share one HTTP/2 connection per
 // node. Submissions, which are the most frequent calls but have limited concurrency, each use a
 // persistent HTTP/1.1 connection: it passes a message between half as many goroutines on both
-// sides, and needs half the CPU time (docs/decisions/0039-streams-and-prefetch.md). Bidirectional
+// sides, and needs half the CPU time (docs/decisions/streams-and-prefetch.md). Bidirectional
 // streams use HTTP/1.1 too.
 type transport struct {
 	shared, submits, streams *http.Transport

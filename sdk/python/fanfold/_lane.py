@@ -1,7 +1,7 @@
 """A group of slots, the attempts that wait for one, and how many tasks to prefetch.
 
 A short task's slot would be idle for a round trip to the leader after each task. So the worker
-measures its tasks and asks for some beyond its slots, as docs/decisions/0039 describes for Go.
+measures its tasks and asks for some beyond its slots (docs/decisions/streams-and-prefetch.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A stream that goes both ways at once, by HTTP/1.1 (docs/decisions/0039-streams-and-prefetch.md)."""
+"""A stream that goes both ways at once, by HTTP/1.1 (docs/decisions/streams-and-prefetch.md)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 // Package nodeproc adapts the operating system process to running a node: its memory limit, garbage
 // collector, timer slack and huge pages, and its notifications to systemd.
 //
-// These settings affect the whole process. docs/decisions/0040-the-process-of-a-node.md has the
+// These settings affect the whole process. docs/decisions/process-tuning.md has the
 // measurements behind them.
 package nodeproc
 
@@ -81,7 +81,7 @@ const (
 // A fixed percentage is wrong at both extremes. With a small live heap, it lets the heap grow into
 // untouched memory, whose page faults cost more than a collection. With a large one, it uses much
 // more memory, or reaches a limit and collects continuously
-// (docs/decisions/0040-the-process-of-a-node.md).
+// (docs/decisions/process-tuning.md).
 func tuneGC() {
 	if !strings.Contains(os.Getenv("GODEBUG"), "memprofilerate") {
 		runtime.MemProfileRate = memProfileRate

@@ -25,7 +25,7 @@ const (
 //
 // The timer slack is raised to 1 ms. Go's sysmon thread wakes every 20 µs to look for threads
 // blocked in system calls, which a node makes constantly: three nodes on two CPUs spend an eighth
-// of their time on it (docs/decisions/0040-the-process-of-a-node.md). That thread starts before
+// of their time on it (docs/decisions/process-tuning.md). That thread starts before
 // main, and a thread can only change its own slack.
 //
 // glibc's malloc, which Pebble uses in a build with cgo, is told to request huge pages, as
@@ -52,7 +52,7 @@ func Reexec() {
 
 // requestHugePages requests 2 MiB pages for the start of the heap. Go does not, and Linux provides
 // them only on request. Without them, a growing node spends a fifth of its time on page faults
-// (docs/decisions/0040-the-process-of-a-node.md).
+// (docs/decisions/process-tuning.md).
 //
 // Go fills its heap from the lowest free address, so advice for a block that is freed at once
 // applies to everything allocated there later. The block is not touched, and uses no memory.

@@ -8,7 +8,7 @@ const checkInterval = 250;
 const keepAliveChecks = 14; // a node sends a keep-alive message every second
 const pingChecks = 8;
 
-/** A bidirectional stream on its own HTTP/1.1 connection (docs/decisions/0039-streams-and-prefetch.md). */
+/** A bidirectional stream on its own HTTP/1.1 connection (docs/decisions/streams-and-prefetch.md). */
 export class Stream {
   /** The response has begun, so no proxy is buffering the request. */
   answered = false;

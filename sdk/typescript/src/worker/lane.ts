@@ -1,5 +1,5 @@
 // Decides how many tasks of a queue to fetch ahead, by the rules of the Go SDK
-// (docs/decisions/0039-streams-and-prefetch.md).
+// (docs/decisions/streams-and-prefetch.md).
 import { now } from "../duration";
 
 const ahead = 10; // milliseconds of work
