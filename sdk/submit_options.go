@@ -17,6 +17,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/inputkey"
+	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -357,7 +358,7 @@ func (sub *submitSettings) overridden(graph []byte) ([]byte, error) {
 	}
 	g, err := dag.Decode(graph)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, wording.Error(err))
 	}
 	queues := queuesOf(g)
 	for i := range g.Steps {

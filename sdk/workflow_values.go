@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 	"github.com/fanfold/fanfold/sdk/internal/selector"
 )
@@ -369,7 +370,7 @@ func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
 	plain := dag.WithoutTypes(data)
 	checked, plainErr := dag.Decode(plain)
 	if plainErr != nil {
-		return nil, nil, err
+		return nil, nil, wording.Error(err)
 	}
 	warnOnce(slog.Default(), g.Name, "fanfold: a workflow is too large to carry its Go types, so its conditions compare raw JSON",
 		"workflow", g.Name, "error", err)

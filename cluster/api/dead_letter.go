@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -167,7 +168,8 @@ func listRedrives(v *fsm.View, q *apiv1.ListRedrivesRequest) (*apiv1.ListRedrive
 		res.Redrives = append(res.Redrives,
 			&apiv1.Redrive{Id: r.ID.String(), State: r.State.String(), Filter: convert.DeadFilter(r.Start.GetFilter()),
 				Jobs: r.Start.GetJobs(), PeriodMs: r.Start.GetPeriodMs(), Discard: r.Start.GetDiscard(), Reason: r.Start.GetReason(),
-				StartedMs: r.StartedMS, EndedMs: r.EndedMS, Done: r.Done, Refused: r.Refused, Refusal: r.Refusal, TopLevel: r.Start.GetTopLevel()})
+				StartedMs: r.StartedMS, EndedMs: r.EndedMS, Done: r.Done, Refused: r.Refused, Refusal: wording.Text(r.Refusal),
+				TopLevel: r.Start.GetTopLevel()})
 	}
 	return res, nil
 }

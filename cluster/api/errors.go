@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -58,7 +59,7 @@ func (s *server) errorInfo(err error) *apiv1.ErrorInfo {
 	var over *engine.OverloadedError
 	switch {
 	case errors.As(err, &refusal):
-		return &apiv1.ErrorInfo{Code: string(refusal.Code), Message: convert.Truncate(refusal.Message, maxErrorMessage),
+		return &apiv1.ErrorInfo{Code: string(refusal.Code), Message: convert.Truncate(wording.Text(refusal.Message), maxErrorMessage),
 			RetryAfterMs: refusal.RetryAfterMS}
 	case errors.As(err, &over):
 		return &apiv1.ErrorInfo{Code: convert.CodeOverloaded, Message: over.Error(), RetryAfterMs: over.RetryAfter.Milliseconds()}

@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/cluster/plainjson"
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -63,7 +64,7 @@ func (c *graphCache) check(graph []byte) error {
 	if err := fsm.CheckGraphLists(graph); err != nil {
 		v.err = convert.Invalid("the graph is not right: %v", err)
 	} else if g, err := dag.Decode(graph); err != nil {
-		v.err = convert.Invalid("the graph is not right: %s%s", fmt.Sprintf("%.4096s", err.Error()), plainjson.Meant(err))
+		v.err = convert.Invalid("the graph is not right: %s%s", fmt.Sprintf("%.4096s", wording.Error(err)), plainjson.Meant(err))
 	} else {
 		needs := offers.Of(g)
 		v.needs = slices.Clone(needs[:min(len(needs), needsMax)])

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -99,7 +100,7 @@ func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.L
 				if groups[fingerprint] == nil {
 					groups[fingerprint] = &apiv1.RetryGroup{
 						Fingerprint: fingerprint, ErrorType: convert.ValidUTF8(r.ErrorType),
-						Message: convert.ValidUTF8(r.Message), NextMs: r.DueMS,
+						Message: convert.ValidUTF8(wording.Message(r.ErrorType, r.Message)), NextMs: r.DueMS,
 					}
 				}
 				addRetry(groups[fingerprint], ids[i].String(), r, q.GetFingerprint() != "")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 )
 
 // This file parses form fields. An empty field gives 0.
@@ -88,7 +89,7 @@ func oneTask(task, queue string) ([]byte, error) {
 	b.Output(b.Task(task, dag.Step{Task: task, Input: dag.Input(), Options: dag.Options{Queue: queue}}))
 	graph, err := b.Build()
 	if err != nil {
-		return nil, err
+		return nil, wording.Error(err)
 	}
 	return dag.Encode(graph), nil
 }

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -58,7 +59,7 @@ func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv
 		Options: dag.Options{Queue: q.Queue, TimeoutMS: q.TimeoutMS, Retry: dag.Retry{MaxAttempts: q.MaxAttempts}}}))
 	graph, err := b.Build()
 	if err != nil {
-		return nil, invalid("%.1000v", err)
+		return nil, invalid("%.1000v", wording.Error(err))
 	}
 	input, err := h.value(ctx, q.Namespace, q.Input, false)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -179,7 +180,7 @@ func (s *search) scan(after, until fsm.JobID) (done bool, err error) {
 func (s *search) findRecentFailures(since int64) error {
 	jobs, _, err := s.v.Dead(s.q.Namespace, &fsmpb.DeadFilter{SinceMs: since}, fsm.DeadToken{}, maxRecentFailures)
 	for _, j := range jobs {
-		if strings.Contains(strings.ToLower(j.Message+"\x00"+j.ErrorType), s.text) {
+		if strings.Contains(strings.ToLower(wording.Message(j.ErrorType, j.Message)+"\x00"+j.ErrorType), s.text) {
 			s.failed = append(s.failed, j.ID)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -27,7 +28,7 @@ func JobResult(v *fsm.View, j *fsm.JobView) (*apiv1.JobResult, error) {
 // jobError returns the error of a job, or the reason why it was canceled.
 func jobError(j *fsm.JobView) *apiv1.TaskError {
 	if j.Error == nil && j.State == fsm.JobCanceled {
-		return &apiv1.TaskError{Type: "canceled", Message: j.CancelReason}
+		return &apiv1.TaskError{Type: "canceled", Message: wording.Reason(j.CancelReason)}
 	}
 	return taskError(j.Error)
 }
@@ -127,5 +128,5 @@ func Fingerprint(n uint64) string { return fmt.Sprintf("%016x", n) }
 // DeadJob converts a job in the dead-letter queue.
 func DeadJob(d *fsm.DeadView) *apiv1.DeadJob {
 	return &apiv1.DeadJob{Id: d.ID.String(), FinishedMs: d.FinishedMS, Workflow: d.Workflow, Step: d.Step, Queue: d.Queue,
-		ErrorType: d.ErrorType, Message: Truncate(d.Message, len(d.Message)), Fingerprint: Fingerprint(d.Fingerprint)}
+		ErrorType: d.ErrorType, Message: wording.Message(d.ErrorType, Truncate(d.Message, len(d.Message))), Fingerprint: Fingerprint(d.Fingerprint)}
 }

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -10,7 +11,7 @@ import (
 func JobStatus(j *fsm.JobView) *apiv1.JobStatus {
 	out := &apiv1.JobStatus{
 		Id: j.ID.String(), Namespace: j.Namespace, Workflow: j.Workflow, State: j.State.String(), Key: j.Key,
-		CreatedMs: j.CreatedMS, FinishedMs: j.FinishedMS, Error: taskError(j.Error), CancelReason: j.CancelReason,
+		CreatedMs: j.CreatedMS, FinishedMs: j.FinishedMS, Error: taskError(j.Error), CancelReason: wording.Reason(j.CancelReason),
 		Schedule: j.Schedule, TickMs: j.TickMS, Headers: j.Headers, StartsMs: j.StartsMS,
 	}
 	out.Unique = uniqueStatus(j.Unique)
@@ -58,7 +59,10 @@ func undoStatus(j *fsm.JobView) *apiv1.UndoStatus {
 	if u == nil {
 		return nil
 	}
-	out := &apiv1.UndoStatus{State: u.State.String(), Reason: u.Why, FinallyOnly: j.UndoScope.FinallyOnly, KeepsEarlierRuns: j.UndoScope.EarlierRuns}
+	out := &apiv1.UndoStatus{
+		State: u.State.String(), Reason: wording.Text(u.Why),
+		FinallyOnly: j.UndoScope.FinallyOnly, KeepsEarlierRuns: j.UndoScope.EarlierRuns,
+	}
 	if !u.By.IsZero() {
 		out.Id = u.By.String()
 	}
@@ -83,7 +87,7 @@ func taskError(e *fsm.TaskError) *apiv1.TaskError {
 		return nil
 	}
 	return &apiv1.TaskError{
-		Type: e.Err.GetType(), Message: e.Err.GetMessage(), Stack: e.Err.GetStack(), Step: e.Step, Shard: e.Shard,
+		Type: e.Err.GetType(), Message: wording.Failure(e.Err), Stack: e.Err.GetStack(), Step: e.Step, Shard: e.Shard,
 		Details: e.Err.GetDetails(), Cause: e.Err.GetCause(),
 	}
 }
@@ -127,7 +131,7 @@ func Attempt(a *fsm.AttemptView) *apiv1.Attempt {
 	return &apiv1.Attempt{
 		Step: a.Step, Shard: a.Ref.Shard, Number: a.Number, Round: a.Round, Run: a.Run, State: state, Worker: a.Worker, Session: a.Session,
 		FenceIndex: a.Fence.Index, FencePos: a.Fence.Pos, BeganMs: a.BeganMS, EndedMs: a.EndedMS,
-		ErrorType: a.Error.GetType(), ErrorMessage: a.Error.GetMessage(), ErrorStack: a.Error.GetStack(),
+		ErrorType: a.Error.GetType(), ErrorMessage: wording.Failure(a.Error), ErrorStack: a.Error.GetStack(),
 	}
 }
 
@@ -189,7 +193,7 @@ func Batch(b *fsm.BatchView) *apiv1.Batch {
 	out := &apiv1.Batch{
 		Id: b.ID.String(), Namespace: b.Namespace, Name: b.Name, State: b.State.String(), Total: b.Total, Live: b.Live,
 		Succeeded: b.Succeeded, Failed: b.Failed, Canceled: b.Canceled, CreatedMs: b.CreatedMS, ExpiresMs: b.ExpiresMS,
-		FinishedMs: b.FinishedMS, CancelReason: b.CancelReason, CallbackError: b.CallbackError,
+		FinishedMs: b.FinishedMS, CancelReason: b.CancelReason, CallbackError: wording.Text(b.CallbackError),
 	}
 	for _, made := range []struct {
 		id fsm.JobID

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -41,6 +42,9 @@ func ScheduleStatus(v *fsm.ScheduleView, whole bool) *apiv1.ScheduleStatus {
 	}
 	for _, t := range v.Recent {
 		tick := &apiv1.Tick{TickMs: t.TickMS, AtMs: t.AtMS, Outcome: t.Outcome.String(), Reason: t.Reason}
+		if code, message, ok := strings.Cut(t.Reason, ": "); ok { // a rejection
+			tick.Reason = code + ": " + wording.Text(message)
+		}
 		if !t.Job.IsZero() {
 			tick.Job = t.Job.String()
 		}

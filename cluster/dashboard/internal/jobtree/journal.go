@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/cluster/dashboard/internal/format"
+	"github.com/fanfold/fanfold/dag/wording"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -31,6 +32,9 @@ func (l *loader) addJournal(n *Node) {
 		key := keyOf(n.Job.GetId(), n.Step.GetName()+"#"+strconv.FormatUint(e.GetNumber(), 10))
 		if e.GetJob() != "" {
 			key = keyOf(e.GetJob(), "")
+		}
+		if e.GetError() != nil { // the API keeps the stored text, because workers replay it
+			e.Error.Message = wording.Failure(e.Error)
 		}
 		l.add(n, &Node{Key: key, Job: n.Job, Entry: e, jobID: e.GetJob(), After: finishedBefore(n.Inner, e.GetStartedMs())})
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -26,7 +27,7 @@ func (a *App) ReadGraph(task, queue string, args []string) (*dag.Graph, error) {
 		b := dag.NewBuilder(task)
 		b.Output(b.Task(task, dag.Step{Task: task, Input: dag.Input(), Options: dag.Options{Queue: queue}}))
 		graph, err := b.Build()
-		return graph, exit.With(exit.Usage, "", err)
+		return graph, exit.With(exit.Usage, "", wording.Error(err))
 	}
 	graph, err := a.readGraphFile(args[0])
 	if err != nil || queue == "" {
@@ -60,7 +61,7 @@ func (a *App) readGraphFile(name string) (*dag.Graph, error) {
 	}
 	if err != nil {
 		return nil, exit.With(exit.Usage, "fix the graph and submit again; nothing was stored",
-			fmt.Errorf("%s: %w", FileName(name), err))
+			fmt.Errorf("%s: %w", FileName(name), wording.Error(err)))
 	}
 	return graph, nil
 }
@@ -74,7 +75,7 @@ func WithQueue(encoded []byte, queue string) (*dag.Graph, error) {
 		}
 		graph, err = dag.Decode(dag.Encode(graph))
 	}
-	return graph, exit.With(exit.Usage, "", err)
+	return graph, exit.With(exit.Usage, "", wording.Error(err))
 }
 
 // NoteMissingWorkers warns on standard error about each task of graph that no connected worker

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -142,5 +143,5 @@ func (f *TimeFlags) Override(g *dag.Graph) (*dag.Graph, error) {
 		}
 	}
 	checked, err := dag.Decode(dag.Encode(g))
-	return checked, exit.With(exit.Usage, "fix the timeout and retry flags and submit again; nothing was stored", err)
+	return checked, exit.With(exit.Usage, "fix the timeout and retry flags and submit again; nothing was stored", wording.Error(err))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -63,7 +64,7 @@ func batchCreateCmd(a *cli.App) *cobra.Command {
 				b.Output(b.Task(cb.task, dag.Step{Task: cb.task, Input: dag.Input(), Options: dag.Options{Queue: queue}}))
 				graph, err := b.Build()
 				if err != nil {
-					return exit.With(exit.Usage, "", err)
+					return exit.With(exit.Usage, "", wording.Error(err))
 				}
 				*cb.to = &apiv1.BatchCallback{Graph: dag.Encode(graph), Data: document}
 			}

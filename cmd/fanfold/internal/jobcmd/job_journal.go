@@ -9,6 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -96,7 +97,7 @@ func entryOutcome(e *apiv1.JournalEntry) string {
 	}
 	switch {
 	case e.GetError() != nil:
-		notes = append(notes, shortened(cmp.Or(e.GetError().GetMessage(), e.GetError().GetType())))
+		notes = append(notes, shortened(cmp.Or(wording.Failure(e.GetError()), e.GetError().GetType())))
 	case e.GetLarge():
 		notes = append(notes, fmt.Sprintf("%d bytes", e.GetSize()))
 	case e.GetValue() != nil:
