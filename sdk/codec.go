@@ -320,14 +320,14 @@ func (c *aesgcm) Decode(e Encoded) ([]byte, error) {
 	case e.Codec != aesgcmName:
 		return nil, fmt.Errorf("this codec is %s", aesgcmName)
 	case !ok:
-		return nil, errors.New("this program does not have the key")
+		return nil, errors.New("the codec does not have this key")
 	case len(e.Data) < k.aead.NonceSize():
-		return nil, errors.New("the value is cut short")
+		return nil, errors.New("the value is truncated")
 	}
 	n := k.aead.NonceSize()
 	plain, err := k.aead.Open(nil, e.Data[:n], e.Data[n:], []byte(aesgcmName+"/"+e.Key))
 	if err != nil {
-		return nil, errors.New("the value was changed, or encrypted with another key of this id")
+		return nil, errors.New("the value was modified, or encrypted with a different key that has the same ID")
 	}
 	return plain, nil
 }

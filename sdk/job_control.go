@@ -23,7 +23,7 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 	return c.mutate(ctx, "cancel job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.CancelJob(ctx, connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Reason: reason, Namespace: c.cfg.Namespace}))
 		if err == nil && State(res.Msg.State) != Canceled {
-			return &APIError{Code: "CONFLICT", Message: "it has ended before: " + res.Msg.State, kind: ErrConflict}
+			return &APIError{Code: "CONFLICT", Message: "it has already finished: " + res.Msg.State, kind: ErrConflict}
 		}
 		return err
 	}, nil)

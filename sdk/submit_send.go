@@ -85,7 +85,7 @@ func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, re
 		}
 		rest, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[n:]}, false)
 		if err != nil { // hide its code, which may claim that nothing was stored
-			return nil, fmt.Errorf("a part of the jobs was submitted: %s", plainText(err))
+			return nil, fmt.Errorf("only some of the jobs were submitted: %s", plainText(err))
 		}
 		return &apiv1.SubmitJobsResponse{Results: append(first.Results, rest.Results...)}, nil
 	}

@@ -75,7 +75,7 @@ func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 func runOnce(ctx context.Context, name string, fn func() (any, error), out any) error {
 	a := attemptOf(ctx, "Once")
 	if name == "" || len(name) > 255 {
-		return fmt.Errorf("sdk: once: %w: the name %.40q has not 1 to 255 bytes", ErrInvalid, name)
+		return fmt.Errorf("sdk: once: %w: the name %.40q must have 1 to 255 bytes", ErrInvalid, name)
 	}
 	var failed error // fn's error, returned unwrapped
 	doc, err := a.once(ctx, name, func() ([]byte, error) {
@@ -261,7 +261,7 @@ func (a *attempt) record(ctx context.Context, name string, doc []byte) ([]byte, 
 // saved.mu is held.
 func (a *attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	if len(q.Data) > maxSaved {
-		return fmt.Errorf("%w: it has %d bytes and may have %d; store it elsewhere and save where it is", ErrTooLarge, len(q.Data), maxSaved)
+		return fmt.Errorf("%w: it has %d bytes, the limit is %d; store it elsewhere and save a reference", ErrTooLarge, len(q.Data), maxSaved)
 	}
 	s := a.session
 	s.mu.Lock()
@@ -295,7 +295,7 @@ func (c *Client) Saved(ctx context.Context, id, step string, shard uint64) ([]*S
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("sdk: saved of job %s: %w", id, err)
+		return nil, fmt.Errorf("sdk: checkpoints of job %s: %w", id, err)
 	}
 	return all, nil
 }

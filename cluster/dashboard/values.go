@@ -53,7 +53,7 @@ type limitedRecorder struct {
 	body   bytes.Buffer
 }
 
-var errEnough = errors.New("that is all that a page shows")
+var errEnough = errors.New("the value is too large to display")
 
 func (w *limitedRecorder) Header() http.Header    { return w.header }
 func (w *limitedRecorder) WriteHeader(status int) { w.status = status }

@@ -49,7 +49,7 @@ func run(args []string) error {
 	}
 	addresses := os.Getenv("PEER_FANFOLD")
 	if addresses == "" {
-		return errors.New("PEER_FANFOLD is not set: give the API addresses of the nodes, with commas between")
+		return errors.New("PEER_FANFOLD is not set: set it to the comma-separated API addresses of the nodes")
 	}
 	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: strings.Split(addresses, ",")})
 	if err != nil {

@@ -65,7 +65,7 @@ func OpenShelf(ctx context.Context, store Store, name string, reuse Reuse) (*She
 		err = sweepShelves(ctx, store, time.Now())
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open the shelf %s: %w", name, err)
+		return nil, fmt.Errorf("open the cache %s: %w", name, err)
 	}
 	return s, nil
 }

@@ -212,13 +212,13 @@ func textsCodec(t reflect.Type) *untypedCodec {
 			// All the strings share this one copy.
 			text := string(from[max(n, 0):])
 			if n <= 0 || count > uint64(len(text)) {
-				return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
+				return fmt.Errorf("%w: a malformed list", spill.ErrDamaged)
 			}
 			*list = make([]string, count)
 			for i := range *list {
 				size, n := binary.Uvarint(from[len(from)-len(text):])
 				if n <= 0 || size > uint64(len(text)-n) {
-					return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
+					return fmt.Errorf("%w: a malformed list", spill.ErrDamaged)
 				}
 				(*list)[i], text = text[n:n+int(size)], text[n+int(size):]
 			}
@@ -253,7 +253,7 @@ func numbersCodec(t reflect.Type) *untypedCodec {
 			}
 			count, n := binary.Uvarint(from)
 			if n <= 0 || count > uint64(len(from)) {
-				return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
+				return fmt.Errorf("%w: a malformed list", spill.ErrDamaged)
 			}
 			*list = make([]int, count)
 			last := 0
@@ -262,7 +262,7 @@ func numbersCodec(t reflect.Type) *untypedCodec {
 				var distance int64
 				distance, n = binary.Varint(from)
 				if n <= 0 {
-					return fmt.Errorf("%w: a broken list", spill.ErrDamaged)
+					return fmt.Errorf("%w: a malformed list", spill.ErrDamaged)
 				}
 				last += int(distance)
 				(*list)[i] = last

@@ -82,7 +82,7 @@ func adapterOf(keys, values *untypedCodec) adapter {
 	return func(c *spill.Cursor) {
 		switch f := &c.Part; {
 		case f.Format == spill.NewestFormat && f.Keys == "" && f.Values == "":
-			c.Invalid = c.Damaged("has lost its schema in a program of release 0.2")
+			c.Invalid = c.Damaged("lost its schema in an application built with release 0.2")
 		case f.Keys != keys.schema:
 			c.Invalid = cmp.Or(keys.err, sdk.Permanent(fmt.Errorf("%s has keys of another type than %v", f.Name, keys.typ)))
 		default:

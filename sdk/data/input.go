@@ -258,5 +258,5 @@ func (in *input) close() error {
 
 // cannotRead wraps an error in reading a planned input file with the name of the worker.
 func cannotRead(ctx context.Context, err error) error {
-	return fmt.Errorf("worker %s cannot read the input, which must be there on all machines with workers: %w", sdk.Info(ctx).Worker, err)
+	return fmt.Errorf("worker %s cannot read the input, which must exist on every worker's machine: %w", sdk.Info(ctx).Worker, err)
 }

@@ -90,14 +90,14 @@ func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 func (l *LargeValues) Decode(e sdk.Encoded) ([]byte, error) {
 	if e.Codec != largeCodec {
 		if l.Codec == nil {
-			return nil, fmt.Errorf("it was encoded by %s, which this program does not have", e.Codec)
+			return nil, fmt.Errorf("it was encoded by the codec %s, which is not configured", e.Codec)
 		}
 		return l.Codec.Decode(e)
 	}
 	name := string(e.Data)
 	hash := name[strings.LastIndexByte(name, '/')+1:]
 	if !strings.HasPrefix(name, largeDir) || strings.Contains(name, "..") {
-		return nil, fmt.Errorf("%.100q is no place of a value", name)
+		return nil, fmt.Errorf("%.100q is not the location of a stored value", name)
 	}
 	store, err := openStore(e.Key)
 	if err != nil {

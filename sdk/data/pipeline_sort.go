@@ -239,7 +239,7 @@ func (s *sortedLines) fold(c *spill.Cursor) (err error) {
 		} else if n, ok := lines.ParseSum(value); ok {
 			sum = sum.Add(n)
 		} else {
-			return c.Damaged("has a broken sum")
+			return c.Damaged("has a corrupt sum")
 		}
 		if c, err = s.from.NextOf(prefix, s.line); err != nil {
 			return err

@@ -142,8 +142,8 @@ func (w workspace) open(ctx context.Context) (Store, error) {
 		return nil, err
 	}
 	if err := exists(ctx, store, w.temporary(marker)); err != nil {
-		return nil, fmt.Errorf("worker %s does not find this job's data in the store %s: "+
-			"set %s, for all workers, to a folder or bucket that all of them reach: %w",
+		return nil, fmt.Errorf("worker %s cannot find this job's data in the store %s: "+
+			"set %s on all workers to a directory or bucket that they share: %w",
 			sdk.Info(ctx).Worker, cmp.Or(w.Store, "?"), AddressVariable, err)
 	}
 	// A forked job continues with the files of the original job, and must hold them.

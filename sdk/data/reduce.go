@@ -49,7 +49,7 @@ func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOut
 		}
 		losses[bad.Number]++
 		if losses[bad.Number] > maxRemaps {
-			return reduceOutput{}, fmt.Errorf("the store does not keep what is written: %w", err)
+			return reduceOutput{}, fmt.Errorf("the data store keeps losing files: %w", err)
 		}
 		sdk.Log(ctx).Warn("a file of the store is lost or damaged: its split is mapped again", "split", runs[bad.Number].Split.N, "error", err.Error())
 		if err := invalidate(ctx, store, runs[bad.Number].Part.Name); err != nil {
@@ -83,8 +83,8 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 	// Other reduce tasks may have read the lost run, so the replacement must match it.
 	part = made.Part
 	if !slices.Equal(made.records(), lost.records()) {
-		return Part{}, sdk.Permanent(fmt.Errorf("split %d has other keys than before: "+
-			"the mapper must give the same for the same record; submit the job again", s.N))
+		return Part{}, sdk.Permanent(fmt.Errorf("split %d produced different keys when it was mapped again: "+
+			"the mapper must be deterministic; submit the job again", s.N))
 	}
 	doc, err := json.Marshal(part)
 	if err == nil {

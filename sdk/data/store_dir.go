@@ -146,7 +146,7 @@ func (f dirStore) List(_ context.Context, prefix string) iter.Seq2[Entry, error]
 // Remove implements Store. Removing a directory also removes the uncommitted files in it.
 func (f dirStore) Remove(_ context.Context, name string) error {
 	if path := strings.Trim(name, "/"); path == "" || slices.Contains(strings.Split(path, "/"), "..") {
-		return fmt.Errorf("remove %q from %s: this is no name of a file", name, string(f))
+		return fmt.Errorf("remove %q from %s: invalid file name", name, string(f))
 	}
 	if strings.HasSuffix(name, "/") {
 		return os.RemoveAll(f.path(name))

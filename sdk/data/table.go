@@ -84,8 +84,8 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 
 func (t *Stored) unreadable(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("the store %s of this table is not reached from here, or its files are gone: "+
-			"they go with their job, which sdk.Retain keeps longer: %w", t.Store, err)
+		err = fmt.Errorf("the table's data store %s is unreachable, or its files were deleted: "+
+			"they expire with their job, whose retention sdk.Retain extends: %w", t.Store, err)
 	}
 	return fmt.Errorf("read table: %w", err)
 }
@@ -104,7 +104,7 @@ func (t *Stored) remove(ctx context.Context) error {
 		return nil
 	}
 	if !strings.HasPrefix(t.Dir, jobsDir) {
-		return fmt.Errorf("%q is no folder of a job: this is no table that a MapReduce has made", t.Dir)
+		return fmt.Errorf("%q is not a job's directory: the table was not produced by a MapReduce", t.Dir)
 	}
 	store, err := openStore(t.Store)
 	if err != nil {

@@ -91,7 +91,7 @@ func (g *Guard) DialContext(ctx context.Context, network, address string) (net.C
 			if leads != host {
 				leads = host + ", which is " + leads + ","
 			}
-			return nil, fmt.Errorf("%w: %s is not public; a node may be allowed to by --webhook-allow", ErrForbidden, leads)
+			return nil, fmt.Errorf("%w: %s is not public; allow it with the node's --webhook-allow", ErrForbidden, leads)
 		}
 	}
 	dial := g.Dial

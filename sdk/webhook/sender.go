@@ -59,7 +59,7 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 	res, err := s.http.Do(req)
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
-			return Outcome{Error: "no answer within " + timeout.String()}
+			return Outcome{Error: "no response within " + timeout.String()}
 		}
 		return Outcome{Error: err.Error()}
 	}
@@ -70,7 +70,7 @@ func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id stri
 	case res.StatusCode >= 200 && res.StatusCode < 300:
 		return out
 	case res.StatusCode >= 300 && res.StatusCode < 400:
-		out.Error = "redirects are not followed: give the endpoint the address that " + strconv.Itoa(res.StatusCode) + " leads to"
+		out.Error = "redirects are not followed: set the endpoint's URL to the target of the " + strconv.Itoa(res.StatusCode) + " response"
 	default:
 		out.Error = strings.TrimSpace("answered " + strconv.Itoa(res.StatusCode) + " " + http.StatusText(res.StatusCode))
 	}

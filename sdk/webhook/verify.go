@@ -21,7 +21,7 @@ var (
 	// ErrSignature means that no signature matches a known secret.
 	ErrSignature = errors.New("webhook: wrong signature")
 	// ErrTime means that the timestamp is further in the past or future than the tolerance allows.
-	ErrTime = errors.New("webhook: outside the tolerance of time")
+	ErrTime = errors.New("webhook: timestamp outside the tolerance")
 )
 
 // Message is the metadata of a verified message.

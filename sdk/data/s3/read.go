@@ -114,7 +114,7 @@ func (r *reader) Read(b []byte) (int, error) {
 		case r.breaks >= r.store.session.client.Load().attempts:
 			// Do not wrap err, so that callers do not mistake io.ErrUnexpectedEOF for a truncated
 			// object.
-			r.err = r.describe(&requestError{err: fmt.Errorf("the download keeps breaking off: %v", err), temporary: true})
+			r.err = r.describe(&requestError{err: fmt.Errorf("the download was interrupted repeatedly: %v", err), temporary: true})
 		default:
 			r.breaks++
 			_ = r.body.Close()

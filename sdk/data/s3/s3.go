@@ -61,7 +61,7 @@ func open(address string) (*store, error) {
 	_, path, _ := strings.Cut(address, "://")
 	bucket, prefix, _ := strings.Cut(path, "/")
 	if bucket == "" {
-		return nil, fmt.Errorf("%q names no bucket: write s3://bucket/folder", address)
+		return nil, fmt.Errorf("%q has no bucket: use s3://bucket/prefix", address)
 	}
 	if prefix != "" && !strings.HasSuffix(prefix, "/") {
 		prefix += "/"
@@ -148,7 +148,7 @@ const removeBatch = 1000
 
 func (s *store) Remove(ctx context.Context, name string) error {
 	if strings.Trim(name, "/") == "" {
-		return fmt.Errorf("remove %q: this is no name of a file", name)
+		return fmt.Errorf("remove %q: invalid file name", name)
 	}
 	if !strings.HasSuffix(name, "/") {
 		return s.removeOne(ctx, s.prefix+name)

@@ -285,7 +285,7 @@ const (
 )
 
 // ErrBetterRoute is the cause with which a context of UntilBetter is canceled.
-var ErrBetterRoute = errors.New("sdk: there is a better way to the leader")
+var ErrBetterRoute = errors.New("sdk: a better route to the leader is available")
 
 // consider switches to the named leader and returns true if it is a configured node. Any other
 // address is tested first. Precondition: mu is held.

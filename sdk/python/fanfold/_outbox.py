@@ -73,12 +73,12 @@ class Outbox:
         # Releasing is the last resort, because it would run the task again without counting.
         if "result" in report:
             instead = plain_failure(
-                "fanfold.Rejected", f"the result was refused: {why}", permanent=code != "NOT_FOUND"
+                "fanfold.Rejected", f"the result was rejected: {why}", permanent=code != "NOT_FOUND"
             )
         elif "failure" in report and report["failure"]["error"]["type"] != "fanfold.Rejected":
             permanent = report["failure"]["permanent"]
             instead = plain_failure(
-                "fanfold.Rejected", f"the error was refused: {why}", permanent=permanent
+                "fanfold.Rejected", f"the error was rejected: {why}", permanent=permanent
             )
         elif "release" not in report:
             instead = RELEASE

@@ -221,7 +221,7 @@ func (c *curve) measure(ctx context.Context, config CurvesConfig, version string
 }
 
 // errTimeout is the cancellation cause when a curve exceeds its timeout.
-var errTimeout = errors.New("cut by the bound of time")
+var errTimeout = errors.New("stopped at the time limit")
 
 // curveRun is the state of a curve that is being measured.
 type curveRun struct {
@@ -282,7 +282,7 @@ func (r *curveRun) points(ctx context.Context) {
 // stopReason describes why ctx is done: a timeout or an interrupt.
 func (r *curveRun) stopReason(ctx context.Context) string {
 	if context.Cause(ctx) == errTimeout {
-		return fmt.Sprintf("cut by the bound of %v", r.config.Bound)
+		return fmt.Sprintf("stopped at the time limit of %v", r.config.Bound)
 	}
 	return "interrupted"
 }

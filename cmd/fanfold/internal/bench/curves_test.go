@@ -157,7 +157,7 @@ func TestCurveRun_WhatIsMissingIsNamed(t *testing.T) {
 	result := &Curve{Name: "c", Points: []Point{
 		{X: 1, Values: Values{keyRate: 10}},
 		{X: 10, Error: "the node ended\nwith much text"},
-		{X: 100, Missing: "cut by the bound of 1m0s"},
+		{X: 100, Missing: "stopped at the time limit of 1m0s"},
 	}}
 	config := CurvesConfig{Out: t.TempDir(), Missing: true}
 	if err := c.write(config, result); err != nil {
@@ -167,7 +167,7 @@ func TestCurveRun_WhatIsMissingIsNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"Some curve", "Not measured at 10: the node ended …", "Not measured at 100: cut by the bound of 1m0s"} {
+	for _, want := range []string{"Some curve", "Not measured at 10: the node ended …", "Not measured at 100: stopped at the time limit of 1m0s"} {
 		if !strings.Contains(string(svg), want) {
 			t.Errorf("the figure does not say %q", want)
 		}
@@ -186,7 +186,7 @@ func TestCurveRun_BoundAndInterruptAreDifferent(t *testing.T) {
 	bounded, cancel := context.WithTimeoutCause(t.Context(), 0, errTimeout)
 	defer cancel()
 	<-bounded.Done()
-	if got := r.stopReason(bounded); got != "cut by the bound of 1m0s" {
+	if got := r.stopReason(bounded); got != "stopped at the time limit of 1m0s" {
 		t.Error(got)
 	}
 	stopped, stop := context.WithCancel(t.Context())

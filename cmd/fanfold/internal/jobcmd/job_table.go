@@ -58,7 +58,7 @@ func jobTableCmd(a *cli.App) *cobra.Command {
 				table.KeyType, table.ValueType, ok = strings.Cut(types, ",")
 				if !ok {
 					return exit.With(exit.Usage, "name them, as in --types string,int",
-						errors.New("a program of release 0.2 has made this table, and has not recorded its types"))
+						errors.New("this table was written with release 0.2, which did not record its types"))
 				}
 			}
 			err = table.Print(cmd.Context(), output.PlainOnTerminal(a.Out), layout, limit)

@@ -27,7 +27,7 @@ func (i Identity) URL() *url.URL { return &url.URL{Scheme: scheme, Host: i.Role,
 
 func (i Identity) String() string {
 	if i.Role == "" {
-		return "nobody that Fanfold knows"
+		return "an unknown identity"
 	}
 	return i.Role + " " + i.Name
 }

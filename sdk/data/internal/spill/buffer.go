@@ -156,7 +156,7 @@ func (b *Buffer) Add(appendKey, appendValue encoder, k, v unsafe.Pointer) error 
 	}
 	to = PutLength(to, end, len(to)-end-1)
 	if len(to) > maxRecord {
-		return fmt.Errorf("a record has %d bytes, more than %d: emit the address of a file in its place", len(to), maxRecord)
+		return fmt.Errorf("a record has %d bytes, more than %d: emit the path of a file instead", len(to), maxRecord)
 	}
 	b.addRecord(to, end-keySize, keySize)
 	return nil

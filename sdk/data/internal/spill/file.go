@@ -23,7 +23,7 @@ func NewFile(write func(*Writer) error) (*File, error) {
 	_ = os.Remove(temp.Name())
 	w := NewWriter(temp, "spill")
 	if err := write(w); err != nil {
-		return nil, errors.Join(fmt.Errorf("write to the folder for temporary files: %w", err), temp.Close())
+		return nil, errors.Join(fmt.Errorf("write to the temporary directory: %w", err), temp.Close())
 	}
 	return &File{temp, w.Part}, nil
 }

@@ -180,7 +180,7 @@ func NewCursor(from io.ReadCloser, f Part, number, bucket int) *Cursor {
 
 func (c *Cursor) nextBucket() error {
 	if c.Part.Format < 1 || c.Part.Format > NewestFormat {
-		return fmt.Errorf("%s has format %d, of which this program knows nothing: it is older than the one that wrote it",
+		return fmt.Errorf("%s has format %d, which a newer release wrote: upgrade this application",
 			c.Part.Name, c.Part.Format)
 	}
 	if c.Invalid != nil {
@@ -213,12 +213,12 @@ func (c *Cursor) next() error {
 	}
 	key, n := binary.Uvarint(c.left)
 	if n <= 0 || key > uint64(len(c.left)-n) {
-		return c.Damaged("has a broken record")
+		return c.Damaged("has a corrupt record")
 	}
 	end := n + int(key)
 	value, m := binary.Uvarint(c.left[end:])
 	if m <= 0 || value > uint64(len(c.left)-end-m) {
-		return c.Damaged("has a broken record")
+		return c.Damaged("has a corrupt record")
 	}
 	whole := end + m + int(value)
 	c.Key, c.Value, c.Record = c.left[n:end], c.left[end+m:whole], c.left[:whole]
@@ -269,7 +269,7 @@ func (c *Cursor) load() error {
 	}
 	raw, stored := binary.LittleEndian.Uint32(header[4:]), binary.LittleEndian.Uint32(header[8:])
 	if int64(stored) > c.end-c.at-blockHeader || raw > maxRecord+2*blockSize || stored > raw {
-		return c.Damaged("has a broken block at byte %d", c.at)
+		return c.Damaged("has a corrupt block at byte %d", c.at)
 	}
 	if cap(c.stored) < int(stored) {
 		c.stored = make([]byte, max(stored, min(2*stored, blockSize+blockSize/4)))
@@ -279,7 +279,7 @@ func (c *Cursor) load() error {
 		return c.broken(err)
 	}
 	if blockChecksum(c.Part.Name, c.at, header[4:], c.stored) != binary.LittleEndian.Uint32(header[:]) {
-		return c.Damaged("has other bytes than were written, at byte %d", c.at)
+		return c.Damaged("has a checksum mismatch at byte %d", c.at)
 	}
 	c.at += blockHeader + int64(stored)
 	if raw == stored {
@@ -292,7 +292,7 @@ func (c *Cursor) load() error {
 	}
 	plain, err := s2.Decode(c.raw[:cap(c.raw)], c.stored)
 	if err != nil || len(plain) != int(raw) {
-		return c.Damaged("has a broken block at byte %d", c.at)
+		return c.Damaged("has a corrupt block at byte %d", c.at)
 	}
 	c.raw, c.left = plain, plain
 	return nil
@@ -320,7 +320,7 @@ func (c *Cursor) Damaged(format string, args ...any) error {
 // broken wraps a read error. An early end of file counts as damage.
 func (c *Cursor) broken(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return c.Damaged("ends at byte %d, before what was written", c.at)
+		return c.Damaged("is truncated at byte %d", c.at)
 	}
 	return &FileError{c.Number, fmt.Errorf("read %s: %w", c.Part.Name, err)}
 }
