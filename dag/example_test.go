@@ -23,7 +23,7 @@ func Example() {
 	// plan < count < merge
 }
 
-// All that is wrong is said at once.
+// Build reports all problems at once.
 func ExampleBuilder_Build() {
 	b := dag.NewBuilder("report")
 	b.Task("load", dag.Step{Task: "load", Input: dag.Result("render")})
@@ -79,7 +79,7 @@ type input struct{ doc string }
 func (in input) IsList(*dag.Expr) bool { return false }
 
 func (in input) Elements(e *dag.Expr) (dag.Elements, error) {
-	return nil, fmt.Errorf("%s is no map", e)
+	return nil, fmt.Errorf("%s is not a map", e)
 }
 
 func (in input) Document(e *dag.Expr) (dag.Document, error) {
@@ -92,7 +92,7 @@ func (in input) Document(e *dag.Expr) (dag.Document, error) {
 func ExampleList() {
 	e := dag.Chunk(dag.Flatten(dag.Input()), 2)
 	values := input{`[[1, 2, 3], [], [4, 5]]`}
-	var at dag.Cursor // stored between the items, if need be for days and on another machine
+	var at dag.Cursor // can be stored between items, and used later on another machine
 	for {
 		list, err := dag.NewList(&e, values)
 		if err != nil {

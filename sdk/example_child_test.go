@@ -16,7 +16,7 @@ var (
 	})
 )
 
-// A child workflow runs as a job of its own, with its own ID and status.
+// A child workflow runs as a separate job, with its own ID and status.
 func ExampleThenJob() {
 	parent := sdk.NewWorkflow("child.parent", func(n sdk.Ref[int]) sdk.Ref[int] {
 		return sdk.ThenJob(n, addTwo)

@@ -24,8 +24,8 @@ func ExampleNewClient() {
 	// Output: sdk: client configuration: address "no-port" is not host:port or a URL such as https://jobs.example.org/fanfold
 }
 
-// A program that takes its address from FANFOLD_ADDR runs against any cluster, and without the variable against
-// `fanfold dev`.
+// FromEnv reads the cluster's addresses from FANFOLD_ADDR. Without the variable, the client
+// connects to `fanfold dev`.
 func ExampleFromEnv() {
 	os.Setenv("FANFOLD_ADDR", "10.0.0.1:7400,http://10.0.0.2:7400")
 	defer os.Unsetenv("FANFOLD_ADDR")
@@ -40,9 +40,9 @@ func ExampleFromEnv() {
 	// Output: [10.0.0.1:7400 http://10.0.0.2:7400]
 }
 
-// A program that notes the id before it submits can submit again after its own crash.
+// An application that records the ID first can safely repeat the submission after a crash.
 func ExampleJobID() {
-	ctx, client, id := context.Background(), dialed(), sdk.NewJobID()
+	ctx, client, id := context.Background(), exampleClient(), sdk.NewJobID()
 	for range 2 {
 		job, err := double.Submit(ctx, client, 21, sdk.JobID(id))
 		if err != nil {
@@ -60,8 +60,8 @@ func ExampleJobID() {
 
 func ExampleSubmitBatch() {
 	ctx := context.Background()
-	defer work(double)()
-	jobs, err := sdk.SubmitBatch(ctx, dialed(), double, []int{1, 2, 3})
+	defer runWorker(double)()
+	jobs, err := sdk.SubmitBatch(ctx, exampleClient(), double, []int{1, 2, 3})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -76,9 +76,9 @@ func ExampleSubmitBatch() {
 
 func ExampleStartAt() {
 	ctx := context.Background()
-	defer work(double)()
+	defer runWorker(double)()
 	start := time.Now().Add(50 * time.Millisecond)
-	job, err := double.Submit(ctx, dialed(), 4, sdk.StartAt(start), sdk.Retain(time.Hour), sdk.JobKey("nightly"))
+	job, err := double.Submit(ctx, exampleClient(), 4, sdk.StartAt(start), sdk.Retain(time.Hour), sdk.JobKey("nightly"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -87,16 +87,16 @@ func ExampleStartAt() {
 	// Output: 8 <nil> true
 }
 
-// Another program waits for a job that this one has submitted.
+// Any process that has a job's ID can wait for its result.
 func ExampleTask_Attach() {
 	ctx := context.Background()
-	defer work(double)()
-	job, err := double.Submit(ctx, dialed(), 3)
+	defer runWorker(double)()
+	job, err := double.Submit(ctx, exampleClient(), 3)
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(double.Attach(dialed(), job.ID()).Await(ctx))
-	_, err = double.Attach(dialed(), sdk.NewJobID()).Await(ctx)
+	fmt.Println(double.Attach(exampleClient(), job.ID()).Await(ctx))
+	_, err = double.Attach(exampleClient(), sdk.NewJobID()).Await(ctx)
 	fmt.Println(errors.Is(err, sdk.ErrNotFound))
 	// Output:
 	// 6 <nil>
@@ -115,8 +115,8 @@ func ExampleJobError() {
 
 func ExampleClient_Watch() {
 	ctx := context.Background()
-	defer work(double)()
-	job, err := double.Submit(ctx, dialed(), 3)
+	defer runWorker(double)()
+	job, err := double.Submit(ctx, exampleClient(), 3)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -133,19 +133,19 @@ func ExampleClient_Watch() {
 
 func ExampleClient_Cancel() {
 	ctx := context.Background()
-	began, cause := make(chan bool), make(chan error)
+	started, cause := make(chan bool), make(chan error)
 	endless := sdk.NewTask("endless", func(ctx context.Context, _ int) (int, error) {
-		close(began)
+		close(started)
 		<-ctx.Done()
 		cause <- context.Cause(ctx)
 		return 0, ctx.Err()
 	})
-	defer work(endless)()
-	job, err := endless.Submit(ctx, dialed(), 0)
+	defer runWorker(endless)()
+	job, err := endless.Submit(ctx, exampleClient(), 0)
 	if err != nil {
 		log.Fatal(err)
 	}
-	<-began
+	<-started
 	if err := job.Cancel(ctx, "no longer needed"); err != nil {
 		log.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func ExampleClient_Cancel() {
 	// true
 }
 
-// After a repair, only what failed runs again.
+// After the cause is fixed, a retry runs only the failed step.
 func ExampleClient_Retry() {
 	ctx := context.Background()
 	var broken atomic.Bool
@@ -171,8 +171,8 @@ func ExampleClient_Retry() {
 		return n, nil
 	})
 	w := sdk.NewWorkflow("copy", func(n sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(sdk.Then(n, fetch), store) })
-	defer work(w)()
-	job, err := w.Submit(ctx, dialed(), 9)
+	defer runWorker(w)()
+	job, err := w.Submit(ctx, exampleClient(), 9)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -192,8 +192,8 @@ func ExampleClient_Retry() {
 func ExampleClient_Status() {
 	ctx := context.Background()
 	w := sdk.NewWorkflow("status", func(ns sdk.Ref[[]int]) sdk.Ref[int] { return sdk.Fold(sdk.Each(ns, double), add) })
-	defer work(w)()
-	job, err := w.Submit(ctx, dialed(), []int{1, 2, 3})
+	defer runWorker(w)()
+	job, err := w.Submit(ctx, exampleClient(), []int{1, 2, 3})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -214,8 +214,8 @@ func ExampleClient_Status() {
 
 func ExampleClient_Purge() {
 	ctx := context.Background()
-	defer work(double)()
-	job, err := double.Submit(ctx, dialed(), 3)
+	defer runWorker(double)()
+	job, err := double.Submit(ctx, exampleClient(), 3)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -234,17 +234,17 @@ func ExampleClient_List() {
 	ctx := context.Background()
 	listed := sdk.NewTask("listed", func(_ context.Context, n int) (int, error) { return n, nil })
 	for i := range 3 {
-		if _, err := listed.Submit(ctx, dialed(), i); err != nil {
+		if _, err := listed.Submit(ctx, exampleClient(), i); err != nil {
 			log.Fatal(err)
 		}
 	}
 	n := 0
-	for job, err := range dialed().List(ctx, sdk.JobFilter{State: sdk.Running, Workflow: "listed"}) {
+	for job, err := range exampleClient().List(ctx, sdk.JobFilter{State: sdk.Running, Workflow: "listed"}) {
 		if err != nil {
 			log.Fatal(err)
 		}
 		n++
-		if err := dialed().Cancel(ctx, job.Id, "tidy up"); err != nil {
+		if err := exampleClient().Cancel(ctx, job.Id, "tidy up"); err != nil {
 			log.Fatal(err)
 		}
 	}
@@ -252,11 +252,11 @@ func ExampleClient_List() {
 	// Output: 3
 }
 
-// Jobs as JSON, for tools that do not know the types.
+// Tools that lack a workflow's Go types can submit jobs and read results as JSON.
 func ExampleClient_SubmitRaw() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	w := sdk.NewWorkflow("raw", func(ns sdk.Ref[[]int]) sdk.Ref[[]int] { return sdk.Each(ns, double) })
-	defer work(w)()
+	defer runWorker(w)()
 	id, _, err := client.SubmitRaw(ctx, sdk.RawJob{Graph: w.Graph(), Input: []byte(`[1, 2]`)})
 	if err != nil {
 		log.Fatal(err)
@@ -274,11 +274,11 @@ func ExampleClient_SubmitRaw() {
 // Run blocks until its context ends, and then lets the running tasks finish.
 func ExampleWorker_Run() {
 	ctx, cancel := context.WithCancel(context.Background())
-	worker := sdk.NewWorker(dialed(), sdk.WorkerConfig{Queues: map[string]int{"default": 16}})
+	worker := sdk.NewWorker(exampleClient(), sdk.WorkerConfig{Queues: map[string]int{"default": 16}})
 	worker.Register(double)
 	done := make(chan error)
 	go func() { done <- worker.Run(ctx) }()
-	job, err := double.Submit(ctx, dialed(), 2)
+	job, err := double.Submit(ctx, exampleClient(), 2)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -70,7 +70,7 @@ func ExampleThenSettled() {
 	// Output: unknown customer <nil>
 }
 
-// A durable timer between two steps. It may just as well be three days long.
+// A durable timer between two steps. The delay could also be several days.
 func ExampleDelay() {
 	welcome := reply[string]("timer.welcome", "welcomed")
 	remind := reply[string]("timer.remind", "reminded")

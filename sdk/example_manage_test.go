@@ -12,7 +12,7 @@ import (
 
 // The fork reuses the result of the first step and runs only the second.
 func ExampleClient_Fork() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	var fetches, renders atomic.Int64
 	count := func(n *atomic.Int64) sdk.Func[int64, int64] {
 		return func(context.Context, int64) (int64, error) { return n.Add(1), nil }
@@ -21,7 +21,7 @@ func ExampleClient_Fork() {
 		fetched := sdk.Then(in, sdk.NewTask("fork.fetch", count(&fetches)))
 		return sdk.Then(fetched, sdk.NewTask("fork.render", count(&renders)))
 	})
-	defer work(report)()
+	defer runWorker(report)()
 	job, err := report.Submit(ctx, client, 0)
 	if err != nil {
 		log.Fatal(err)
@@ -39,7 +39,7 @@ func ExampleClient_Fork() {
 }
 
 func ExampleClient_Pause() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	task := reply[int]("pause", "done")
 	job, err := task.Submit(ctx, client, 0)
 	if err != nil {
@@ -48,7 +48,7 @@ func ExampleClient_Pause() {
 	if err := client.Pause(ctx, job.ID(), "maintenance"); err != nil {
 		log.Fatal(err)
 	}
-	defer work(task)()
+	defer runWorker(task)()
 	status, err := job.Status(ctx)
 	fmt.Println(status.GetState(), err)
 	if err := client.Resume(ctx, job.ID()); err != nil {
@@ -62,7 +62,7 @@ func ExampleClient_Pause() {
 
 // Inspect the dead-letter queue, and replay a job after the cause is fixed.
 func ExampleClient_Dead() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	var fixed atomic.Bool
 	send := sdk.NewTask("dead-letter", func(context.Context, string) (string, error) {
 		if !fixed.Load() {
@@ -74,7 +74,7 @@ func ExampleClient_Dead() {
 		log.Fatal(err)
 	}
 	fixed.Store(true)
-	defer work(send)()
+	defer runWorker(send)()
 	for dead, err := range client.Dead(ctx, sdk.DeadFilter{Workflow: "dead-letter"}) {
 		if err != nil {
 			log.Fatal(err)
@@ -92,12 +92,12 @@ func ExampleClient_Dead() {
 
 // A job publishes state that anyone with its ID can query.
 func ExampleNewView() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	location := sdk.NewView[string]("location")
 	ship := sdk.NewTask("view", func(ctx context.Context, city string) (bool, error) {
 		return true, location.Publish(ctx, city)
 	})
-	defer work(ship)()
+	defer runWorker(ship)()
 	job, err := ship.Submit(ctx, client, "Lisbon")
 	if err != nil {
 		log.Fatal(err)
@@ -110,9 +110,9 @@ func ExampleNewView() {
 	// Output: Lisbon <nil>
 }
 
-// Search attributes find a job by what it is about.
+// Search attributes find jobs by application data, such as a customer.
 func ExampleAttributes() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	invoice := sdk.Declare[int, int]("attributes")
 	for _, customer := range []string{"acme", "globex"} {
 		_, err := invoice.Submit(ctx, client, 0, sdk.Attributes(map[string]string{"customer": customer}))
@@ -134,7 +134,7 @@ func ExampleOnVersion() {
 		handler := task.Bind(func(context.Context, int) (string, error) { return version, nil })
 		defer node().StartWorker(sdk.WorkerConfig{Version: version}, handler).Stop()
 	}
-	job, err := task.Submit(ctx, dialed(), 0, sdk.OnVersion("v2"))
+	job, err := task.Submit(ctx, exampleClient(), 0, sdk.OnVersion("v2"))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// A queue that is paused starts nothing; a purge cancels what only waits.
+// A paused queue starts no tasks. Purging it cancels the jobs that have not started.
 func ExampleClient_PurgeQueue() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	letters := sdk.Declare[string, string]("letter", sdk.Queue("letters"))
-	if err := client.SetQueue(ctx, "letters", sdk.QueueSettings{Ageing: time.Minute}); err != nil { // makes it
+	if err := client.SetQueue(ctx, "letters", sdk.QueueSettings{Ageing: time.Minute}); err != nil { // creates the queue
 		log.Fatal(err)
 	}
 	if err := client.PauseQueue(ctx, "letters"); err != nil {
@@ -31,9 +31,9 @@ func ExampleClient_PurgeQueue() {
 	// <nil>
 }
 
-// A drained queue takes no new jobs, and one with a budget no more than that.
+// A queue rejects jobs that exceed its quota (Budget). A draining queue rejects all new jobs.
 func ExampleClient_SetQueue() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	parcels := sdk.Declare[string, string]("parcel", sdk.Queue("parcels"))
 	err := client.SetQueue(ctx, "parcels", sdk.QueueSettings{
 		Weights: map[string]int{"tenant-7": 5},
@@ -45,8 +45,8 @@ func ExampleClient_SetQueue() {
 	}
 	_, first := parcels.Submit(ctx, client, "a", sdk.Partition("tenant-7"))
 	_, second := parcels.Submit(ctx, client, "b")
-	var refused *sdk.APIError
-	fmt.Println(first, errors.Is(second, sdk.ErrOverBudget), errors.As(second, &refused) && refused.RetryAfter > 0)
+	var rejected *sdk.APIError
+	fmt.Println(first, errors.Is(second, sdk.ErrOverBudget), errors.As(second, &rejected) && rejected.RetryAfter > 0)
 
 	if err := client.DrainQueue(ctx, "parcels"); err != nil {
 		log.Fatal(err)
@@ -61,9 +61,9 @@ func ExampleClient_SetQueue() {
 	// true 1 <nil>
 }
 
-// At most 100 mails a minute, and of each tenant no more than three at a time.
+// A rate limit of 100 emails per minute, and a concurrency limit of three for each tenant.
 func ExampleClient_SetLimit() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	for _, l := range []sdk.Limit{
 		{Scope: sdk.LimitTask, Name: "mail.send", Kind: sdk.LimitRate, N: 100, Period: time.Minute, Burst: 10},
 		{Scope: sdk.LimitTask, Name: "mail.send", PerPartition: true, Kind: sdk.LimitConcurrency, N: 3},
@@ -76,14 +76,14 @@ func ExampleClient_SetLimit() {
 	for _, l := range limits {
 		fmt.Println(l.GetLimit().GetName(), l.GetLimit().GetKind(), l.GetLimit().GetN(), err)
 	}
-	// The partition of a task is its job's, or read out of the task's input:
+	// A task's partition (fairness key) comes from its job, or from a field of its input:
 	_ = sdk.Declare[map[string]string, string]("mail.send", sdk.PartitionBy("/tenant"))
 	// Output:
 	// mail.send RATE 100 <nil>
 	// mail.send CONCURRENCY 3 <nil>
 }
 
-// A handler that was told to slow down says so: no attempt is counted, and the task keeps its place.
+// A handler reports an external rate limit. No attempt is counted, and the task keeps its position.
 func ExampleRateLimited() {
 	ctx := context.Background()
 	asked := false
@@ -94,8 +94,8 @@ func ExampleRateLimited() {
 		}
 		return "done", nil
 	}, sdk.NoRetry())
-	defer work(call)()
-	job, err := call.Submit(ctx, dialed(), 1)
+	defer runWorker(call)()
+	job, err := call.Submit(ctx, exampleClient(), 1)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// A schedule makes a job at each tick. Schedule is safe to call at each start of the program.
+// A schedule creates a job for each scheduled run (tick). Schedule is idempotent, so an application
+// can call it at every startup.
 func ExampleTask_Schedule() {
 	ctx := context.Background()
 	cluster, err := sdktest.Start()
@@ -20,7 +21,7 @@ func ExampleTask_Schedule() {
 	client := cluster.Client()
 
 	report := sdk.NewTask("reports.daily", func(ctx context.Context, to string) (string, error) {
-		return "the report of " + sdk.Info(ctx).Tick.UTC().Format(time.DateOnly) + " to " + to, nil
+		return "sent the report for " + sdk.Info(ctx).Tick.UTC().Format(time.DateOnly) + " to " + to, nil
 	})
 	cluster.StartWorker(sdk.WorkerConfig{}, report)
 	err = report.Schedule(ctx, client, "team", sdk.Schedule{Name: "report", Cron: "0 6 * * mon-fri", Zone: "Europe/Berlin"})
@@ -28,7 +29,7 @@ func ExampleTask_Schedule() {
 		panic(err)
 	}
 
-	// Its next ticks: the clocks change on the 25th.
+	// Preview the next runs. Daylight saving time ends on October 27, so 06:00 is 05:00 UTC.
 	ticks, err := client.PreviewSchedule(ctx, sdk.Schedule{Name: "report"}, time.Date(2030, 10, 25, 12, 0, 0, 0, time.UTC), 2)
 	if err != nil {
 		panic(err)
@@ -37,7 +38,7 @@ func ExampleTask_Schedule() {
 		fmt.Println(t.Tick.UTC().Format(time.DateTime))
 	}
 
-	// A job of it now, as if it were for another day.
+	// Trigger a run now, and pass it another scheduled time.
 	id, err := client.TriggerSchedule(ctx, "report", time.Date(2030, 1, 2, 6, 0, 0, 0, time.UTC))
 	if err != nil {
 		panic(err)
@@ -47,5 +48,5 @@ func ExampleTask_Schedule() {
 	// Output:
 	// 2030-10-28 05:00:00
 	// 2030-10-29 05:00:00
-	// the report of 2030-01-02 to team <nil>
+	// sent the report for 2030-01-02 to team <nil>
 }

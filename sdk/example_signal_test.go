@@ -16,11 +16,11 @@ func ExampleAwaitSignal() {
 	approval := sdk.NewWorkflow("approval", func(request sdk.Ref[string]) sdk.Ref[sdk.Received[bool]] {
 		return sdk.AwaitSignal(request, approved, sdk.Within(24*time.Hour))
 	})
-	job, err := approval.Submit(ctx, dialed(), "a new laptop")
+	job, err := approval.Submit(ctx, exampleClient(), "a new laptop")
 	if err != nil {
 		log.Fatal(err)
 	}
-	if err := approved.Send(ctx, dialed(), sdk.ToJob(job.ID()), true, sdk.SignalBy("ann")); err != nil {
+	if err := approved.Send(ctx, exampleClient(), sdk.ToJob(job.ID()), true, sdk.SignalBy("ann")); err != nil {
 		log.Fatal(err)
 	}
 	answer, err := job.Await(ctx)
@@ -58,11 +58,11 @@ func ExampleWithSignal() {
 		sdk.Again(cart, sdk.Pick(next, func(c *Cart) *bool { return &c.Open }), next)
 		return next
 	})
-	defer work(shopping)()
+	defer runWorker(shopping)()
 	var job *sdk.Job[Cart]
 	for _, change := range []string{"hat", "shoes", "checkout"} {
 		var err error
-		job, err = shopping.Submit(context.Background(), dialed(), Cart{},
+		job, err = shopping.Submit(context.Background(), exampleClient(), Cart{},
 			sdk.Unique(sdk.UniqueConfig{Key: "customer-7"}), sdk.WithSignal(changed, change))
 		if err != nil {
 			log.Fatal(err)
@@ -82,7 +82,7 @@ func ExampleRequest_Call() {
 	offer := sdk.NewWorkflow("offer", func(customer sdk.Ref[string]) sdk.Ref[int] {
 		return sdk.Then(sdk.AwaitSignal(customer, quote.Signal), price)
 	})
-	defer work(offer)()
-	fmt.Println(quote.Call(context.Background(), dialed(), sdk.OrStart(offer, "ann"), 14))
+	defer runWorker(offer)()
+	fmt.Println(quote.Call(context.Background(), exampleClient(), sdk.OrStart(offer, "ann"), 14))
 	// Output: 42 <nil>
 }

@@ -12,20 +12,20 @@ import (
 
 type order struct{ ID int }
 
-// An order whose payment fails twice before it works. Key is the same in all attempts.
+// A payment fails twice, and succeeds on the third attempt.
 func ExampleNewTask() {
 	var tries atomic.Int32
 	process := sdk.NewTask("orders.process", func(ctx context.Context, o order) (string, error) {
 		if tries.Add(1) < 3 {
 			return "", errors.New("the bank is busy")
 		}
-		return fmt.Sprintf("order %d is paid at attempt %d", o.ID, sdk.Info(ctx).Attempt), nil
+		return fmt.Sprintf("order %d was paid on attempt %d", o.ID, sdk.Info(ctx).Attempt), nil
 	}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 4, First: 10 * time.Millisecond, Factor: 2}))
 	fmt.Println(run(process, order{123}))
-	// Output: order 123 is paid at attempt 3 <nil>
+	// Output: order 123 was paid on attempt 3 <nil>
 }
 
-// The contract is shared; the worker's program brings what the function needs.
+// Clients and workers share the declaration. Only the worker binds a handler and its dependencies.
 func ExampleDeclare() {
 	greet := sdk.Declare[string, string]("greet")
 	greeting := "Hello, "
@@ -77,7 +77,7 @@ func ExamplePermanent() {
 	// Output: true 1
 }
 
-// The other side says how long to wait; the default would be 15 s.
+// The remote service specifies the delay before the retry. The default would be 15 s.
 func ExampleRetryAfter() {
 	var tries atomic.Int32
 	ask := sdk.NewTask("ask", func(ctx context.Context, _ int) (int, error) {
@@ -90,7 +90,7 @@ func ExampleRetryAfter() {
 	// Output: 2 <nil>
 }
 
-// A task that finds that it has come too early. That is no failure: the attempt is not counted.
+// A task that cannot proceed yet snoozes. This does not count as an attempt.
 func ExampleSnooze() {
 	var tries atomic.Int32
 	early := sdk.NewTask("early", func(ctx context.Context, _ int) (int, error) {
@@ -103,7 +103,8 @@ func ExampleSnooze() {
 	// Output: 1 <nil>
 }
 
-// Key names the task in outside systems, the same in all attempts; Fence grows with each lease.
+// Key is an idempotency key for external systems, and is the same in every attempt. Fence is a
+// fencing token, which increases with each lease.
 func ExampleKey() {
 	var keys []string
 	var fences []uint64
@@ -137,7 +138,7 @@ func ExampleProgress() {
 		for i := range n {
 			sdk.Progress(ctx, i+1, n, "rows")
 		}
-		sdk.Log(ctx).Info("all rows are done") // with job, step, shard and attempt
+		sdk.Log(ctx).Info("all rows are done") // includes the job, step, shard and attempt
 		return n, nil
 	})
 	fmt.Println(run(long, 1000))

@@ -22,11 +22,11 @@ var node = sync.OnceValue(func() *sdktest.Cluster {
 	return c
 })
 
-// dialed stands for sdk.NewClient(sdk.ClientConfig{Addresses: ...}).
-func dialed() *sdk.Client { return node().Client() }
+// exampleClient stands in for sdk.NewClient(sdk.ClientConfig{Addresses: ...}).
+func exampleClient() *sdk.Client { return node().Client() }
 
-// work runs a worker for the tasks until the function that it returns is called.
-func work(units ...sdk.Registrable) (stop func()) {
+// runWorker runs a worker for the tasks until the function that it returns is called.
+func runWorker(units ...sdk.Registrable) (stop func()) {
 	w := node().StartWorker(sdk.WorkerConfig{}, units...)
 	return func() {
 		if err := w.Stop(); err != nil {
@@ -35,17 +35,17 @@ func work(units ...sdk.Registrable) (stop func()) {
 	}
 }
 
-// run submits a job of the unit, runs a worker for it, and waits for the result.
+// run submits a task or workflow, runs a worker for it, and waits for the result.
 func run[In, Out any](unit sdk.Submittable[In, Out], in In, tasks ...sdk.Registrable) (out Out, err error) {
-	defer work(append(tasks, unit)...)()
-	job, err := unit.Submit(context.Background(), dialed(), in)
+	defer runWorker(append(tasks, unit)...)()
+	job, err := unit.Submit(context.Background(), exampleClient(), in)
 	if err != nil {
 		return out, err
 	}
 	return job.Await(context.Background())
 }
 
-// The word count of a few lines: a map over them, and a tree that adds up what it finds.
+// A word count: a map counts the words of each line, and a fold merges the counts.
 func Example() {
 	type Counts map[string]int
 	split := sdk.NewTask("split", func(_ context.Context, text string) ([]string, error) {
@@ -74,8 +74,8 @@ func Example() {
 	})
 
 	ctx := context.Background()
-	client := dialed()
-	defer work(wordCount)()
+	client := exampleClient()
+	defer runWorker(wordCount)()
 	job, err := wordCount.Submit(ctx, client, "to be or\nnot to be")
 	if err != nil {
 		log.Fatal(err)

@@ -10,10 +10,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// A token that is bounded sees and changes only what is in its namespaces.
+// A scoped token has access only to its namespaces.
 func ExampleClient_CreateToken() {
 	ctx := context.Background()
-	cluster, err := sdktest.Start() // of its own: from the first token on it asks everybody for one
+	cluster, err := sdktest.Start() // a separate cluster: the first token turns on authentication
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func ExampleClient_CreateToken() {
 	// 1 <nil>
 }
 
-// A worker has a token of its own, and its tasks submit jobs with the application's.
+// A worker uses its own token, and its tasks submit jobs with the application's token.
 func ExampleClientOf_workerToken() {
 	ctx := context.Background()
 	cluster, err := sdktest.Start()

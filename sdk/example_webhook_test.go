@@ -24,7 +24,7 @@ var paid = sdk.NewTask("orders.paid", func(ctx context.Context, e sdk.WebhookEve
 })
 
 func ExampleSetWebhookSource() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	err := sdk.SetWebhookSource(ctx, client, sdk.WebhookSource{
 		Name:    "payments",
 		Scheme:  sdk.WebhookStripe,
@@ -43,10 +43,10 @@ func ExampleSetWebhookSource() {
 	// <nil>
 }
 
-// The end of every job of a task is posted to a receiver, which checks the signature.
+// An event for each finished job is posted to a receiver, which verifies the signature.
 func ExampleClient_SetWebhookEndpoint() {
-	ctx, client := context.Background(), dialed()
-	defer work(double)()
+	ctx, client := context.Background(), exampleClient()
+	defer runWorker(double)()
 	var secret string
 	got := make(chan string, 10)
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// A long copy goes on where an earlier attempt has left off.
+// A long backup resumes from the checkpoint of an earlier attempt.
 func ExampleSave() {
 	backup := sdk.NewTask("backup", func(ctx context.Context, files int) (string, error) {
 		done := 0
@@ -19,21 +19,21 @@ func ExampleSave() {
 		from := done
 		for ; done < files; done++ {
 			if done == 60 && from == 0 {
-				return "", errors.New("the network is gone")
+				return "", errors.New("the network is down")
 			}
-			if done%20 == 0 { // not each: a save is a round trip
+			if done%20 == 0 { // not after every file: each checkpoint costs a round trip
 				if err := sdk.Save(ctx, done); err != nil {
 					return "", err
 				}
 			}
 		}
-		return fmt.Sprintf("%d files, the last attempt began at %d", done, from), nil
+		return fmt.Sprintf("%d files, the last attempt resumed at %d", done, from), nil
 	}, sdk.Retry(sdk.RetryPolicy{First: time.Millisecond}))
 	fmt.Println(run(backup, 100))
-	// Output: 100 files, the last attempt began at 40 <nil>
+	// Output: 100 files, the last attempt resumed at 40 <nil>
 }
 
-// The card is charged once, however often the letter fails.
+// The card is charged only once, although the task is retried when printing fails.
 func ExampleOnce() {
 	charges, letters := 0, 0
 	ship := sdk.NewTask("ship", func(ctx context.Context, order int) (string, error) {
@@ -54,16 +54,16 @@ func ExampleOnce() {
 	// Output: receipt 1 <nil>
 }
 
-// What a task logs is kept with its job.
+// A task's log is stored with its job.
 func ExampleClient_Logs() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	task := sdk.NewTask("import", func(ctx context.Context, rows int) (int, error) {
 		log := sdk.Log(ctx)
-		log.Info("begin", "rows", rows)
+		log.Info("started", "rows", rows)
 		log.Warn("row without a name", "row", 17)
 		return rows, nil
 	})
-	defer work(task)()
+	defer runWorker(task)()
 	job, err := task.Submit(ctx, client, 100)
 	if err != nil {
 		panic(err)
@@ -75,14 +75,14 @@ func ExampleClient_Logs() {
 		fmt.Println(e.Step, e.Attempt, e.Line.Text)
 	}
 	// Output:
-	// import 1 begin rows=100
+	// import 1 started rows=100
 	// import 1 row without a name row=17
 }
 
-// Nobody runs the task: Explain says so.
+// Explain reports that no worker runs the task.
 func ExampleClient_Explain() {
-	ctx, client := context.Background(), dialed()
-	task := sdk.NewTask("nobody", func(_ context.Context, n int) (int, error) { return n, nil })
+	ctx, client := context.Background(), exampleClient()
+	task := sdk.NewTask("transcode", func(_ context.Context, n int) (int, error) { return n, nil })
 	job, err := task.Submit(ctx, client, 1)
 	if err != nil {
 		panic(err)
@@ -94,14 +94,14 @@ func ExampleClient_Explain() {
 	for _, r := range e.Reasons {
 		fmt.Printf("%s: %s\n", r.Code, r.Text)
 	}
-	// Output: NO_WORKER: no connected worker runs task nobody in queue default
+	// Output: NO_WORKER: no connected worker runs task transcode in queue default
 }
 
-// A codec that encrypts. Give it to every client, those of workers too.
+// This codec encrypts inputs and results. Set it on every client, including those of workers.
 func ExampleNewAESGCM() {
 	codec, err := sdk.NewAESGCM("2026-11", map[string][]byte{
-		"2026-11": []byte("a key of 32 bytes, kept elsewher"),
-		"2026-05": []byte("the key before it, still to read"),
+		"2026-11": []byte("0123456789abcdef0123456789abcdef"), // in production, 32 random bytes from a secret store
+		"2026-05": []byte("fedcba9876543210fedcba9876543210"), // the previous key, which still decrypts old values
 	})
 	if err != nil {
 		panic(err)
@@ -120,9 +120,9 @@ func ExampleNewAESGCM() {
 	// Output: aes-gcm 2026-11 {"card":"4111"} <nil>
 }
 
-// An interceptor around every attempt of a worker, and a header from the submitter to it.
+// An interceptor wraps every attempt on a worker, and reads a header that the submitter set.
 func ExampleInterceptor() {
-	ctx, client := context.Background(), dialed()
+	ctx, client := context.Background(), exampleClient()
 	task := sdk.NewTask("greet", func(_ context.Context, name string) (string, error) { return "Hello, " + name, nil })
 	traced := func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 		result, err := next(ctx, input)

@@ -33,7 +33,7 @@ func ExampleThen() {
 	// Output: 20 <nil>
 }
 
-// A workflow is a step of another as a task is.
+// Like a task, a workflow can be a step of another workflow.
 func ExampleThen_nested() {
 	quadruple := sdk.NewWorkflow("quadruple", func(n sdk.Ref[int]) sdk.Ref[int] {
 		return sdk.Then(sdk.Then(n, double), double)
@@ -67,7 +67,7 @@ func ExampleEachSettled() {
 	// 3 <nil>
 }
 
-// Up to one dead item is left out.
+// The map tolerates one failed item, and omits it from the result.
 func ExampleTolerate() {
 	w := sdk.NewWorkflow("tolerate", func(ns sdk.Ref[[]int]) sdk.Ref[[]int] {
 		return sdk.Each(ns, odd, sdk.Tolerate(1))
@@ -88,7 +88,7 @@ func ExampleFold() {
 	// Output: 30 <nil>
 }
 
-// The mean of numbers needs another type on the way: leaves make it, inner nodes merge it.
+// A mean needs an intermediate type: the leaf task produces it, and the merge task combines it.
 func ExampleFoldTo() {
 	type mean struct{ Sum, N int }
 	leaf := sdk.NewTask("mean.leaf", func(_ context.Context, ns []int) (m mean, _ error) {
@@ -147,7 +147,7 @@ func ExampleZip() {
 	// Output: hoho <nil>
 }
 
-// Chunks make one task of several items; Flatten undoes it in the result.
+// Chunk passes several items to each task, and Flatten joins their results into one list.
 func ExampleChunk() {
 	doubleAll := sdk.NewTask("double-all", func(_ context.Context, ns []int) (out []int, _ error) {
 		for _, n := range ns {
@@ -196,7 +196,8 @@ func ExampleAfter() {
 	// 1 <nil>
 }
 
-// Mistakes in a graph are reported together, each with its line. NewWorkflow panics with the same text.
+// Check reports all mistakes in a workflow, each with its source line. NewWorkflow panics with the
+// same message.
 func ExampleCheck() {
 	err := sdk.Check("mistakes", func(n sdk.Ref[int]) sdk.Ref[int] {
 		sdk.Then(n, double)

@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// A node in this process, in real time: for examples and benchmarks. In a test, Run and NewCluster have
-// virtual time.
+// Start runs an in-process node in real time, for examples and benchmarks. In tests, use Run or
+// NewCluster, which have virtual time.
 func ExampleStart() {
 	c, err := sdktest.Start()
 	if err != nil {
