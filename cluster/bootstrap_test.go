@@ -76,7 +76,7 @@ func recordCrashes(t *testing.T, peers ...string) (frames []*testNode) {
 	return frames
 }
 
-func TestFound_AFirstStartThatEndsAnywhereIsTakenUp(t *testing.T) {
+func TestBootstrap_ResumesAfterACrashAtAnyPoint(t *testing.T) {
 	frames := recordCrashes(t)
 	if len(frames) < 6 {
 		t.Fatalf("only %d writes", len(frames))
@@ -96,7 +96,7 @@ func TestFound_AFirstStartThatEndsAnywhereIsTakenUp(t *testing.T) {
 }
 
 // The other peers may have bootstrapped without the one that crashed.
-func TestFound_AFounderThatEndedHalfwayIsTakenIn(t *testing.T) {
+func TestBootstrap_ANodeThatCrashedHalfwayJoins(t *testing.T) {
 	ids := []string{"n1", "n2", "n3"}
 	for _, left := range recordCrashes(t, ids...)[:2] {
 		synctest.Test(t, func(t *testing.T) {

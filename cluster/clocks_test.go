@@ -9,7 +9,7 @@ import (
 
 // A skewed clock does not move the cluster's time, and every node reports it, even if it is the
 // leader's from the start of its term.
-func TestClocks_AWrongOneMovesNothingAndIsNamed(t *testing.T) {
+func TestClocks_ASkewedClockIsIgnoredAndReported(t *testing.T) {
 	for _, off := range []time.Duration{2 * time.Hour, -2 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			ids := []string{"n1", "n2", "n3"}

@@ -15,7 +15,7 @@ import (
 )
 
 // Two nodes meet the panics as they happen, and one when it catches up in large batches.
-func TestQuarantine_TheClusterGoesOn(t *testing.T) {
+func TestQuarantine_TheClusterKeepsRunning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)

@@ -88,7 +88,7 @@ func (t delayingTransport) RequestVote(id raft.ServerID, to raft.ServerAddress, 
 // A leader receives heartbeat responses that predate the next leader's election. The test uses a
 // leadership transfer, so that everything happens within the old leader's lease. A host that slept
 // for any length of time sees the same.
-func TestVerifyLeader_AnswersToWhatWasSentBeforeDoNotCount(t *testing.T) {
+func TestVerifyLeader_IgnoresRepliesToEarlierRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
@@ -138,7 +138,7 @@ func TestVerifyLeader_AnswersToWhatWasSentBeforeDoNotCount(t *testing.T) {
 	})
 }
 
-func TestVerifyLeader_AsksTheOthersAndWritesNothing(t *testing.T) {
+func TestVerifyLeader_ContactsPeersWithoutWritingToTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "n1", "n2", "n3")
 		leader, _ := w.three()

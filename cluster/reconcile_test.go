@@ -45,7 +45,7 @@ func (w *world) runOnce(id string) *testNode {
 	return w.nodes[id]
 }
 
-func TestOpen_RefusesWhatDoesNotBelongTogether(t *testing.T) {
+func TestOpen_RejectsAMismatchedDataDirectory(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change func(*world, *testNode, *Config)
@@ -77,7 +77,7 @@ func TestOpen_RefusesWhatDoesNotBelongTogether(t *testing.T) {
 	}
 }
 
-func TestRun_RefusesToStartWithoutItsPast(t *testing.T) {
+func TestRun_DoesNotStartWithIncompleteData(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		lose func(*testNode)

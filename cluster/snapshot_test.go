@@ -110,7 +110,7 @@ func TestSnapshot_LaggingNodeGetsTheState(t *testing.T) {
 }
 
 // A node keeps its own state when a snapshot is corrupted in transit.
-func TestSnapshot_DamagedOneIsRefusedAndNothingChanges(t *testing.T) {
+func TestSnapshot_CorruptSnapshotIsRejectedWithoutEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
@@ -234,7 +234,7 @@ func (w *world) tail(old *testNode, count int) {
 }
 
 // The process crashed between switching to a received state and discarding the old log.
-func TestSnapshot_CrashAfterTheFlip(t *testing.T) {
+func TestSnapshot_CrashAfterActivatingTheNewState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)

@@ -65,7 +65,7 @@ func near(t *testing.T, what string, got, want, off time.Duration) {
 	}
 }
 
-func TestClock_OneWrongClockOfThreeMovesNothing(t *testing.T) {
+func TestClock_OneSkewedClockOfThreeIsIgnored(t *testing.T) {
 	for _, off := range []time.Duration{2 * time.Hour, -2 * time.Hour, 3 * time.Second} {
 		for wrong := range 3 {
 			synctest.Test(t, func(t *testing.T) {

@@ -224,7 +224,7 @@ func asChan(c <-chan error) chan error {
 	return out
 }
 
-func TestSubmit_AFullQueueIsOverloadedAtOnceAndReportsStillGoThrough(t *testing.T) {
+func TestSubmit_AFullQueueRejectsSubmissionsButAcceptsReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{QueueCommands: 10, Depth: 1})
 		s := w.connect(1, "a")

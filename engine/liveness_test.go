@@ -57,7 +57,7 @@ func TestSession_InAnOldClusterEndsWithItsConnection(t *testing.T) {
 	})
 }
 
-func TestSession_ThatIsBackInTimeLosesNothing(t *testing.T) {
+func TestSession_ThatReconnectsInTimeKeepsItsLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		w.upgrade()
@@ -159,7 +159,7 @@ func TestSession_GetsNoTaskUntilItHasAttachedToTheLeader(t *testing.T) {
 	})
 }
 
-func TestSession_SilenceAddsUpOverLeaders(t *testing.T) {
+func TestSession_TimeWithoutHeartbeatsAccumulatesAcrossLeaders(t *testing.T) {
 	for _, term := range []time.Duration{600 * time.Millisecond, 3 * time.Second, 9 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, Config{})
@@ -233,7 +233,7 @@ func TestSession_ThatMissesAHeartbeatGetsNoTaskUntilItIsHeard(t *testing.T) {
 	})
 }
 
-func TestSession_IsNotChargedWithATaskThatWasNeverSent(t *testing.T) {
+func TestSession_AnUnsentTaskDoesNotCountAsACrash(t *testing.T) {
 	for name, lose := range map[string]func(*world, *Stream, func()){
 		"in the outbox of a closed stream": func(_ *world, s *Stream, submit func()) { submit(); s.Detach() },
 		"in the outbox of a poll":          func(_ *world, _ *Stream, submit func()) { submit() },
@@ -314,7 +314,7 @@ func TestOpenStream_ALateHelloDoesNotReplaceItsSuccessor(t *testing.T) {
 	})
 }
 
-func TestHold_TheWaitCostsNoLease(t *testing.T) {
+func TestHold_LeasesDoNotExpireDuringTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		w.upgrade()

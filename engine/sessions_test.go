@@ -145,7 +145,7 @@ func TestSession_ThatComesBackTooLateIsAnother(t *testing.T) {
 
 // A pause of the process shows as a gap between two liveness checks. It cannot be simulated inside
 // a bubble.
-func TestSessions_AfterAPauseTheSilentAreArmedAfresh(t *testing.T) {
+func TestSessions_LeaseTimersRestartAfterALeaderPause(t *testing.T) {
 	var s sessions
 	s.load([]fsm.SessionView{{ID: 1, TTLMS: 10_000}, {ID: 2, TTLMS: 60_000}}, 0)
 	now := time.Duration(0)
@@ -316,7 +316,7 @@ func TestResume_TellsWhatToDropAndSendsWhatIsMissing(t *testing.T) {
 	})
 }
 
-func TestGoodbye_HandsBackWithoutACharge(t *testing.T) {
+func TestGoodbye_ReleasesTasksWithoutCountingAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		s := w.connect(2, "a")

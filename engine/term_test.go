@@ -167,7 +167,7 @@ func TestChain_AStepCostsOneEntry(t *testing.T) {
 	})
 }
 
-func TestReadIndex_ACheckServesNobodyWhoCameAfterItBegan(t *testing.T) {
+func TestReadIndex_ALaterReadNeedsANewLeadershipCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
 		w.log.verifies = make(chan chan error)

@@ -248,7 +248,7 @@ func TestSubmit_ErrorsKeepTheirMeaning(t *testing.T) {
 }
 
 // An unencodable job must not fail the other jobs in its request.
-func TestSubmit_ATextThatCannotBeWrittenFailsAlone(t *testing.T) {
+func TestSubmit_InvalidUTF8FailsOnlyItsOwnSubmission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
 		serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {

@@ -86,7 +86,7 @@ func TestForward_AFollowerRelaysStreams(t *testing.T) {
 	wantCode(t, err, "NO_LEADER")
 }
 
-func TestForward_StaleReadsAreAnsweredWhereTheyAreAsked(t *testing.T) {
+func TestForward_StaleReadsAreServedLocally(t *testing.T) {
 	w := newServerWorld(t)
 	id := w.submit(w.client, `1`)
 	w.follower.leader.Store(nil)

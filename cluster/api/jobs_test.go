@@ -51,7 +51,7 @@ func TestServer_JobRunsFromSubmitToResult(t *testing.T) {
 	}
 }
 
-func TestSubmitJobs_BadJobsAreRefusedOneByOne(t *testing.T) {
+func TestSubmitJobs_InvalidJobsAreRejectedIndividually(t *testing.T) {
 	w := newServerWorld(t)
 	graph := testGraph(t, "a")
 	id := ulid.Make().String()

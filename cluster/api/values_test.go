@@ -95,7 +95,7 @@ func TestReadValue_TheGraphOfAJobIsThatOfTheNext(t *testing.T) {
 	}
 }
 
-func TestReadValue_WhatIsNotThereIsAnError(t *testing.T) {
+func TestReadValue_AMissingValueIsAnError(t *testing.T) {
 	w := newServerWorld(t)
 	id := w.submit(w.client, `1`)
 	for name, c := range map[string]struct {
@@ -114,7 +114,7 @@ func TestReadValue_WhatIsNotThereIsAnError(t *testing.T) {
 	}
 }
 
-func TestPutChunk_WrongPartsAreRefused(t *testing.T) {
+func TestPutChunk_InvalidChunksAreRejected(t *testing.T) {
 	w := newServerWorld(t)
 	id := make([]byte, convert.BlobIDBytes)
 	for code, q := range map[string]*apiv1.PutChunkRequest{

@@ -104,7 +104,7 @@ func (f *forgetful) loseCache(t *testing.T) *forgetful {
 
 // A sync fails during random operations, which ends the process. The next process may acknowledge
 // what it finds, so that must be on disk when Open returns.
-func TestFsync_WhatARestartFindsSurvivesAPowerFailure(t *testing.T) {
+func TestFsync_RecoveredEntriesSurviveAPowerFailure(t *testing.T) {
 	lost := 0
 	for seed := range uint64(60) {
 		rng := rand.New(rand.NewPCG(seed, 11))

@@ -11,7 +11,7 @@ import (
 )
 
 // Package time can read every zone that Load returns.
-func TestLoad_EveryZoneIsThere(t *testing.T) {
+func TestLoad_FindsEveryTimeZone(t *testing.T) {
 	all, err := files()
 	if err != nil || len(all) < 500 {
 		t.Fatalf("%d zones: %v", len(all), err)

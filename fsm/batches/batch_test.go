@@ -25,7 +25,7 @@ func batchHarness(t testing.TB) *fsmtest.Harness {
 
 // Each callback runs exactly once, even if commands are repeated (docs/internals/rationale.md,
 // section 6).
-func TestBatch_CallbacksComeOnceInTheEntryThatDecidesThem(t *testing.T) {
+func TestBatch_CallbacksAreCreatedOnceAndAtomically(t *testing.T) {
 	h := batchHarness(t)
 	h.Created(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")))
 	h.Existing(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")), "B")
@@ -56,7 +56,7 @@ func TestBatch_AnEmptyOneSucceedsWhenItIsClosed(t *testing.T) {
 
 // The death callback runs on the first failure, the completion callback runs once, and the success
 // callback runs when the failed jobs have been retried successfully.
-func TestBatch_DeathThenRetryThenSuccess(t *testing.T) {
+func TestBatch_SucceedsAfterAFailedJobIsRetried(t *testing.T) {
 	h := batchHarness(t)
 	h.Apply(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")))
 	var g []kernel.Grant

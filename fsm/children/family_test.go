@@ -112,7 +112,7 @@ func TestPause_AStepThatLostARaceMeanwhileDoesNotStart(t *testing.T) {
 	d.wantState(job, record.JobSuccess)
 }
 
-func TestPause_AJobStartsNoChildrenAndDoesNotEndByThem(t *testing.T) {
+func TestPause_AJobNeitherStartsChildrenNorFinishesWithThem(t *testing.T) {
 	for _, c := range []struct {
 		kind         dag.StepKind
 		input        string

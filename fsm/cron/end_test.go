@@ -10,7 +10,7 @@ import (
 
 // The search ends even for an expression that never fires and that Parse did not reject. Without
 // the horizon it would run until int64 overflows.
-func TestNext_EndsForWhatNeverTicks(t *testing.T) {
+func TestNext_TerminatesIfNoTimeMatches(t *testing.T) {
 	lost, err := Parse("0 9 * * 7/2", "") // old logs may contain this
 	if err != nil {
 		t.Fatal(err)

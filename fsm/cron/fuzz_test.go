@@ -52,7 +52,7 @@ func (s *Spec) shows(t time.Time) bool {
 }
 
 // This test generates random expressions from the grammar, most of them valid.
-func TestParse_WhatIsAcceptedTicks(t *testing.T) {
+func TestParse_AcceptedExpressionsHaveANextRun(t *testing.T) {
 	r := testrun.Rand(t)
 	taken := 0
 	for range 600 {

@@ -142,7 +142,7 @@ func (f *fleet) submit(g *dag.Graph, durations ...int) {
 	f.apply(cmds...)
 }
 
-func TestSuspects_OnlyTheCulpritDies(t *testing.T) {
+func TestSuspects_OnlyThePoisonTaskFails(t *testing.T) {
 	beside := func(n, ms int, poison ...int) []int { return append(slices.Repeat([]int{ms}, n), poison...) }
 	for _, c := range []struct {
 		name            string

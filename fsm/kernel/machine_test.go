@@ -37,7 +37,7 @@ func TestChain_OneEntryAStep(t *testing.T) {
 	h.Replay(3)
 }
 
-func TestCompleteTask_StaleFenceIsRefused(t *testing.T) {
+func TestCompleteTask_StaleFencingTokenIsRejected(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("zombie", 1, "t"))
 	g1 := h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`)).Grants[0]
@@ -127,7 +127,7 @@ func TestCrashLimit_TaskThatKillsItsWorkersDies(t *testing.T) {
 	}
 }
 
-func TestCancelJob_NothingStartsAndSlotsComeBack(t *testing.T) {
+func TestCancelJob_StartsNoTasksAndFreesSlots(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 3, "t", "sum"))
 	r := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{}), `[1,2,3,4,5,6]`))

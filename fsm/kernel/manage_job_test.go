@@ -28,7 +28,7 @@ func granted(r *kernel.Result) string {
 	return strings.Join(all, " ")
 }
 
-func TestPauseJob_NothingBegins_AndWhatRunsEnds(t *testing.T) {
+func TestPauseJob_StartsNoTasksAndLetsRunningOnesFinish(t *testing.T) {
 	h, job := harnessWithWorker(t, 2), fsmtest.JobID("a")
 	r := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{
 		MaxParallel: 2, Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2},

@@ -67,10 +67,10 @@ func (d *lockstep) maybeFlush(t *rapid.T) {
 	}
 }
 
-// TestMatch_GrantsEqualTheNaiveModel checks that the dispatcher, with its indexes and caches,
+// TestMatch_DispatchAgreesWithTheNaiveModel checks that the dispatcher, with its indexes and caches,
 // implements docs/internals/scheduling.md. It compares every grant, in order, across random
 // commands, clock jumps, restarts and snapshot restores.
-func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
+func TestMatch_DispatchAgreesWithTheNaiveModel(t *testing.T) {
 	testrun.CheckN(t, 20, func(rt *rapid.T) {
 		d := &lockstep{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
 		defer func() { d.s.H.M.Close() }()

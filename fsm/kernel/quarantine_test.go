@@ -149,7 +149,7 @@ func submitChains(t *testing.T, n int, names ...string) (cmds []*fsmpb.Command) 
 	return cmds
 }
 
-func TestQuarantine_ACommandCostsItsJob(t *testing.T) {
+func TestQuarantine_APanicInACommandFailsOnlyItsJob(t *testing.T) {
 	b := newBuggy(t, panicsIn("CompleteTask", "bad"))
 	b.Apply(fsmtest.OpenWorker("w", 3, "t"))
 	r := b.Apply(submitChains(t, 2, "before", "bad", "after", "waiting")...)
@@ -180,7 +180,7 @@ func TestQuarantine_ACommandCostsItsJob(t *testing.T) {
 	b.wantState("bad", record.JobSuccess)
 }
 
-func TestQuarantine_ATimerCostsItsJob(t *testing.T) {
+func TestQuarantine_APanicInATimerFailsOnlyItsJob(t *testing.T) {
 	b := newBuggy(t, panicsIn("retry timer", "bad"))
 	b.Apply(fsmtest.OpenWorker("w", 3, "t"))
 	r := b.Apply(submitChains(t, 1, "a", "bad", "z")...)
@@ -197,7 +197,7 @@ func TestQuarantine_ATimerCostsItsJob(t *testing.T) {
 }
 
 // Quarantining many faulty jobs at the head of a queue is spread over several entries.
-func TestQuarantine_DispatchCostsItsJob(t *testing.T) {
+func TestQuarantine_APanicInDispatchFailsOnlyItsJob(t *testing.T) {
 	var bad, want []string
 	for i := range 11 {
 		bad = append(bad, fmt.Sprint("bad", i))

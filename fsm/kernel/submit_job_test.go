@@ -143,7 +143,7 @@ func TestGraphError_KeepsItsTextBelowVersion5(t *testing.T) {
 	}
 }
 
-func TestSubmitJob_AgainChangesNothing(t *testing.T) {
+func TestSubmitJob_IsIdempotent(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))
 	if a := h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`)).Answers[0]; !a.Existing || a.Job != fsmtest.JobID("a") {

@@ -36,7 +36,7 @@ func timed(t testing.TB, job string, change func(*fsmpb.SubmitJob, *fsmpb.JobOpt
 }
 
 // Stepping the wall clock does not move a start time or deadline that was given as a duration.
-func TestWall_WhatWaitsForElapsedTimeIsNotMoved(t *testing.T) {
+func TestWall_ClockAdjustmentDoesNotMoveRelativeTimers(t *testing.T) {
 	for _, jump := range []int64{2 * hourMS, -2 * hourMS} {
 		h := newTwoClockHarness(t)
 		h.Apply(fsmtest.OpenWorker("w", 10, "t"))

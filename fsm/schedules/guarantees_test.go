@@ -75,9 +75,9 @@ func (m *tickModel) make(at int64) {
 	m.made = append(m.made, at)
 }
 
-// TestSchedule_OneJobForEachTick checks that a schedule creates exactly the jobs that the model
+// TestSchedule_OneJobPerScheduledRun checks that a schedule creates exactly the jobs that the model
 // does, each once, across restarts, gaps between entries, pauses, and jobs that end at random.
-func TestSchedule_OneJobForEachTick(t *testing.T) {
+func TestSchedule_OneJobPerScheduledRun(t *testing.T) {
 	testrun.Check(t, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		h := s.H

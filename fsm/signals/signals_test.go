@@ -37,7 +37,7 @@ func want(t *testing.T, h *fsmtest.Harness, wanted string) {
 	}
 }
 
-func TestSignal_GoesToTheStepThatWaits_AndIsKeptForTheNext(t *testing.T) {
+func TestSignal_IsDeliveredToAWaitingStepOrBuffered(t *testing.T) {
 	h, _ := start(t, `[1]`)
 	want(t, h, "WAITING BLOCKED BLOCKED")
 	r := h.Apply(fsmtest.Signal(job, "", "k", `"yes"`), fsmtest.Signal(job, "", "k", `"again"`), fsmtest.Signal(job, "", "", `"early"`))

@@ -58,7 +58,7 @@ func TestFork_StepsAfterACompensatedOneWaitForItsNewResult(t *testing.T) {
 	s.do("charge(0)", s.fork("c", "ship", "", map[string][]byte{"invoice": []byte(`"given"`)}))
 }
 
-func TestRetry_AMapGoesOverTheNewList(t *testing.T) {
+func TestRetry_AMapProcessesTheNewList(t *testing.T) {
 	s := newScenario(t, kernel.Version)
 	s.returns["list"] = []string{`["a","b","c","d"]`, `["x"]`}
 	s.dies = set("item(c)")
@@ -118,7 +118,7 @@ func TestRetry_ARaceIsDecidedAgainWhenItsWinnerWasCompensated(t *testing.T) {
 	s.is(job, "SUCCESS confirm1")
 }
 
-func TestRetry_ADelayEndsWhenItWouldHave(t *testing.T) {
+func TestRetry_ADelayKeepsItsOriginalDeadline(t *testing.T) {
 	s := newScenario(t, kernel.Version)
 	s.do("warn(0)", s.submit("0", func(b *dag.Builder) {
 		b.Output(b.Task("erase", delayed(plain(b.Task("warn", plain(in))), 60_000)))

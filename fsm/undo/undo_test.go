@@ -72,7 +72,7 @@ func dies(step string) func(kernel.Grant) *fsmpb.Command {
 	}
 }
 
-func TestUndo_RunsInReverseOrder_AndTheRetryRunsAnewWhatWasUndone(t *testing.T) {
+func TestUndo_RunsInReverseOrderAndRetryRerunsCompensatedSteps(t *testing.T) {
 	l := newLab(t)
 	l.fail = dies("last")
 	l.run(l.Apply(fsmtest.Submit("a", fsmtest.Saga(t), `[3]`)))

@@ -14,7 +14,7 @@ import (
 
 // However the holder ends, a submission in the same entry becomes a new job. Neither a dead job nor
 // an orphaned lock can block the key (docs/internals/rationale.md, sections 12 and 23).
-func TestUnique_FreeInTheEntryThatEndsTheHolder(t *testing.T) {
+func TestUnique_KeyIsReleasedInTheEntryThatFinishesItsJob(t *testing.T) {
 	u := &fsmpb.Unique{Key: "k"}
 	for name, end := range map[string]func(kernel.Grant) *fsmpb.Command{
 		"success":  func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) },
@@ -38,7 +38,7 @@ func TestUnique_FreeInTheEntryThatEndsTheHolder(t *testing.T) {
 	}
 }
 
-func TestUnique_ALostWorkerKeepsTheKey(t *testing.T) {
+func TestUnique_KeyStaysHeldWhenAWorkerIsLost(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	s := h.Apply(fsmtest.OpenWorker("w", 1, "t")).Answers[0].Session
 	u := &fsmpb.Unique{Key: "k"}
@@ -98,7 +98,7 @@ func TestUnique_PeriodFreesTheKeyAtTheLatest(t *testing.T) {
 	h.Existing(fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `1`), u), "b")
 }
 
-func TestRetryJob_TakesItsUniqueKeyAgainOrIsRefused(t *testing.T) {
+func TestRetryJob_ReacquiresItsUniqueKeyOrIsRejected(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	u := &fsmpb.Unique{Key: "k"}
 	h.Created(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u))
@@ -113,7 +113,7 @@ func TestRetryJob_TakesItsUniqueKeyAgainOrIsRefused(t *testing.T) {
 	h.Refused(fsmtest.Retry(fsmtest.JobID("b")), kernel.CodeExists)
 }
 
-func TestThrottle_OneJobInAPeriodWhateverBecomesOfIt(t *testing.T) {
+func TestThrottle_OneJobPerPeriodRegardlessOfOutcome(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	u := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_THROTTLE, PeriodMs: 1000}
 	h.Created(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u))
@@ -272,7 +272,7 @@ func TestUnique_NonsenseIsRefused(t *testing.T) {
 
 // An idempotency key lasts for 24 h from the submission, even if the job is purged, and for as long
 // as the job runs.
-func TestUserKey_RemembersADay(t *testing.T) {
+func TestUserKey_DeduplicatesFor24Hours(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	keyed := func(name, input string) *fsmpb.Command {
 		c := fsmtest.Submit(name, fsmtest.Chain(t, 1), input)

@@ -273,7 +273,7 @@ func TestClocks_TheStateNeverGoesBack(t *testing.T) {
 	}
 }
 
-func TestTicks_FindWhatIsForged(t *testing.T) {
+func TestTicks_DetectsPlantedViolations(t *testing.T) {
 	id := func(tick int64) fsm.JobID { return fsm.JobID{1, byte(tick / 1000)} }
 	set := func(f *forged, c *fsmpb.SetSchedule) {
 		c.Name = "s"

@@ -45,7 +45,7 @@ func (f *forged) ended(jobs ...fsm.JobID) {
 	}
 }
 
-func TestUnique_OtherModesAreHeldToTheirRules(t *testing.T) {
+func TestUnique_DetectsViolationsOfOtherModes(t *testing.T) {
 	a, b, c := fsm.JobID{1}, fsm.JobID{2}, fsm.JobID{3}
 	none := fsm.JobID{}
 	replace := &fsmpb.Unique{OnConflict: fsmpb.Unique_REPLACE}

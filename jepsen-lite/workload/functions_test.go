@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/history"
 )
 
-func TestFunctions_FindWhatIsForged(t *testing.T) {
+func TestFunctions_DetectsPlantedViolations(t *testing.T) {
 	for replies, broken := range map[string]bool{
 		"d/a=d/a 2,d/b=d/b 1,e/c=e/c 1,d/a=d/a 2": false,
 		"d/a=d/b 1,d/b=d/a 2":                     true, // swapped

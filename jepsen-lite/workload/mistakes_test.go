@@ -19,7 +19,7 @@ import (
 )
 
 // The real API rejects each mistake with the code that the table lists.
-func TestMistakes_EachIsRefusedWithItsCode(t *testing.T) {
+func TestMistakes_EachIsRejectedWithItsCode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1).Client()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -72,7 +72,7 @@ func stateOf(t *testing.T, change func(*fsmpb.SubmitJob)) *evidence.Evidence {
 	return &evidence.Evidence{Ledger: &ledger.Ledger{Machine: m}}
 }
 
-func TestCheckMistakes_FindsWhatIsForged(t *testing.T) {
+func TestCheckMistakes_DetectsPlantedViolations(t *testing.T) {
 	m := mark(sdk.NewJobID())
 	refused := history.Op{Kind: opMistake, Key: mistakes[0].name, Value: string(m), Outcome: history.Fail, Answer: mistakes[0].code}
 	with := func(change func(*history.Op)) history.Op {

@@ -42,7 +42,7 @@ func writes(tokens ...string) map[string][]version {
 	return log
 }
 
-func TestRegister_FindsWhatIsForged(t *testing.T) {
+func TestRegister_DetectsPlantedViolations(t *testing.T) {
 	const job, queue = "01JOB", "queue/q"
 	canceledBy7 := []version{{10, opCreate, "", running}, {20, opCancel, "7", "CANCELED:7"}}
 	for _, c := range []struct {

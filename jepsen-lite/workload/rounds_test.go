@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
-func TestRounds_FindWhatIsForged(t *testing.T) {
+func TestRounds_DetectsPlantedViolations(t *testing.T) {
 	for name, c := range map[string]struct {
 		r      round
 		broken int

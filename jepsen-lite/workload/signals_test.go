@@ -2,7 +2,7 @@ package workload
 
 import "testing"
 
-func TestSignals_FindWhatIsForged(t *testing.T) {
+func TestSignals_DetectsPlantedViolations(t *testing.T) {
 	sent := []accepted{{"s", "a", 1}, {"s", "b", 2}, {"j", "c", 3}}
 	told := map[string]bool{"a": true, "c": true}
 	for name, c := range map[string]struct {

@@ -48,7 +48,7 @@ func before(task string, f func()) sdk.WorkerConfig {
 	}}}
 }
 
-func TestMapReduce_MapsAgainWhatTheStoreHasLost(t *testing.T) {
+func TestMapReduce_RecomputesLostMapOutput(t *testing.T) {
 	text, want := some(5000)
 	for name, harm := range map[string]func(path string, data []byte) error{
 		"deleted":   func(path string, _ []byte) error { return os.Remove(path) },

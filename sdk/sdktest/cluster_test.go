@@ -88,7 +88,7 @@ func TestCluster_SurvivesFaultsInTheMiddleOfAJob(t *testing.T) {
 	}
 }
 
-func TestCluster_LateResultIsRefused(t *testing.T) {
+func TestCluster_LateResultIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
 		gate := make(chan int)

@@ -73,8 +73,8 @@ func TestTypes_JobsThatWaitRunWhenTheTypeHasGrown(t *testing.T) {
 	})
 }
 
-// TestTypes_WhatCannotBeDecodedEndsItsJobAlone: the message has both types, and the worker goes on.
-func TestTypes_WhatCannotBeDecodedEndsItsJobAlone(t *testing.T) {
+// TestTypes_AnUndecodableValueFailsOnlyItsJob: the message has both types, and the worker goes on.
+func TestTypes_AnUndecodableValueFailsOnlyItsJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
 		ctx := t.Context()

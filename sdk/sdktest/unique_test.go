@@ -14,9 +14,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestCluster_AUniqueKeyHasOneHolderOverFailovers: many submitters of few keys, while leaders die. No two
+// TestCluster_AUniqueKeyHasOneHolderAcrossFailovers: many submitters of few keys, while leaders die. No two
 // jobs of a key run at once, and in the end every key is free. (Law 9.)
-func TestCluster_AUniqueKeyHasOneHolderOverFailovers(t *testing.T) {
+func TestCluster_AUniqueKeyHasOneHolderAcrossFailovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
 		var running [4]atomic.Int32
@@ -76,7 +76,7 @@ func TestCluster_AUniqueKeyHasOneHolderOverFailovers(t *testing.T) {
 	})
 }
 
-func TestCluster_ABatchCallsBackOnceOverFailovers(t *testing.T) {
+func TestCluster_ABatchCallbackRunsOnceAcrossFailovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
 		member := sdk.NewTask("member", func(ctx context.Context, n int) (int, error) {

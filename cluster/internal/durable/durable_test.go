@@ -24,7 +24,7 @@ func (d *deadly) OpenDir(name string) (vfs.File, error) {
 }
 
 // Every level must be durable, even if an earlier process crashed at any step of creating them.
-func TestMakeDir_EveryLevelOutlivesThePower(t *testing.T) {
+func TestMakeDir_EveryLevelSurvivesAPowerFailure(t *testing.T) {
 	const path = "/srv/fanfold/n1/raft/log"
 	for syncs := range 7 {
 		disk := vfs.NewCrashableMem()

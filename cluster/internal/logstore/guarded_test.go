@@ -37,7 +37,7 @@ func bounds(t *testing.T, log raft.LogStore) string {
 	return fmt.Sprintf("%d-%d", first, last)
 }
 
-func TestGuardedLog_TruncationNeverPassesWhatIsFlushed(t *testing.T) {
+func TestGuardedLog_TruncationNeverPassesTheFlushedIndex(t *testing.T) {
 	testrun.Check(t, func(r *rapid.T) {
 		g, fails := guard(t, 100)
 		flushed := rapid.Uint64Range(0, 100).Draw(r, "flushed")

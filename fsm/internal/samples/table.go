@@ -5,7 +5,7 @@ import "github.com/fanfold/fanfold/fsm/fsmpb"
 // Reasons for Row.NotModeled.
 const (
 	noExistingJob = "it does not act on an existing job"
-	dispatchOnly  = "it only changes when and where tasks are dispatched; see TestMatch_GrantsEqualTheNaiveModel"
+	dispatchOnly  = "it only changes when and where tasks are dispatched; see TestMatch_DispatchAgreesWithTheNaiveModel"
 	wholeJobs     = "it submits, signals, cancels or purges whole jobs by rules that its own package tests"
 )
 
