@@ -7,16 +7,18 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // forCacheVersions runs a history at the current version and at the last one that had stale caches,
 // and compares it with a replica that has no caches at all.
 func forCacheVersions(t *testing.T, history func(t *testing.T, h *fsmtest.Harness)) {
-	for _, version := range []uint32{kernel.Version4, kernel.Version} {
+	for _, version := range []uint32{meta.Version4, meta.Version} {
 		t.Run(fmt.Sprint("version ", version), func(t *testing.T) {
 			h := fsmtest.NewHarness(t)
-			h.M.Opts.CheckInvariants = version == kernel.Version // a retry at version 4 violates some
+			h.M.Opts.CheckInvariants = version == meta.Version // a retry at version 4 violates some
 			h.Apply(kernel.FinishUpgrade(version), fsmtest.OpenWorker("w", 1, "t", "u"))
 			history(t, h)
 			if err := fsmtest.CompareColdReplica(h.Log, 1); err != nil {
@@ -28,7 +30,7 @@ func forCacheVersions(t *testing.T, history func(t *testing.T, h *fsmtest.Harnes
 
 // runUntilIdle reports each granted task with the command that work returns, and advances the clock
 // until nothing more is granted.
-func runUntilIdle(h *fsmtest.Harness, r *kernel.Result, work func(kernel.Grant) *fsmpb.Command) {
+func runUntilIdle(h *fsmtest.Harness, r *txn.Result, work func(txn.Grant) *fsmpb.Command) {
 	for idle := 0; idle < 3; {
 		if len(r.Grants) == 0 {
 			idle++
@@ -50,13 +52,13 @@ func TestCache_RetryDoesNotReadThePreviousList(t *testing.T) {
 					list := add(b, "list", dag.Step{Task: "t", Input: dag.Input(), Undo: &dag.Undo{Task: "u"}})
 					b.Output(b.Map("m", dag.Step{Task: "t", Input: list, Options: dag.Options{MaxParallel: 1}}))
 				})
-				runUntilIdle(h, h.Apply(fsmtest.Submit("a", g, `[1,2,3,4]`)), func(g kernel.Grant) *fsmpb.Command {
+				runUntilIdle(h, h.Apply(fsmtest.Submit("a", g, `[1,2,3,4]`)), func(g txn.Grant) *fsmpb.Command {
 					if g.Step == "m" && g.Task.Shard == 1 {
 						return fsmtest.Failure(g, "no", true)
 					}
 					return fsmtest.Complete(g, `[1,2,3,4]`)
 				})
-				runUntilIdle(h, h.Apply(fsmtest.Retry(fsmtest.JobID("a"))), func(g kernel.Grant) *fsmpb.Command {
+				runUntilIdle(h, h.Apply(fsmtest.Retry(fsmtest.JobID("a"))), func(g txn.Grant) *fsmpb.Command {
 					return fsmtest.Complete(g, `[5,6,777,8888]`)
 				})
 			})
@@ -72,7 +74,7 @@ func TestCache_FlattenedListCostsTheSame(t *testing.T) {
 			lists := b.Map("lists", dag.Step{Task: "t", Input: dag.Input()})
 			b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Flatten(lists)}))
 		})
-		runUntilIdle(h, h.Apply(fsmtest.Submit("a", g, `[1,2]`)), func(g kernel.Grant) *fsmpb.Command {
+		runUntilIdle(h, h.Apply(fsmtest.Submit("a", g, `[1,2]`)), func(g txn.Grant) *fsmpb.Command {
 			return fsmtest.Complete(g, `[1,2,3]`)
 		})
 	})

@@ -126,19 +126,19 @@ var commands = []command{
 	feature(inOrder, (*fsmpb.Command).GetUseLink, signals.In, signals.Tx.UseLink).since(meta.VersionSignals),
 }
 
-func submitJob(t *kernel.Tx, c *fsmpb.SubmitJob) kernel.Answer {
-	return batches.In(t).Adopt(c, submit.SubmitJob(&t.Tx, c, kernel.OfCaller))
+func submitJob(t *kernel.Tx, c *fsmpb.SubmitJob) txn.Answer {
+	return batches.In(t).Adopt(c, submit.SubmitJob(t.Core(), c, txn.FromCaller))
 }
 
-func resumeQueue(t *kernel.Tx, c *fsmpb.ResumeQueue) kernel.Answer {
+func resumeQueue(t *kernel.Tx, c *fsmpb.ResumeQueue) txn.Answer {
 	if r := namespaces.In(t).Deleting(c.Namespace); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	return queues.In(t).ResumeQueue(c)
 }
 
 // note has no effect of its own. It carries an audit event, which Run records for any command.
-func note(*kernel.Tx, *fsmpb.Note) kernel.Answer { return kernel.Answer{} }
+func note(*kernel.Tx, *fsmpb.Note) txn.Answer { return txn.Answer{} }
 
 // ordering says what happens to a command whose entry has spent its work budget. It is part of the
 // entry's effect, so the ordering of an existing command must not change.
@@ -157,29 +157,29 @@ type command struct {
 	message  proto.Message // a nil pointer of the command's type
 	ordering ordering
 	gate     uint32 // the cluster version from which it may be proposed; 0 for any
-	run      func(*kernel.Tx, *fsmpb.Command) kernel.Answer
+	run      func(*kernel.Tx, *fsmpb.Command) txn.Answer
 }
 
 // row declares a command whose handler takes the transaction of the features.
-func row[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*kernel.Tx, M) kernel.Answer) command {
-	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer {
+func row[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*kernel.Tx, M) txn.Answer) command {
+	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) txn.Answer {
 		return run(t, get(c))
 	}}
 }
 
 // core declares a command whose handler is a function in fsm/internal.
-func core[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn.Tx, M) kernel.Answer) command {
-	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer {
-		return run(&t.Tx, get(c))
+func core[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn.Tx, M) txn.Answer) command {
+	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) txn.Answer {
+		return run(t.Core(), get(c))
 	}}
 }
 
 // feature declares a command whose handler is a method of a feature's transaction type T. The
 // function in wraps the kernel's transaction in a T.
 func feature[M proto.Message, T any](
-	o ordering, get func(*fsmpb.Command) M, in func(*kernel.Tx) T, run func(T, M) kernel.Answer,
+	o ordering, get func(*fsmpb.Command) M, in func(*kernel.Tx) T, run func(T, M) txn.Answer,
 ) command {
-	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer {
+	return command{message: get(nil), ordering: o, run: func(t *kernel.Tx, c *fsmpb.Command) txn.Answer {
 		return run(in(t), get(c))
 	}}
 }
@@ -223,7 +223,7 @@ func RequiredVersion(c *fsmpb.Command) uint32 {
 }
 
 // Run applies one command, and records its caller in the audit log.
-func (features) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
+func (features) Run(t *kernel.Tx, c *fsmpb.Command) (a txn.Answer, known bool) {
 	cmd := commandOf(c)
 	if cmd == nil {
 		return a, false

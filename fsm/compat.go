@@ -5,6 +5,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/entry"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -18,11 +23,11 @@ import (
 
 type (
 	// Deprecated: Use [kernel.End].
-	End = kernel.End
+	End = job.AttemptEnd
 	// Deprecated: Use [kernel.Doing].
-	Doing = kernel.Doing
+	Doing = txn.ApplyStatus
 	// Deprecated: Use [kernel.Work].
-	Work = kernel.Work
+	Work = meter.Work
 	// Deprecated: Use [batches.BatchJobView].
 	BatchJobView = batches.BatchJobView
 	// Deprecated: Use [dead.RedriveState].
@@ -56,7 +61,7 @@ type (
 	// Deprecated: Use [view.LimitFull].
 	LimitFull = view.LimitFull
 	// Deprecated: Use [kernel.Shown].
-	Shown = kernel.Shown
+	Shown = worker.PublishedView
 	// Deprecated: Use [view.InUse].
 	InUse = view.InUse
 	// Deprecated: Use [view.QueueSlots].
@@ -65,21 +70,21 @@ type (
 
 const (
 	// Deprecated: Use [kernel.EndSuccess].
-	EndSuccess = kernel.EndSuccess
+	EndSuccess = job.EndSuccess
 	// Deprecated: Use [kernel.EndError].
-	EndError = kernel.EndError
+	EndError = job.EndError
 	// Deprecated: Use [kernel.EndTimeout].
-	EndTimeout = kernel.EndTimeout
+	EndTimeout = job.EndTimeout
 	// Deprecated: Use [kernel.EndSilent].
-	EndSilent = kernel.EndSilent
+	EndSilent = job.EndNoHeartbeat
 	// Deprecated: Use [kernel.EndWorkerLost].
-	EndWorkerLost = kernel.EndWorkerLost
+	EndWorkerLost = job.EndWorkerLost
 	// Deprecated: Use [kernel.EndReleased].
-	EndReleased = kernel.EndReleased
+	EndReleased = job.EndReleased
 	// Deprecated: Use [kernel.EndCanceled].
-	EndCanceled = kernel.EndCanceled
+	EndCanceled = job.EndCanceled
 	// Deprecated: Use [kernel.EndDiscarded].
-	EndDiscarded = kernel.EndDiscarded
+	EndDiscarded = job.EndDiscarded
 	// Deprecated: Use [kernel.ExitStateStore].
 	ExitStateStore = kernel.ExitStateStore
 	// Deprecated: Use [kernel.ExitVersion].
@@ -87,13 +92,13 @@ const (
 	// Deprecated: Use [kernel.ExitCorruption].
 	ExitCorruption = kernel.ExitCorruption
 	// Deprecated: Use [kernel.SavedMax].
-	SavedMax = kernel.SavedMax
+	SavedMax = worker.MaxSavedBytes
 	// Deprecated: Use [kernel.SavedSlots].
-	SavedSlots = kernel.SavedSlots
+	SavedSlots = worker.MaxSubSteps
 	// Deprecated: Use [kernel.InlineMax].
-	InlineMax = kernel.InlineMax
+	InlineMax = job.MaxInline
 	// Deprecated: Use [kernel.BlobMax].
-	BlobMax = kernel.BlobMax
+	BlobMax = job.MaxBlob
 	// Deprecated: Use [dead.RedriveRunning].
 	RedriveRunning = dead.RedriveRunning
 	// Deprecated: Use [dead.RedriveDone].
@@ -221,7 +226,7 @@ const (
 	// Deprecated: Use [view.ActivityWaiting].
 	ActivityWaiting = view.ActivityWaiting
 	// Deprecated: Use [kernel.CodeInternal].
-	CodeInternal = kernel.CodeInternal
+	CodeInternal = refusal.CodeInternal
 )
 
 var (

@@ -6,6 +6,9 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -19,16 +22,16 @@ func dump(m *kernel.Machine) string {
 	defer v.Close()
 	fmt.Fprintf(&b, "index %d time %d\n", v.State.Index, v.State.NowMS)
 	v.Disk.Scan([]byte{record.TagJob}, []byte{record.TagJob + 1}, func(k, _ []byte) bool {
-		view.Of(v).DumpJob(&b, kernel.ReadJob(v.Disk, record.ParseJobKey(k)))
+		view.Of(v).DumpJob(&b, job.ReadJob(v.Disk, record.ParseJobKey(k)))
 		return true
 	})
 	queues := view.Of(v).QueuesByID()
 	v.Disk.Scan([]byte{record.TagRunnable}, []byte{record.TagRunnable + 1}, func(k, val []byte) bool {
 		p := record.ParseRunnable(k)
 		ref, _ := record.ParseRef(val)
-		fmt.Fprintf(&b, "runnable %s prio %d since %d %s", queues[p.Queue].Name, p.Prio, kernel.SinceMS(p.Seq), view.RefText(ref))
+		fmt.Fprintf(&b, "runnable %s prio %d since %d %s", queues[p.Queue].Name, p.Prio, meta.SeqTimeMS(p.Seq), view.RefText(ref))
 		if p.Part != 0 {
-			fmt.Fprintf(&b, " of %s", kernel.DecodePartition(p.Part, v.Disk.Get(record.KeyPartition(p.Part))).Name)
+			fmt.Fprintf(&b, " of %s", dispatch.DecodePartition(p.Part, v.Disk.Get(record.KeyPartition(p.Part))).Name)
 		}
 		b.WriteByte('\n')
 		return true
@@ -44,15 +47,15 @@ func dump(m *kernel.Machine) string {
 		})
 	}
 	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(k, val []byte) bool {
-		s := kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(val))
+		s := dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(val))
 		fmt.Fprintf(&b, "session %d %s draining %v\n", s.ID, s.Worker, s.Draining)
-		view.Of(v).EachLease(s.ID, func(f record.Fence, l *kernel.Lease) {
+		view.Of(v).EachLease(s.ID, func(f record.Fence, l *dispatch.Lease) {
 			fmt.Fprintf(&b, "  lease %s %s revoked %v\n", f, view.RefText(l.Ref), l.Revoked)
 		})
 		return true
 	})
 	v.Disk.Scan([]byte{record.TagQueue}, []byte{record.TagQueue + 1}, func(k, val []byte) bool {
-		q := kernel.DecodeQueue(record.BigEndian.Uint32(k[1:]), val)
+		q := dispatch.DecodeQueue(record.BigEndian.Uint32(k[1:]), val)
 		fmt.Fprintf(&b, "queue %s pending %d started %d\n", q.Name, q.Pending, q.Started)
 		return true
 	})

@@ -9,12 +9,16 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func discarding(g kernel.Grant) *fsmpb.Command {
+func discarding(g txn.Grant) *fsmpb.Command {
 	c := fsmtest.Failure(g, "unwanted", false)
 	c.GetFailTask().Discard = true
 	return c
@@ -35,7 +39,7 @@ func TestRetryJob_ItemDeadWithinToleranceStaysDead(t *testing.T) {
 		t.Fatal(s)
 	}
 	h.Apply(fsmtest.Complete(g, `1`))
-	h.Run(t, h.Apply(fsmtest.Retry(fsmtest.JobID("a"))), func(g kernel.Grant, in string) *fsmpb.Command {
+	h.Run(t, h.Apply(fsmtest.Retry(fsmtest.JobID("a"))), func(g txn.Grant, in string) *fsmpb.Command {
 		if g.Kind == "t" && g.Task.Shard == 0 {
 			t.Fatal("the dead item ran again")
 		}
@@ -54,7 +58,7 @@ func TestDiscard_ItemOfASettledMap(t *testing.T) {
 	g := fsmtest.Build(t, "settled", func(b *dag.Builder) {
 		b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{Settled: true}}))
 	})
-	h.Run(t, h.Apply(fsmtest.Submit("a", g, `[1,2]`)), func(g kernel.Grant, in string) *fsmpb.Command {
+	h.Run(t, h.Apply(fsmtest.Submit("a", g, `[1,2]`)), func(g txn.Grant, in string) *fsmpb.Command {
 		if g.Task.Shard == 0 {
 			return discarding(g)
 		}
@@ -98,7 +102,7 @@ func TestPurgeJob_SameIDInTheSameEntry(t *testing.T) {
 // Truncate must not cut within a character, because a message with invalid UTF-8 could not be sent.
 func TestTruncate_KeepsText(t *testing.T) {
 	for n := range 8 {
-		if s := kernel.Truncate("aé€𝄞", n); !utf8.ValidString(s) {
+		if s := refusal.Truncate("aé€𝄞", n); !utf8.ValidString(s) {
 			t.Errorf("%d bytes: %q", n, s)
 		}
 	}
@@ -160,7 +164,7 @@ func TestStartBy_TimerThatWasDueIsGone(t *testing.T) {
 	by := h.Now + 100
 	last := fsmtest.JobID("j0")
 	var cmds []*fsmpb.Command
-	for i := range kernel.FireMax + 1 {
+	for i := range txn.MaxTimersPerEntry + 1 {
 		name := fmt.Sprint("j", i)
 		if id := fsmtest.JobID(name); bytes.Compare(id[:], last[:]) > 0 {
 			last = id
@@ -181,7 +185,7 @@ func TestStartBy_TimerThatWasDueIsGone(t *testing.T) {
 // an exhausted quota, up to a fixed allowance.
 func TestReceiveWebhook_AdmissionHasRoomToSpare(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version2))
+	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	h.Accepted(h.Apply(fsmtest.SetSource("s", fsmtest.Chain(t, 1), "x")))
 	h.Accepted(h.Apply(fsmtest.Receive("s", "m1", "a")))
 	h.Apply(fsmtest.DrainQ("default"))
@@ -191,22 +195,22 @@ func TestReceiveWebhook_AdmissionHasRoomToSpare(t *testing.T) {
 	h.Accepted(h.Apply(fsmtest.Receive("s", "m3", "c")))
 	h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Budget: &fsmpb.Budget{Jobs: 1}}}})
 	h.Accepted(h.Apply(fsmtest.Receive("s", "m4", "d")))
-	if r := h.Apply(fsmtest.Submit("e", fsmtest.Chain(t, 1), `1`)).Answers[0].Refusal; r == nil || r.Code != kernel.CodeOverBudget {
+	if r := h.Apply(fsmtest.Submit("e", fsmtest.Chain(t, 1), `1`)).Answers[0].Refusal; r == nil || r.Code != refusal.CodeOverBudget {
 		t.Fatalf("a plain job was answered %v", r)
 	}
 	h.Replay(2)
 
 	for _, c := range []struct {
-		b    kernel.FsmBudget
-		n    kernel.Tally
+		b    dispatch.Quota
+		n    dispatch.Usage
 		want bool
 	}{
-		{kernel.FsmBudget{Jobs: 5}, kernel.Tally{Jobs: 5 + queues.SpareJobs - 1, Bytes: 1 << 50}, true},
-		{kernel.FsmBudget{Jobs: 5}, kernel.Tally{Jobs: 5 + queues.SpareJobs, Bytes: 0}, false},
-		{kernel.FsmBudget{Bytes: 5}, kernel.Tally{Jobs: 1 << 50, Bytes: 5 + queues.SpareBytes - 1}, true},
-		{kernel.FsmBudget{Jobs: 5, Bytes: 5}, kernel.Tally{Jobs: 5, Bytes: 5 + queues.SpareBytes}, false},
+		{dispatch.Quota{Jobs: 5}, dispatch.Usage{Jobs: 5 + queues.SpareJobs - 1, Bytes: 1 << 50}, true},
+		{dispatch.Quota{Jobs: 5}, dispatch.Usage{Jobs: 5 + queues.SpareJobs, Bytes: 0}, false},
+		{dispatch.Quota{Bytes: 5}, dispatch.Usage{Jobs: 1 << 50, Bytes: 5 + queues.SpareBytes - 1}, true},
+		{dispatch.Quota{Jobs: 5, Bytes: 5}, dispatch.Usage{Jobs: 5, Bytes: 5 + queues.SpareBytes}, false},
 	} {
-		if got := queues.Spares(&c.b, c.n, kernel.OfMessage); got != c.want {
+		if got := queues.Spares(&c.b, c.n, txn.FromWebhook); got != c.want {
 			t.Errorf("%+v with %+v: %v", c.b, c.n, got)
 		}
 	}
@@ -219,7 +223,7 @@ func TestReceiveWebhook_AdmissionOfVersion1(t *testing.T) {
 	h.Accepted(h.Apply(fsmtest.SetSource("s", fsmtest.Chain(t, 1), "x")))
 	h.Accepted(h.Apply(fsmtest.Receive("s", "m1", "a")))
 	h.Apply(fsmtest.DrainQ("default"))
-	if r := h.Apply(fsmtest.Receive("s", "m2", "b")).Answers[0].Refusal; r == nil || r.Code != kernel.CodeQueueDraining {
+	if r := h.Apply(fsmtest.Receive("s", "m2", "b")).Answers[0].Refusal; r == nil || r.Code != refusal.CodeQueueDraining {
 		t.Fatalf("a drained queue answered %v", r)
 	}
 	if a := h.Apply(fsmtest.Receive("s", "m1", "c")).Answers[0]; !a.Existing || a.Job != fsmtest.JobID("a") {
@@ -290,7 +294,7 @@ func TestExplain_AMapThatRunsSaysMoreThanItsFold(t *testing.T) {
 // failed.
 func TestExplain_AnUndoneJobByTheStepThatDied(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	r := h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t", "u", "sum"),
+	r := h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t", "u", "sum"),
 		fsmtest.Submit("a", fsmtest.Saga(t), `[3]`))
 	for n := 0; len(r.Grants) > 0 || n == 0; n++ {
 		g := r.Grants[0]

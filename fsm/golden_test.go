@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // TestGolden_Log pins the encoding of every command. Running clusters have these bytes in their
@@ -128,7 +128,7 @@ func TestGolden_Snapshot(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w, err := fsm.RestoreSnapshot(vfs.NewMem(), "x", bytes.NewReader(raw), kernel.Options{})
+			w, err := fsm.RestoreSnapshot(vfs.NewMem(), "x", bytes.NewReader(raw), txn.Options{})
 			if err != nil || w.Index != 4 || string(w.Configuration) != "conf" {
 				t.Fatalf("the pinned snapshot: %+v, %v", w, err)
 			}

@@ -9,9 +9,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/journal"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/queues"
@@ -33,32 +38,32 @@ type features struct{}
 
 // Admit decides whether a well-formed submission creates a job, before anything is stored. If done
 // is true, a is the final answer and no job is created.
-func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) (a kernel.Answer, done bool) {
-	if r := t.AdmitPartition(c, o); r != nil {
-		return kernel.Answer{Refusal: r}, true
+func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) (a txn.Answer, done bool) {
+	if r := submit.AdmitPartition(t.Core(), c, o); r != nil {
+		return txn.Answer{Refusal: r}, true
 	}
-	if o.Unique != nil && t.Since(kernel.VersionQueueRules) {
+	if o.Unique != nil && t.Since(meta.VersionQueueRules) {
 		from = unique.In(t).Origin(c, o.Unique, from)
 	}
-	if from != kernel.OfCluster {
+	if from != txn.FromCluster {
 		if r := queues.In(t).OverBudget(c, from); r != nil {
-			return kernel.Answer{Refusal: r}, true
+			return txn.Answer{Refusal: r}, true
 		}
 	}
 	if r := namespaces.In(t).Admit(c, o, from); r != nil {
-		return kernel.Answer{Refusal: r}, true
+		return txn.Answer{Refusal: r}, true
 	}
-	if r := t.CheckTimes(c, o); r != nil {
-		return kernel.Answer{Refusal: r}, true
+	if r := submit.CheckTimes(t.Core(), c, o); r != nil {
+		return txn.Answer{Refusal: r}, true
 	}
 	if len(o.Batch) > 0 {
 		if r := batches.In(t).MayJoin(c, o.Batch); r != nil {
-			return kernel.Answer{Refusal: r}, true
+			return txn.Answer{Refusal: r}, true
 		}
 	}
 	if o.Unique != nil { // Last, because it may cancel the job that holds the key.
 		if r := unique.In(t).Check(c, o); r != nil {
-			return kernel.Answer{Refusal: r}, true
+			return txn.Answer{Refusal: r}, true
 		}
 		batches.In(t).Joining(o.Batch)
 		keys := unique.Tx{Tx: t, Superseding: batches.In(t).Supersede}
@@ -67,11 +72,11 @@ func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmp
 			return a, true
 		}
 	}
-	return kernel.Answer{}, false
+	return txn.Answer{}, false
 }
 
 // JobCreated is called when a job has its record and has not started yet.
-func (features) JobCreated(t *kernel.Tx, j *kernel.Job) {
+func (features) JobCreated(t *kernel.Tx, j *job.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobCreated(j)
 	}
@@ -86,12 +91,12 @@ func (features) JobCreated(t *kernel.Tx, j *kernel.Job) {
 	}
 	t.TallyIn(j)
 	schedules.In(t).JobRuns(j)
-	t.WatchTime(j)
+	workflow.SetJobTimeouts(t.Core(), j)
 }
 
 // JobEnded is called when a job has reached a terminal state. Each call is guarded by Notifies, so
 // that a quarantine can skip the one that panics.
-func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
+func (features) JobEnded(t *kernel.Tx, j *job.Job) {
 	if len(j.Plan.Graph.FunctionSteps()) > 0 && t.Notifies(j, "calls") {
 		journal.JobEnded(t, j) // Other children have been canceled by now.
 	}
@@ -99,7 +104,7 @@ func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
 		memberSettled(t, j) // First, because the top-level job may succeed below, and must free its key at once.
 	}
 	if t.Notifies(j, "idempotency key") {
-		t.UserKeyEnded(j)
+		submit.FreeExpiredKey(t.Core(), j)
 	}
 	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
 		unique.In(t).JobEnded(j)
@@ -117,7 +122,7 @@ func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
 		schedules.In(t).JobEnded(j)
 	}
 	if t.Notifies(j, "timeouts") {
-		t.UnwatchTime(j)
+		workflow.ClearJobTimeouts(t.Core(), j)
 	}
 	if t.Notifies(j, "dead-letter queue") {
 		dead.In(t).JobEnded(j)
@@ -137,7 +142,7 @@ func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
 }
 
 // JobSettled is called when a job has ended and its compensation has finished or is stuck.
-func (features) JobSettled(t *kernel.Tx, j *kernel.Job) {
+func (features) JobSettled(t *kernel.Tx, j *job.Job) {
 	if !j.HasRetriedMembers(t) {
 		familyIdle(t, j)
 	}
@@ -149,13 +154,13 @@ func (features) JobSettled(t *kernel.Tx, j *kernel.Job) {
 }
 
 // RaceDecided is called when a race of a running job is over.
-func (features) RaceDecided(t *kernel.Tx, j *kernel.Job) { undo.In(t).RaceDecided(j) }
+func (features) RaceDecided(t *kernel.Tx, j *job.Job) { undo.In(t).RaceDecided(j) }
 
 // LosersPending reports whether a job must wait for the losers of its races to be compensated.
-func (features) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t).LosersPending(j) }
+func (features) LosersPending(t *kernel.Tx, j *job.Job) bool { return undo.In(t).LosersPending(j) }
 
 // StepCleared is called when a retry resets a step that waits for a signal or child jobs.
-func (features) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
+func (features) StepCleared(t *kernel.Tx, j *job.Job, i uint32) {
 	signals.In(t).StepCleared(j, i)
 	if j.Plan.Steps[i].Step.Child() {
 		undo.In(t).StepCleared(j, i) // First, because it reads the links to the child jobs.
@@ -164,18 +169,18 @@ func (features) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
 }
 
 // FunctionRerun is called when a retry is about to run a durable function again.
-func (features) FunctionRerun(t *kernel.Tx, j *kernel.Job, i uint32, action dag.RerunAction) {
+func (features) FunctionRerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	journal.Rerun(t, j, i, action)
 }
 
 // StepWaits is called when a step begins to wait for something other than a worker.
-func (features) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
+func (features) StepWaits(t *kernel.Tx, j *job.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
 		undo.In(t).StepWaits(j, i)
 		return
 	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
-		if j.Opts.Unique != nil && t.Since(kernel.VersionQueueRules) {
+		if j.Opts.Unique != nil && t.Since(meta.VersionQueueRules) {
 			unique.In(t).JobStarted(j) // A job whose work is all in child jobs gets no lease of its own.
 		}
 		children.In(t).StepWaits(j, i)
@@ -186,7 +191,7 @@ func (features) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 
 // WaitOver is called when such a wait is abandoned before its value has arrived, and when the step
 // of a durable function finishes.
-func (features) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
+func (features) WaitOver(t *kernel.Tx, j *job.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Function() {
 		journal.StepEnded(t, j, i)
 		return
@@ -202,22 +207,22 @@ func (features) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
 }
 
 // WaitJudged is called for a signal wait in the branches of a race that is being decided.
-func (features) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrupted bool) {
+func (features) WaitJudged(t *kernel.Tx, j *job.Job, i, race uint32, interrupted bool) {
 	signals.In(t).WaitJudged(j, i, race, interrupted)
 }
 
 // Reply is called when a task has answered requests.
-func (features) Reply(t *kernel.Tx, j *kernel.Job, replies []*fsmpb.Reply) {
+func (features) Reply(t *kernel.Tx, j *job.Job, replies []*fsmpb.Reply) {
 	signals.In(t).Reply(j, replies)
 }
 
 // FieldMissing is called when a condition tests a field that the result of a step lacks.
-func (features) FieldMissing(t *kernel.Tx, j *kernel.Job, i uint32, field string) {
+func (features) FieldMissing(t *kernel.Tx, j *job.Job, i uint32, field string) {
 	tasklog.In(t).FieldMissing(j, i, field)
 }
 
 // RunEnded is called before a job that continues as new drops the data of its run.
-func (features) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
+func (features) RunEnded(t *kernel.Tx, j *job.Job) (consumed bool) {
 	if j.Plan.Graph.Parental() {
 		children.In(t).JobPurged(j) // The links to the child jobs are part of the run's data.
 	}
@@ -227,19 +232,19 @@ func (features) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
 }
 
 // JobGranted is called when a task of a job is leased.
-func (features) JobGranted(t *kernel.Tx, j *kernel.Job) {
+func (features) JobGranted(t *kernel.Tx, j *job.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobStarted(j)
 	}
 }
 
 // TaskDead is called when a task has failed permanently, or has used up its attempts or crashes.
-func (features) TaskDead(t *kernel.Tx, j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmpb.Error) {
+func (features) TaskDead(t *kernel.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	webhooks.In(t).TaskDead(j, ref, tk, e)
 }
 
 // JobReopened is called when RetryJob makes an ended job run again, before it starts.
-func (features) JobReopened(t *kernel.Tx, j *kernel.Job) {
+func (features) JobReopened(t *kernel.Tx, j *job.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobReopened(j)
 	}
@@ -252,18 +257,18 @@ func (features) JobReopened(t *kernel.Tx, j *kernel.Job) {
 	t.TallyIn(j)
 	schedules.In(t).JobRuns(j)
 	undo.In(t).JobReopened(j)
-	t.WatchTime(j)
+	workflow.SetJobTimeouts(t.Core(), j)
 }
 
 // EndUndone is called before a finished job is purged or retried, while it still has its end time.
-func (features) EndUndone(t *kernel.Tx, j *kernel.Job) {
-	t.KeepEndInKey(j)
+func (features) EndUndone(t *kernel.Tx, j *job.Job) {
+	submit.StoreOutcomeInKey(t.Core(), j)
 	queues.In(t).EndUndone(j)
 	dead.In(t).EndUndone(j)
 }
 
 // JobPurged is called before a finished job and all of its data are removed.
-func (features) JobPurged(t *kernel.Tx, j *kernel.Job) {
+func (features) JobPurged(t *kernel.Tx, j *job.Job) {
 	undo.In(t).JobPurged(j)
 	if j.HasRetriedMembers(t) {
 		familyIdle(t, j) // Nothing is left that could hold the key for them.
@@ -276,12 +281,12 @@ func (features) JobPurged(t *kernel.Tx, j *kernel.Job) {
 
 // JobDue is called when a job's start time has come. It returns true if the job must still wait,
 // for the holder of its unique key or for the job that it compensates.
-func (features) JobDue(t *kernel.Tx, j *kernel.Job) (held bool) {
+func (features) JobDue(t *kernel.Tx, j *job.Job) (held bool) {
 	return j.Opts.Unique != nil && unique.In(t).JobDue(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobDue(j)
 }
 
 // JobHeld reports whether a job is waiting for one of the reasons of JobDue.
-func (features) JobHeld(t *kernel.Tx, j *kernel.Job) bool {
+func (features) JobHeld(t *kernel.Tx, j *job.Job) bool {
 	return j.Opts.Unique != nil && unique.In(t).JobHeld(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobHeld(j)
 }
 
@@ -312,7 +317,7 @@ func (features) Flush(t *kernel.Tx) {
 
 // CheckJob checks the features' invariants for one job, and reports whether one of them holds it
 // back.
-func (features) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
+func (features) CheckJob(c *kernel.Checker, j *job.Job) (held bool) {
 	dead.For(c).CheckJob(j)
 	children.For(c).CheckJob(j)
 	schedules.For(c).CheckJob(j)
@@ -361,16 +366,16 @@ func (features) Recount(t *kernel.Tx) { schedules.In(t).Recount() }
 // Upgraded repairs the state that bugs of earlier versions left behind. from is the previous
 // cluster version.
 func (features) Upgraded(t *kernel.Tx, from uint32) {
-	if from < kernel.VersionNamespaceIDs && t.Since(kernel.VersionNamespaceIDs) {
+	if from < meta.VersionNamespaceIDs && t.Since(meta.VersionNamespaceIDs) {
 		namespaces.In(t).ResumeDeletions()
 	}
-	if from < kernel.VersionFamily && t.Since(kernel.VersionFamily) {
+	if from < meta.VersionFamily && t.Since(meta.VersionFamily) {
 		children.In(t).StartRecount()
 	}
 	if from < meta.VersionScopedDefaults && t.Since(meta.VersionScopedDefaults) {
-		worker.RecordHomes(&t.Tx)
+		worker.RecordHomes(t.Core())
 	}
-	if from < kernel.VersionEndOnce && t.Since(kernel.VersionEndOnce) && (t.CountersWrapped() || schedules.In(t).Miscounted()) {
-		t.Repair()
+	if from < meta.VersionEndOnce && t.Since(meta.VersionEndOnce) && (manage.CountersWrapped(t.Core()) || schedules.In(t).Miscounted()) {
+		manage.Repair(t.Core())
 	}
 }

@@ -8,12 +8,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/fsm/signals"
 	"github.com/fanfold/fanfold/fsm/tasklog"
 	"github.com/fanfold/fanfold/fsm/tokens"
 	"github.com/fanfold/fanfold/fsm/view"
@@ -25,31 +31,31 @@ import (
 
 type (
 	// LogEntry is one committed entry of the replicated log.
-	LogEntry = kernel.LogEntry
+	LogEntry = txn.LogEntry
 	// Line is the in-memory status of a queue on this replica.
 	Line = kernel.Line
 	// Options configure a Machine.
-	Options = kernel.Options
+	Options = txn.Options
 	// Result is the outcome of one log entry: an answer per command, and events for the engine.
-	Result = kernel.Result
+	Result = txn.Result
 	// Answer is what one command returned.
-	Answer = kernel.Answer
+	Answer = txn.Answer
 	// Code classifies a Refusal.
-	Code = kernel.Code
+	Code = refusal.Code
 	// Refusal is the deterministic rejection of a command, which is the same on every replica.
-	Refusal = kernel.Refusal
+	Refusal = refusal.Refusal
 	// Grant is a new lease: a session's right to run one attempt of a task.
-	Grant = kernel.Grant
+	Grant = txn.Grant
 	// Revoke tells a session to stop an attempt whose result is no longer wanted.
-	Revoke = kernel.Revoke
+	Revoke = txn.Revoke
 	// Finished is a job that reached a terminal state.
-	Finished = kernel.Finished
+	Finished = txn.Finished
 	// HashResult is the state hash at one index, asked for by a HashState command.
-	HashResult = kernel.HashResult
+	HashResult = txn.HashResult
 	// Witness is snapshot metadata: the last index and term, and the Raft configuration then.
 	Witness = kernel.Witness
 	// Counters are the cluster's exact, replicated totals since its creation.
-	Counters = kernel.Counters
+	Counters = meta.Counters
 
 	// UniqueView is the current state of a job's unique key.
 	UniqueView = batches.UniqueView
@@ -109,19 +115,19 @@ type (
 	Role = tokens.Role
 
 	// Route identifies a task type in a queue.
-	Route = kernel.Route
+	Route = meter.Route
 	// Reading is a snapshot of this replica's task statistics.
-	Reading = kernel.Reading
+	Reading = txn.MeterReading
 	// Sample holds the statistics of one route for one interval.
-	Sample = kernel.Sample
+	Sample = meter.Sample
 	// Histogram counts durations.
-	Histogram = kernel.Histogram
+	Histogram = meter.Histogram
 	// Arrival is a live session that has declared a worker version.
-	Arrival = kernel.Arrival
+	Arrival = txn.VersionedWorker
 	// Feed lists the jobs that have changed.
 	Feed = kernel.Feed
 	// Throttle describes the limit that blocks a waiting task.
-	Throttle = kernel.Throttle
+	Throttle = dispatch.Throttle
 	// Activity is what a job is doing.
 	Activity = view.Activity
 	// ActivityView is a job's activity with its details.
@@ -157,7 +163,7 @@ type (
 	// TaskError is an error and the task that returned it.
 	TaskError = view.TaskError
 	// Undoing is the state of a job's compensation.
-	Undoing = kernel.Undoing
+	Undoing = job.Compensation
 	// HaltView describes why and where a job is paused.
 	HaltView = view.HaltView
 	// StepView is a step of a job as users see it.
@@ -165,7 +171,7 @@ type (
 	// TaskView is one task as users see it.
 	TaskView = view.TaskView
 	// Declarations are the defaults that workers have announced for their tasks.
-	Declarations = kernel.Declarations
+	Declarations = txn.Declarations
 	// SessionView is a worker's session as users see it.
 	SessionView = view.SessionView
 	// QueueView is a queue as users see it.
@@ -190,32 +196,32 @@ type (
 )
 
 const (
-	CodeExists        = kernel.CodeExists
-	CodeNotFound      = kernel.CodeNotFound
-	CodeInvalid       = kernel.CodeInvalid
-	CodeConflict      = kernel.CodeConflict
-	CodeTooLarge      = kernel.CodeTooLarge
-	CodeTypeMismatch  = kernel.CodeTypeMismatch
-	CodeStale         = kernel.CodeStale
-	CodeNotEnded      = kernel.CodeNotEnded
-	CodeCanceled      = kernel.CodeCanceled
-	CodeOverloaded    = kernel.CodeOverloaded
-	CodeWebhookPaused = kernel.CodeWebhookPaused
-	CodeQueueDraining = kernel.CodeQueueDraining
-	CodeOverBudget    = kernel.CodeOverBudget
-	SaveMax           = kernel.SaveMax
-	ChunkBytes        = kernel.ChunkBytes
-	VersionConnected  = kernel.VersionConnected
-	VersionStartJob   = kernel.VersionStartJob
-	VersionRetryNow   = kernel.VersionRetryNow
-	VersionSteer      = kernel.VersionSteer
-	VersionSignals    = kernel.VersionSignals
-	VersionTokens     = kernel.VersionTokens
-	VersionBounds     = kernel.VersionBounds
-	VersionAudit      = kernel.VersionAudit
-	VersionNamespaces = kernel.VersionNamespaces
-	VersionByValue    = kernel.VersionByValue
-	VersionRangeHash  = kernel.VersionRangeHash
+	CodeExists        = refusal.CodeExists
+	CodeNotFound      = refusal.CodeNotFound
+	CodeInvalid       = refusal.CodeInvalid
+	CodeConflict      = refusal.CodeConflict
+	CodeTooLarge      = refusal.CodeTooLarge
+	CodeTypeMismatch  = refusal.CodeTypeMismatch
+	CodeStale         = refusal.CodeStale
+	CodeNotEnded      = refusal.CodeNotEnded
+	CodeCanceled      = refusal.CodeCanceled
+	CodeOverloaded    = refusal.CodeOverloaded
+	CodeWebhookPaused = refusal.CodeWebhookPaused
+	CodeQueueDraining = refusal.CodeQueueDraining
+	CodeOverBudget    = refusal.CodeOverBudget
+	SaveMax           = worker.MaxCheckpointBytes
+	ChunkBytes        = job.ChunkBytes
+	VersionConnected  = meta.VersionConnected
+	VersionStartJob   = meta.VersionStartJob
+	VersionRetryNow   = meta.VersionRetryNow
+	VersionSteer      = meta.VersionSteer
+	VersionSignals    = meta.VersionSignals
+	VersionTokens     = meta.VersionTokens
+	VersionBounds     = meta.VersionBounds
+	VersionAudit      = meta.VersionAudit
+	VersionNamespaces = meta.VersionNamespaces
+	VersionByValue    = meta.VersionByValue
+	VersionRangeHash  = meta.VersionRangeHash
 	// VersionDiskPause is the version from which SetDiskPause may be proposed.
 	VersionDiskPause = meta.VersionDiskPause
 	// VersionFamilyRetry is the version from which a redrive can retry top-level jobs.
@@ -231,18 +237,18 @@ const (
 	// VersionProcessCrash is the version from which FailTask may report a crash.
 	VersionProcessCrash = meta.VersionProcessCrash
 	// VersionRemovedNodes is the version from which the state records removed nodes.
-	VersionRemovedNodes = kernel.VersionRemovedNodes
+	VersionRemovedNodes = meta.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.
-	VersionEventPatterns = kernel.VersionEventPatterns
+	VersionEventPatterns = meta.VersionEventPatterns
 	// VersionRequests is the version from which requests and their replies may be proposed.
 	VersionRequests = meta.VersionRequests
 	// VersionKeyOrder is the version from which a unique key may have the policy WAIT or a shared scope.
 	VersionKeyOrder = meta.VersionKeyOrder
 	// VersionAnnounce is the version from which workers' announcements may be proposed.
-	VersionAnnounce = kernel.VersionAnnounce
+	VersionAnnounce = meta.VersionAnnounce
 	// VersionScopedDefaults is the version from which an announcement may name its scope and caller.
 	VersionScopedDefaults = meta.VersionScopedDefaults
-	Version               = kernel.Version
+	Version               = meta.Version
 
 	JobRunning  = record.JobRunning
 	JobPaused   = record.JobPaused
@@ -278,9 +284,9 @@ var (
 	// ErrSnapshot is returned for a snapshot that is damaged, cut short, or of another version.
 	ErrSnapshot = kernel.ErrSnapshot
 	// ErrNotFound is returned by a View for an unknown ID.
-	ErrNotFound = kernel.ErrNotFound
+	ErrNotFound = job.ErrNotFound
 	// CheckAttributes validates the search attributes of a job.
-	CheckAttributes = kernel.CheckAttributes
+	CheckAttributes = worker.CheckAttributes
 
 	// ErrFormat is returned for a log entry or record in a format that this binary does not
 	// support.
@@ -366,12 +372,12 @@ func FinishUpgrade(version uint32) *fsmpb.Command {
 
 // EachGrant expands lease ranges (Grant.Items) into one grant per lease.
 func EachGrant(grants []Grant) []Grant {
-	return kernel.EachGrant(grants)
+	return txn.EachGrant(grants)
 }
 
 // EachReport expands commands that report several tasks into one command per task.
 func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
-	return kernel.EachReport(cmds)
+	return worker.ExpandReports(cmds)
 }
 
 // ParseJobID reads the text form of a job id.
@@ -434,17 +440,80 @@ const (
 )
 
 // SampleMS is the interval that a Sample covers.
-const SampleMS = kernel.SampleMS
+const SampleMS = meter.SampleMS
 
 // ParseActivity reads a name as Activity.String prints it.
 func ParseActivity(name string) (Activity, bool) { return view.ParseActivity(name) }
 
 type (
 	// Incident is an internal error that the state machine has isolated.
-	Incident = kernel.Incident
+	Incident = txn.Incident
 	// Action is what the state machine did about an internal error.
-	Action = kernel.Action
+	Action = txn.Action
 )
 
 // ErrUnreadableInput means that a job's records do not yield the input of one of its tasks.
 var ErrUnreadableInput = kernel.ErrUnreadableInput
+
+// Request is a signal whose sender waits for a reply, with its outcome.
+type Request = signals.Request
+
+// The states of a request that the API treats differently from the others.
+const (
+	RequestPending  = signals.RequestPending
+	RequestRejected = signals.RequestRejected
+)
+
+// CheckReplies validates the replies of one report, so that oversized ones stay out of the log.
+func CheckReplies(replies []*fsmpb.Reply) *Refusal { return job.CheckReplies(replies) }
+
+// The names that other layers need for durable functions. See the aliased declarations.
+type (
+	JournalQuery     = view.JournalQuery
+	JournalView      = view.JournalView
+	JournalEntry     = job.NumberedEntry
+	JournalExcerpt   = job.Excerpt
+	JournalEntryKind = job.EntryKind
+)
+
+const (
+	VersionFunctions = meta.VersionFunctions
+
+	MaxJournalRecords = job.MaxWriteRecords
+	MaxAwaited        = job.MaxAwaited
+	MaxListedValue    = job.MaxListedValue
+)
+
+// ParseJournalEntryKind returns the kind of journal entry with the given name, or 0.
+func ParseJournalEntryKind(name string) JournalEntryKind { return job.ParseEntryKind(name) }
+
+// These names let the API server diagnose jobs and namespaces.
+type (
+	// Explanation says why a task is not done.
+	Explanation = view.Explanation
+	// WaitingRoute describes the waiting tasks of one name and version in a queue.
+	WaitingRoute = view.WaitingRoute
+	// WaitingTask is the first task of a lane.
+	WaitingTask = view.WaitingTask
+	// Subject is a task, with the top-level job that it is part of.
+	Subject = view.Subject
+	// LongAttempt is an attempt that has run for long, or that should have stopped.
+	LongAttempt = view.LongAttempt
+	// LostWorker describes a session that ended without a graceful shutdown.
+	LostWorker = meter.LostWorker
+	// LostTask is a task that a lost worker held.
+	LostTask = meter.LostTask
+)
+
+const (
+	// MaxChain limits the length of View.Chain.
+	MaxChain = view.MaxChain
+	// WhyDeadlock is the code of jobs that wait for each other.
+	WhyDeadlock = view.WhyDeadlock
+)
+
+// Deadlock is the last reason of a chain that leads back to one of its jobs.
+func Deadlock(job string) Reason { return view.Deadlock(job) }
+
+// ChainCut is the last reason of a chain that is too long to follow further than a job.
+func ChainCut(job string) Reason { return view.ChainCut(job) }

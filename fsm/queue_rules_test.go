@@ -10,6 +10,9 @@ import (
 	"github.com/fanfold/fanfold/dag/inputkey"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -46,7 +49,7 @@ func TestQueueRules(t *testing.T) {
 	}
 	redrive := &fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{StartRedrive: &fsmpb.StartRedrive{Id: a[:], Namespace: "default"}}}
 	// wait lets time pass in ten entries, and returns what they dispatch.
-	wait := func(h *fsmtest.Harness, ms int64) (grants []kernel.Grant) {
+	wait := func(h *fsmtest.Harness, ms int64) (grants []txn.Grant) {
 		for range 10 {
 			h.Now += max(ms/10, 1)
 			grants = append(grants, h.Apply().Grants...)
@@ -90,7 +93,7 @@ func TestQueueRules(t *testing.T) {
 			u := &fsmpb.Unique{Key: "k"}
 			h.Apply(keyed("a", one, `1`, u), keyed("b", one, `1`, debounce),
 				fsmtest.SetQ(&fsmpb.SetQueue{Queue: "default", Budget: &fsmpb.Budget{Jobs: 2}}))
-			h.Refused(keyed("c", one, `1`, &fsmpb.Unique{Key: "other"}), kernel.CodeOverBudget)
+			h.Refused(keyed("c", one, `1`, &fsmpb.Unique{Key: "other"}), refusal.CodeOverBudget)
 			return h.Answer(keyed("c", one, `1`, u)).Existing && h.Answer(keyed("d", one, `2`, debounce)).Existing
 		},
 		"a fairness key follows the input": func(h *fsmtest.Harness) bool {
@@ -296,10 +299,10 @@ func TestQueueRules(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, version := range []uint32{kernel.Version4, kernel.VersionQueueRules} {
+			for _, version := range []uint32{meta.Version4, meta.VersionQueueRules} {
 				h := fsmtest.NewHarness(t)
 				h.Apply(kernel.FinishUpgrade(version))
-				if got := holds(h); got != (version == kernel.VersionQueueRules) {
+				if got := holds(h); got != (version == meta.VersionQueueRules) {
 					t.Errorf("at version %d the rule holds: %v", version, got)
 				}
 				h.Replay(2)

@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/samples"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -25,7 +26,7 @@ func TestRandomCommands(t *testing.T) { randomCommands(t) }
 func TestRandomCommands_SmallBudget(t *testing.T) {
 	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
 	kernel.EntryCost = 25
-	randomCommands(t, kernel.FinishUpgrade(kernel.Version))
+	randomCommands(t, kernel.FinishUpgrade(meta.Version))
 }
 
 func randomCommands(t *testing.T, first ...*fsmpb.Command) {
@@ -196,7 +197,7 @@ func applySample(s *fsmtest.Script) func(*rapid.T) {
 				jobs = append(jobs, id)
 			}
 		}
-		if len(jobs) == 0 || s.H.M.Version() < kernel.Version {
+		if len(jobs) == 0 || s.H.M.Version() < meta.Version {
 			t.Skip()
 		}
 		row := rows[rapid.IntRange(0, len(rows)-1).Draw(t, "row")]

@@ -45,17 +45,17 @@ func admitAgain(a manage.Ancestry, j *job.Job, overlap func(manage.Ancestry, *jo
 }
 
 // MayReopen applies admitAgain within a transaction.
-func (features) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
+func (features) MayReopen(t *kernel.Tx, j *job.Job) *refusal.Refusal {
 	return admitAgain(t, j, schedules.In(t).MayOverlap)
 }
 
 // WouldReopen applies admitAgain to a view, which a reads.
-func (features) WouldReopen(v *kernel.View, a manage.Ancestry, j *kernel.Job) *kernel.Refusal {
+func (features) WouldReopen(v *kernel.View, a manage.Ancestry, j *job.Job) *refusal.Refusal {
 	return admitAgain(a, j, schedules.Of(v).MayOverlap)
 }
 
 // FamilyResumed is called when a member of an idle family is retried alone.
-func (features) FamilyResumed(t *kernel.Tx, top *kernel.Job) {
+func (features) FamilyResumed(t *kernel.Tx, top *job.Job) {
 	if top.Opts.Unique != nil {
 		unique.In(t).FamilyResumed(top)
 	}
@@ -63,7 +63,7 @@ func (features) FamilyResumed(t *kernel.Tx, top *kernel.Job) {
 }
 
 // familyIdle releases what a top-level job holds for its family.
-func familyIdle(t *kernel.Tx, top *kernel.Job) {
+func familyIdle(t *kernel.Tx, top *job.Job) {
 	if top.Opts.Unique != nil && t.Notifies(top, "unique key") {
 		unique.In(t).JobSettled(top)
 	}
@@ -73,17 +73,17 @@ func familyIdle(t *kernel.Tx, top *kernel.Job) {
 }
 
 // memberSettled calls familyIdle if j was retried alone and was the last of its family at work.
-func memberSettled(t *kernel.Tx, j *kernel.Job) {
+func memberSettled(t *kernel.Tx, j *job.Job) {
 	if !j.Derived() || !t.Since(meta.VersionFamilyRetry) || !t.Notifies(j, "top-level job") {
 		return
 	}
-	if top := manage.MemberSettled(&t.Tx, j); top != nil {
+	if top := manage.MemberSettled(t.Core(), j); top != nil {
 		familyIdle(t, top)
 	}
 }
 
 // redriveWaits returns what a redrive has to wait for before it retries a job, or "".
-func redriveWaits(t *kernel.Tx, j *kernel.Job) string {
+func redriveWaits(t *kernel.Tx, j *job.Job) string {
 	top := j
 	if t.Since(meta.VersionFamilyRetry) {
 		top = manage.TopLevel(t, j)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // TestScripts runs testdata/scripts, one file per command: each directive applies one log entry or
@@ -41,7 +41,7 @@ func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		ran++
 		r := &fsmtest.Runner{
-			H: fsmtest.NewHarness(t), Graphs: make(map[string]*dag.Graph), Grants: make(map[string][]kernel.Grant),
+			H: fsmtest.NewHarness(t), Graphs: make(map[string]*dag.Graph), Grants: make(map[string][]txn.Grant),
 			Names: make(map[string]string), Seen: seen,
 		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string { return r.Step(t, d) })

@@ -15,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // FuzzRestore checks that a mutated snapshot is either rejected without leaving a directory, or
@@ -83,7 +83,7 @@ func TestRestoreSnapshot_RejectsCorruptData(t *testing.T) {
 	try := func(what string, b []byte) {
 		t.Helper()
 		fs := vfs.NewMem()
-		if _, err := fsm.RestoreSnapshot(fs, "x", bytes.NewReader(b), kernel.Options{}); err == nil {
+		if _, err := fsm.RestoreSnapshot(fs, "x", bytes.NewReader(b), txn.Options{}); err == nil {
 			t.Errorf("%s was accepted", what)
 		}
 		if _, err := fs.Stat("x"); err == nil {

@@ -41,19 +41,19 @@ type timerKind struct {
 var timerKinds = [math.MaxUint8 + 1]timerKind{
 	// Tasks and steps.
 	record.DutyTask: {"retry timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		lease.FireRetry(&t.Tx, ref)
+		lease.FireRetry(t.Core(), ref)
 	}},
 	record.DutyAttempt: {"attempt timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		worker.FireAttemptTimeout(&t.Tx, ref)
+		worker.FireAttemptTimeout(t.Core(), ref)
 	}},
 	record.DutyQueueWait: {"queue wait timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		worker.FireQueueWait(&t.Tx, ref)
+		worker.FireQueueWait(t.Core(), ref)
 	}},
 	record.DutyCopies: {"speculative execution timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		worker.FireSpeculation(&t.Tx, ref)
+		worker.FireSpeculation(t.Core(), ref)
 	}},
 	record.DutyStep: {"delay timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		workflow.FireDelay(&t.Tx, ref)
+		workflow.FireDelay(t.Core(), ref)
 	}},
 	record.DutyLate: {"signal timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
 		if !journal.FireDue(t, ref) {
@@ -63,19 +63,19 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 
 	// Jobs.
 	record.DutyStart: {"start timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		workflow.FireStart(&t.Tx, ref.Job)
+		workflow.FireStart(t.Core(), ref.Job)
 	}},
 	record.DutyBegin: {"start timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		workflow.ContinueDeferred(&t.Tx, ref.Job)
+		workflow.ContinueDeferred(t.Core(), ref.Job)
 	}},
 	record.DutyUndo: {"start timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		undo.In(t).Fire(ref)
 	}},
 	record.DutyStartBy: {"job timeout", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		workflow.FireStartBy(&t.Tx, ref.Job)
+		workflow.FireStartBy(t.Core(), ref.Job)
 	}},
 	record.DutyJobLimit: {"job timeout", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		workflow.FireJobTimeout(&t.Tx, ref.Job)
+		workflow.FireJobTimeout(t.Core(), ref.Job)
 	}},
 	record.DutyMany: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		if !journal.Advance(t, ref) {
@@ -83,7 +83,7 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 		}
 	}},
 	record.DutyBind: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		manage.FirePin(&t.Tx, ref)
+		manage.FirePin(t.Core(), ref)
 	}},
 	record.DutySignals: {"signal delivery timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		signals.In(t).FireSignals(ref.Job)
@@ -92,7 +92,7 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 		unique.In(t).FireTurn(ref.Job)
 	}},
 	record.DutyPurge: {"purge timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		manage.FirePurge(&t.Tx, ref.Job)
+		manage.FirePurge(t.Core(), ref.Job)
 	}},
 	record.DutyRecount: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		children.In(t).FireRecount(ref.Job)
@@ -100,13 +100,13 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 
 	// Keys and uploads.
 	record.DutyUserKey: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
-		submit.FireKeyExpiry(&t.Tx, record.KeyHash(ref.Job))
+		submit.FireKeyExpiry(t.Core(), record.KeyHash(ref.Job))
 	}},
 	record.DutyUnique: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		unique.In(t).PeriodOver(record.KeyHash(ref.Job))
 	}},
 	record.DutyBlob: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
-		payload.DropBlob(&t.Tx, record.BlobID(ref.Job))
+		payload.DropBlob(t.Core(), record.BlobID(ref.Job))
 	}},
 
 	// Signals.

@@ -12,6 +12,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -132,7 +135,7 @@ type upgradeRun struct {
 	*fsmtest.Harness
 	inFlight
 	before                int // entries that remain until the upgrade
-	granted               []kernel.Grant
+	granted               []txn.Grant
 	standing, compensated map[string]bool // keys of effects that are in force, and that were compensated
 	lastList              []string
 	listed, seen          int
@@ -153,22 +156,22 @@ func (u *upgradeRun) apply(cmds ...*fsmpb.Command) {
 	r := u.Apply(cmds...)
 	u.granted = append(u.granted, r.Grants...)
 	for i, a := range r.Answers {
-		if a.Refusal != nil && a.Refusal.Code != kernel.CodeCanceled {
+		if a.Refusal != nil && a.Refusal.Code != refusal.CodeCanceled {
 			u.T.Fatalf("%v: %v", cmds[i], a.Refusal)
 		}
 	}
 }
 
 func (u *upgradeRun) upgrade() {
-	if u.M.Version() < kernel.Version {
+	if u.M.Version() < meta.Version {
 		u.Reopen()
-		u.apply(kernel.FinishUpgrade(kernel.Version))
+		u.apply(kernel.FinishUpgrade(meta.Version))
 	}
 }
 
 func (u *upgradeRun) run() {
 	id := fsmtest.JobID("a")
-	u.apply(kernel.FinishUpgrade(kernel.Version4), fsmtest.OpenWorker("w", 3, "effect", "compensate", "pass", "list"),
+	u.apply(kernel.FinishUpgrade(meta.Version4), fsmtest.OpenWorker("w", 3, "effect", "compensate", "pass", "list"),
 		fsmtest.Submit("a", u.graph, `[]`))
 	for n := range u.signals {
 		u.apply(fsmtest.Signal(id, "", "", fmt.Sprintf(`"s:%d"`, n+1)))
@@ -193,7 +196,7 @@ func (u *upgradeRun) drain() {
 		if u.before == 0 {
 			u.upgrade()
 		}
-		if u.M.Version() < kernel.Version {
+		if u.M.Version() < meta.Version {
 			u.before--
 		}
 		if len(u.granted) == 0 {
@@ -208,7 +211,7 @@ func (u *upgradeRun) drain() {
 	}
 }
 
-func (u *upgradeRun) work(g kernel.Grant) *fsmpb.Command {
+func (u *upgradeRun) work(g txn.Grant) *fsmpb.Command {
 	input := u.Input(g)
 	if g.Kind == "compensate" {
 		var undo struct{ Key string }

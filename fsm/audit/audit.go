@@ -6,6 +6,7 @@
 package audit
 
 import (
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -42,10 +43,10 @@ func Load(m *kernel.Machine) {
 		l.events++
 		return true
 	})
-	m.SetFeatureMemory(kernel.MemoryAudit, l)
+	m.SetFeatureMemory(txn.MemoryAudit, l)
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryAudit).(*memory) }
+func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(txn.MemoryAudit).(*memory) }
 
 // Check verifies the in-memory count of events, and that every event has an expiry timer.
 func (c Checker) Check() {

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -40,7 +41,7 @@ func deeds(t *testing.T, m *fsm.Machine, f audit.Filter, page int) (all []string
 func TestNote_AFullLogPassesEachTombstoneOnce(t *testing.T) {
 	defer audit.SetMax(3)()
 	h := fsmtest.NewHarness(t)
-	h.Apply(fsmtest.OpenWorker("w", 1, "t"), kernel.FinishUpgrade(kernel.Version))
+	h.Apply(fsmtest.OpenWorker("w", 1, "t"), kernel.FinishUpgrade(meta.Version))
 	for i := range 100 {
 		if w := h.Accepted(h.Apply(pause("default", fmt.Sprint(i)))).Work; w.Skipped > 10 {
 			t.Fatalf("event %d stepped over %d deleted keys", i, w.Skipped)
@@ -56,7 +57,7 @@ func TestNote_IsWrittenWithTheChange(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Accepted(h.Apply(fsmtest.OpenWorker("w", 1, "t")))
 	h.Apply(pause("default", "early")) // not logged: version 1 has no audit log
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	r := h.Apply(pause("default", "ann"), pause("nothing", "bob"), pause("default", "cem"))
 	if r.Answers[0].Refusal != nil || r.Answers[1].Refusal == nil {
 		t.Fatalf("%+v", r.Answers)
@@ -84,7 +85,7 @@ func TestNote_IsWrittenWithTheChange(t *testing.T) {
 func TestNote_IsForgotten(t *testing.T) {
 	defer audit.SetMax(3)()
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t"))
 	for i := range 5 {
 		h.Now += 1000
 		h.Apply(pause("default", fmt.Sprint(i)))

@@ -5,7 +5,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -85,7 +86,7 @@ var eventLimit = eventsMax // a variable so that tests can lower it
 // Note adds an event to the audit log. It is called for every command that identifies its caller
 // and was not rejected, in the same entry as that command.
 func (t Tx) Note(by *fsmpb.Deed) {
-	if !t.Since(kernel.VersionAudit) {
+	if !t.Since(meta.VersionAudit) {
 		return
 	}
 	l := memoryOf(t.M)
@@ -94,9 +95,9 @@ func (t Tx) Note(by *fsmpb.Deed) {
 	}
 	d := &Deed{
 		Place: Place{t.Index, l.inEntry}, AtMS: t.Wall, dueMS: t.Now + retentionMS,
-		Who: kernel.Truncate(by.Who, nameMax), Certificate: kernel.Truncate(by.Certificate, nameMax),
-		From: kernel.Truncate(by.From, nameMax),
-		Call: kernel.Truncate(by.Call, nameMax), Namespace: kernel.Truncate(by.Namespace, nameMax), What: kernel.Truncate(by.What, whatMax),
+		Who: refusal.Truncate(by.Who, nameMax), Certificate: refusal.Truncate(by.Certificate, nameMax),
+		From: refusal.Truncate(by.From, nameMax),
+		Call: refusal.Truncate(by.Call, nameMax), Namespace: refusal.Truncate(by.Namespace, nameMax), What: refusal.Truncate(by.What, whatMax),
 	}
 	l.inEntry++
 	l.events++

@@ -4,7 +4,11 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -17,9 +21,9 @@ import (
 const otherBatchesMax = 100
 
 // Member reports whether a job belongs to any batch.
-func Member(j *kernel.Job) bool { return len(j.Opts.Batch)+len(j.Opts.OtherBatches) > 0 }
+func Member(j *job.Job) bool { return len(j.Opts.Batch)+len(j.Opts.OtherBatches) > 0 }
 
-func batchesOf(j *kernel.Job) (ids []record.BatchID) {
+func batchesOf(j *job.Job) (ids []record.BatchID) {
 	for _, raw := range append([][]byte{j.Opts.Batch}, j.Opts.OtherBatches...) {
 		if id, ok := record.JobIDOf(raw); ok {
 			ids = append(ids, id)
@@ -32,11 +36,11 @@ func batchesOf(j *kernel.Job) (ids []record.BatchID) {
 // It returns a, or a refusal.
 //
 // Refusals: those of MayJoin, and TOO_LARGE.
-func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
-	if !a.Existing || len(c.Options) == 0 || !t.Since(kernel.VersionQueueRules) {
+func (t Tx) Adopt(c *fsmpb.SubmitJob, a txn.Answer) txn.Answer {
+	if !a.Existing || len(c.Options) == 0 || !t.Since(meta.VersionQueueRules) {
 		return a
 	}
-	o, err := kernel.ParseOptions(c.Options)
+	o, err := job.ParseOptions(c.Options)
 	id, ok := record.JobIDOf(o.GetBatch())
 	if err != nil || !ok {
 		return a
@@ -46,13 +50,13 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
 		return a // the batch is gone, or already has the job
 	}
 	if r := t.MayJoin(c, o.Batch); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	state := a.State
 	if j == nil {
-		state = t.EndOfKey(c.Namespace, c.Key)
+		state = submit.OutcomeOfKey(t.Core(), c.Namespace, c.Key)
 	} else if !t.linkBatch(j, id) {
-		return kernel.No(kernel.CodeTooLarge,
+		return txn.Reject(refusal.CodeTooLarge,
 			"%d other batches already wait for job %s, which answers this submission: delete some of them",
 			otherBatchesMax, j.ID)
 	}
@@ -67,13 +71,13 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
 
 // linkBatch adds a batch to the job's other batches, and drops those that were deleted. It reports
 // false if the job is at the limit.
-func (t Tx) linkBatch(j *kernel.Job, id record.BatchID) bool {
+func (t Tx) linkBatch(j *job.Job, id record.BatchID) bool {
 	if slices.Contains(batchesOf(j), id) {
 		return true
 	}
 	var others []string
 	for _, raw := range j.Opts.OtherBatches {
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 		if other, ok := record.JobIDOf(raw); ok && t.batch(other) != nil {
 			others = append(others, string(raw))
 		}
@@ -87,8 +91,8 @@ func (t Tx) linkBatch(j *kernel.Job, id record.BatchID) bool {
 
 // Supersede removes a job that is about to be replaced from its batches. They keep counting it
 // until Inherit adds the replacement, so that none of them can finish in between.
-func (t Tx) Supersede(old *kernel.Job, by record.JobID) {
-	if !t.Since(kernel.VersionQueueRules) {
+func (t Tx) Supersede(old *job.Job, by record.JobID) {
+	if !t.Since(meta.VersionQueueRules) {
 		return
 	}
 	s := t.submission()
@@ -102,7 +106,7 @@ func (t Tx) Supersede(old *kernel.Job, by record.JobID) {
 }
 
 // Inherit puts a new job into the batches of the jobs that it has superseded.
-func (t Tx) Inherit(j *kernel.Job) {
+func (t Tx) Inherit(j *job.Job) {
 	s := t.submission()
 	if s.successor != j.ID {
 		return

@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -42,8 +43,8 @@ func TestBatch_CallbacksAreCreatedOnceAndAtomically(t *testing.T) {
 	if v := h.Batch("B"); v.State != record.BatchSuccess || v.Total != 2 || v.SuccessJob.IsZero() || v.CompleteJob.IsZero() || !v.DeathJob.IsZero() {
 		t.Fatalf("%+v", v)
 	}
-	h.Refused(inBatch("B", fsmtest.Submit("c", fsmtest.Chain(t, 1), `2`)), kernel.CodeConflict)
-	h.Refused(fsmtest.ReopenBatchCmd("B"), kernel.CodeConflict)
+	h.Refused(inBatch("B", fsmtest.Submit("c", fsmtest.Chain(t, 1), `2`)), refusal.CodeConflict)
+	h.Refused(fsmtest.ReopenBatchCmd("B"), refusal.CodeConflict)
 	h.Replay(1)
 }
 
@@ -59,7 +60,7 @@ func TestBatch_AnEmptyOneSucceedsWhenItIsClosed(t *testing.T) {
 func TestBatch_SucceedsAfterAFailedJobIsRetried(t *testing.T) {
 	h := batchHarness(t)
 	h.Apply(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")))
-	var g []kernel.Grant
+	var g []txn.Grant
 	for _, name := range []string{"a", "b", "c"} {
 		g = append(g, h.Created(inBatch("B", fsmtest.Submit(name, fsmtest.Chain(t, 1), `1`))).Grants[0])
 	}
@@ -122,8 +123,8 @@ func TestBatch_CancelEndsManyJobsPieceByPiece(t *testing.T) {
 	if v := h.Batch("B"); v.Canceled > batches.SweepMax || v.State.Ended() || r.NextDueMS > h.Now {
 		t.Fatalf("%+v, due %d", v, r.NextDueMS)
 	}
-	h.Refused(inBatch("B", fsmtest.Submit("late", fsmtest.Chain(t, 1), `1`)), kernel.CodeConflict)
-	h.Refused(fsmtest.ReopenBatchCmd("B"), kernel.CodeConflict)
+	h.Refused(inBatch("B", fsmtest.Submit("late", fsmtest.Chain(t, 1), `1`)), refusal.CodeConflict)
+	h.Refused(fsmtest.ReopenBatchCmd("B"), refusal.CodeConflict)
 	for n := 0; !h.Batch("B").State.Ended(); n++ {
 		if n > 10 {
 			t.Fatal("it does not end")
@@ -161,7 +162,7 @@ func TestBatch_ExpiryCancelsWhatHasNotEnded(t *testing.T) {
 	// After its retention the batch is deleted, and its jobs continue.
 	h.Now += batches.BatchRetainMS
 	h.Apply()
-	h.Refused(fsmtest.CloseBatchCmd("B"), kernel.CodeNotFound)
+	h.Refused(fsmtest.CloseBatchCmd("B"), refusal.CodeNotFound)
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")))
 }
 
@@ -206,7 +207,7 @@ func TestBatch_ARefusedCallbackIsMadeLater(t *testing.T) {
 func TestPurgeBatch_ManyMembersGoPieceByPiece(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.CreateBatchCmd(&fsmpb.CreateBatch{Batch: fsmtest.NewBatch(t, "B").Batch, Namespace: "default"}))
-	h.Refused(fsmtest.PurgeBatchCmd("B"), kernel.CodeNotEnded)
+	h.Refused(fsmtest.PurgeBatchCmd("B"), refusal.CodeNotEnded)
 	var cmds []*fsmpb.Command
 	for i := range batches.ForgetMax + 5 {
 		c := fsmtest.Submit(fmt.Sprint("j", i), fsmtest.Chain(t, 1), `1`)
@@ -217,7 +218,7 @@ func TestPurgeBatch_ManyMembersGoPieceByPiece(t *testing.T) {
 	h.M.Opts.CheckInvariants = true
 	h.Apply(fsmtest.CloseBatchCmd("B"))
 	h.Apply(fsmtest.PurgeBatchCmd("B"))
-	h.Refused(fsmtest.PurgeBatchCmd("B"), kernel.CodeNotFound)
+	h.Refused(fsmtest.PurgeBatchCmd("B"), refusal.CodeNotFound)
 	h.Apply()
 	left := 0
 	h.M.Disk.Scan([]byte{record.TagBatch}, []byte{record.TagMember + 1}, func(_, _ []byte) bool { left++; return true })
@@ -242,16 +243,16 @@ func TestCreateBatch_BadInputIsRefused(t *testing.T) {
 	} {
 		c := fsmtest.NewBatch(t, "B")
 		change(c)
-		if a := h.Answer(fsmtest.CreateBatchCmd(c)); a.Refusal == nil || a.Refusal.Code != kernel.CodeInvalid {
+		if a := h.Answer(fsmtest.CreateBatchCmd(c)); a.Refusal == nil || a.Refusal.Code != refusal.CodeInvalid {
 			t.Errorf("%s: %+v", name, a)
 		}
 	}
-	h.Refused(inBatch("B", fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`)), kernel.CodeNotFound)
+	h.Refused(inBatch("B", fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`)), refusal.CodeNotFound)
 	h.Created(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")))
 	c := fsmtest.NewBatch(t, "B")
 	c.Name = "other"
-	h.Refused(fsmtest.CreateBatchCmd(c), kernel.CodeConflict)
+	h.Refused(fsmtest.CreateBatchCmd(c), refusal.CodeConflict)
 	other := inBatch("B", fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`))
 	other.GetSubmitJob().Namespace = "elsewhere"
-	h.Refused(other, kernel.CodeNotFound)
+	h.Refused(other, refusal.CodeNotFound)
 }

@@ -2,7 +2,9 @@ package batches
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -21,11 +23,11 @@ func (t Tx) lookupBatch(raw []byte) *batch {
 	return nil
 }
 
-func unknownBatch(raw []byte) kernel.Answer {
+func unknownBatch(raw []byte) txn.Answer {
 	if id, ok := record.JobIDOf(raw); ok {
-		return kernel.No(kernel.CodeNotFound, "there is no batch %s: it was never created, or its retention has expired", id)
+		return txn.Reject(refusal.CodeNotFound, "there is no batch %s: it was never created, or its retention has expired", id)
 	}
-	return kernel.No(kernel.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
+	return txn.Reject(refusal.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
 }
 
 // CloseBatch declares that the submitter has added all of its jobs. The batch finishes when its
@@ -33,7 +35,7 @@ func unknownBatch(raw []byte) kernel.Answer {
 // the batch is not open, CloseBatch only returns its state.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) CloseBatch(c *fsmpb.CloseBatch) kernel.Answer {
+func (t Tx) CloseBatch(c *fsmpb.CloseBatch) txn.Answer {
 	b := t.lookupBatch(c.Batch)
 	if b == nil {
 		return unknownBatch(c.Batch)
@@ -42,23 +44,23 @@ func (t Tx) CloseBatch(c *fsmpb.CloseBatch) kernel.Answer {
 		b.state = record.BatchClosed
 		t.advance(b)
 	}
-	return kernel.Answer{Job: b.id, Batch: b.state}
+	return txn.Answer{Job: b.id, Batch: b.state}
 }
 
 // ReopenBatch reverses CloseBatch, as long as the batch has an unfinished job.
 //
 // Refusals: NOT_FOUND, CONFLICT (the batch has ended or is being canceled).
-func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) kernel.Answer {
+func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) txn.Answer {
 	b := t.lookupBatch(c.Batch)
 	switch {
 	case b == nil:
 		return unknownBatch(c.Batch)
 	case b.state.Ended() || b.ending != 0:
-		return kernel.No(kernel.CodeConflict, "batch %s has ended or is being canceled: create a new one", b.id)
+		return txn.Reject(refusal.CodeConflict, "batch %s has ended or is being canceled: create a new one", b.id)
 	}
 	b.state = record.BatchOpen
 	t.setBatch(b)
-	return kernel.Answer{Job: b.id, Batch: b.state}
+	return txn.Answer{Job: b.id, Batch: b.state}
 }
 
 // CancelBatch cancels the unfinished jobs of a batch, over several entries if there are many. Once
@@ -66,16 +68,16 @@ func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) kernel.Answer {
 // the batch has ended or is already being canceled, CancelBatch only returns its state.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) CancelBatch(c *fsmpb.CancelBatch) kernel.Answer {
+func (t Tx) CancelBatch(c *fsmpb.CancelBatch) txn.Answer {
 	b := t.lookupBatch(c.Batch)
 	if b == nil {
 		return unknownBatch(c.Batch)
 	}
 	if !b.state.Ended() && b.ending == 0 {
-		t.abortBatch(b, record.BatchCanceled, kernel.Truncate(c.Reason, 1024))
+		t.abortBatch(b, record.BatchCanceled, refusal.Truncate(c.Reason, 1024))
 		b = t.batch(b.id)
 	}
-	return kernel.Answer{Job: b.id, Batch: b.state}
+	return txn.Answer{Job: b.id, Batch: b.state}
 }
 
 // abortBatch starts to cancel the jobs of a batch. The argument as is the state in which the batch
@@ -97,7 +99,7 @@ func (t Tx) sweepBatch(id record.BatchID) {
 	low := append(keyMember(id, b.cursor), 0)
 	var live []record.JobID
 	t.Ascend(low, record.PrefixEnd(keyMembers(id)), 10*SweepMax, func(k, v []byte) {
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 		if len(live) < SweepMax {
 			b.cursor = parseMember(k)
 			if !decodeMember(v).Ended() {
@@ -118,9 +120,9 @@ func (t Tx) sweepBatch(id record.BatchID) {
 			return
 		}
 		if j := t.Job(member); j != nil && !j.State.Ended() {
-			j.Reason = kernel.Truncate(reason, 1024)
-			t.CancelLive(j, "JOB_CANCELED")
-			t.End(j, record.JobCanceled)
+			j.Reason = refusal.Truncate(reason, 1024)
+			workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
+			workflow.End(t.Core(), j, record.JobCanceled)
 		}
 	}
 }
@@ -129,16 +131,16 @@ func (t Tx) sweepBatch(id record.BatchID) {
 // kept.
 //
 // Refusals: NOT_FOUND, NOT_ENDED.
-func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) kernel.Answer {
+func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) txn.Answer {
 	b := t.lookupBatch(c.Batch)
 	switch {
 	case b == nil:
 		return unknownBatch(c.Batch)
 	case !b.state.Ended():
-		return kernel.No(kernel.CodeNotEnded, "batch %s is %s: cancel it before deleting it", b.id, b.state)
+		return txn.Reject(refusal.CodeNotEnded, "batch %s is %s: cancel it before deleting it", b.id, b.state)
 	}
 	t.deleteBatch(b)
-	return kernel.Answer{Job: b.id, Batch: b.state}
+	return txn.Answer{Job: b.id, Batch: b.state}
 }
 
 // deleteBatch deletes the next member keys of a batch, and the batch itself once none is left.
@@ -150,7 +152,7 @@ func (t Tx) deleteBatch(b *batch) {
 	})
 	for _, k := range keys {
 		t.Del(k)
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 	}
 	if len(keys) == ForgetMax {
 		t.setBatch(b)
@@ -203,7 +205,7 @@ func (t Tx) RemoveSome(namespace string, after record.BatchID, limit int) (next 
 		}
 	})
 	for _, id := range all {
-		t.Spend(4 * kernel.KeyCost)
+		t.Spend(4 * txn.KeyCost)
 		t.CancelBatch(&fsmpb.CancelBatch{Batch: id[:], Reason: "its namespace is deleted"})
 		t.PurgeBatch(&fsmpb.PurgeBatch{Batch: id[:]}) // rejected while the batch has an unfinished job
 	}

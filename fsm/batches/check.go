@@ -3,6 +3,7 @@ package batches
 import (
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -73,6 +74,6 @@ func (c Checker) Check() {
 // jobInBatch reports whether the job with this ID belongs to the batch. The ID of a purged member
 // may have been reused by an unrelated job.
 func jobInBatch(m *kernel.Machine, id record.JobID, batch record.BatchID) bool {
-	j := kernel.ReadJob(m.Stored(), id)
+	j := job.ReadJob(m.Stored(), id)
 	return j != nil && slices.Contains(batchesOf(j), batch)
 }

@@ -7,8 +7,11 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -24,33 +27,33 @@ const (
 //
 // Refusals: INVALID (ID, names, times, or a callback's graph or data), TOO_LARGE, TYPE_MISMATCH,
 // CONFLICT (the ID belongs to a batch with other settings).
-func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
+func (t Tx) CreateBatch(c *fsmpb.CreateBatch) txn.Answer {
 	id, ok := record.JobIDOf(c.Batch)
 	switch {
 	case !ok:
-		return kernel.No(kernel.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
-	case !kernel.ValidName(c.Namespace):
-		return kernel.No(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
-	case c.Name != "" && !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "a batch name must be at most 255 bytes, without control characters")
+		return txn.Reject(refusal.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
+	case !refusal.ValidName(c.Namespace):
+		return txn.Reject(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
+	case c.Name != "" && !refusal.ValidName(c.Name):
+		return txn.Reject(refusal.CodeInvalid, "a batch name must be at most 255 bytes, without control characters")
 	case c.ExpiresMs < 0 || c.RetainMs < 0:
-		return kernel.No(kernel.CodeInvalid, "a batch cannot expire or be removed before 1970")
+		return txn.Reject(refusal.CodeInvalid, "a batch cannot expire or be removed before 1970")
 	}
 	all := [numCallbacks]*fsmpb.BatchCallback{onDeath: c.OnDeath, onComplete: c.OnComplete, onSuccess: c.OnSuccess}
 	settings := encodeCallbacks(c, all)
 	if raw := t.Get(keyBatch(id)); raw != nil {
 		if !t.sameSettings(t.MustGet(keyBatchCallbacks(id)), settings, c) || decodeBatch(id, raw).deleting {
-			return kernel.No(kernel.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
+			return txn.Reject(refusal.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
 		}
-		return kernel.Answer{Job: id, Existing: true, Batch: t.batch(id).state}
+		return txn.Answer{Job: id, Existing: true, Batch: t.batch(id).state}
 	}
 	for _, cb := range all {
 		if r := t.checkCallback(c.Namespace, cb); r != nil {
-			return kernel.Answer{Refusal: r}
+			return txn.Answer{Refusal: r}
 		}
 	}
 	if c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall {
-		return kernel.No(kernel.CodeInvalid, "the batch's expiry time is in the past: the time now is %d", t.Wall)
+		return txn.Reject(refusal.CodeInvalid, "the batch's expiry time is in the past: the time now is %d", t.Wall)
 	}
 	b := &batch{
 		id: id, namespace: c.Namespace, name: c.Name, state: record.BatchOpen, createdMS: t.Now, expiresMS: t.Clock().Elapsed(c.ExpiresMs),
@@ -64,7 +67,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	t.Set(keyBatchCallbacks(id), t.withCallScopes(settings, all))
 	t.setBatch(b)
 	t.Counters().BatchesCreated++
-	return kernel.Answer{Job: id, Batch: b.state}
+	return txn.Answer{Job: id, Batch: b.state}
 }
 
 // sameSettings reports whether the settings of the command c repeat the stored ones. Graphs count
@@ -93,27 +96,27 @@ func (t Tx) sameSettings(stored, settings []byte, c *fsmpb.CreateBatch) bool {
 const graphBytesPerCost = 20
 
 // checkCallback rejects a callback whose job could not be submitted.
-func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *kernel.Refusal {
+func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *refusal.Refusal {
 	if cb == nil {
 		return nil
 	}
-	g, err := t.Graph(kernel.GraphHashOf(cb.Graph), cb.Graph)
+	g, err := t.Graph(job.GraphHashOf(cb.Graph), cb.Graph)
 	switch {
 	case err != nil:
-		return kernel.Refuse(kernel.CodeInvalid, "the graph of a callback cannot be used: %v", err)
+		return refusal.New(refusal.CodeInvalid, "the graph of a callback cannot be used: %v", err)
 	case len(cb.Data) > callbackDataMax:
-		return kernel.Refuse(kernel.CodeTooLarge,
+		return refusal.New(refusal.CodeTooLarge,
 			"the callback data has %d bytes, the limit is %d: store it elsewhere and pass a reference",
 			len(cb.Data), callbackDataMax)
 	case !json.Valid(cb.Data):
-		return kernel.Refuse(kernel.CodeInvalid, "the callback data is not valid JSON: use null for no data")
+		return refusal.New(refusal.CodeInvalid, "the callback data is not valid JSON: use null for no data")
 	case cb.RetainMs < 0:
-		return kernel.Refuse(kernel.CodeInvalid, "the retention of a callback is negative")
+		return refusal.New(refusal.CodeInvalid, "the retention of a callback is negative")
 	}
-	if r := t.CheckKinds(g, namespace); r != nil {
+	if r := submit.CheckTaskTypes(t.Core(), g, namespace); r != nil {
 		return r
 	}
-	return t.M.CheckNames(namespace, kernel.QueuesOf(g), kernel.KindsOf(g))
+	return t.M.CheckNames(namespace, job.QueuesOf(g), job.KindsOf(g))
 }
 
 // encodeCallbacks encodes the immutable part of a batch: its callbacks and the other settings that

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -28,5 +29,5 @@ func TestCreateBatch_ARepetitionMayAddTypes(t *testing.T) {
 	if a := h.Answer(create(typed("/data"))); !a.Existing {
 		t.Errorf("%+v", a)
 	}
-	h.Refused(create(typed("/name")), kernel.CodeConflict)
+	h.Refused(create(typed("/name")), refusal.CodeConflict)
 }

@@ -7,6 +7,11 @@ import (
 
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -15,19 +20,19 @@ import (
 const batchJobsMax = 10_000_000
 
 // MayJoin rejects a submission if the batch with ID raw does not accept it. It changes nothing.
-func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *kernel.Refusal {
+func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *refusal.Refusal {
 	id, ok := record.JobIDOf(raw)
 	if !ok {
-		return kernel.Refuse(kernel.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
+		return refusal.New(refusal.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
 	}
 	b := t.batch(id)
 	switch {
 	case b == nil || b.namespace != c.Namespace:
 		return unknownBatch(raw).Refusal
 	case b.state.Ended() || b.ending != 0:
-		return kernel.Refuse(kernel.CodeConflict, "batch %s has ended or is being canceled: create a new one", id)
+		return refusal.New(refusal.CodeConflict, "batch %s has ended or is being canceled: create a new one", id)
 	case b.total >= batchJobsMax:
-		return kernel.Refuse(kernel.CodeTooLarge, t.StoredText(
+		return refusal.New(refusal.CodeTooLarge, t.StoredText(
 			"batch %s has %d jobs, the maximum: create another batch",
 			"batch %s has %d jobs: begin another"), id, b.total)
 	}
@@ -45,7 +50,7 @@ type submission struct {
 	inherited []record.BatchID // the batches of the jobs that it supersedes
 }
 
-func (t Tx) submission() *submission { return t.M.FeatureMemory(kernel.MemoryBatches).(*submission) }
+func (t Tx) submission() *submission { return t.M.FeatureMemory(txn.MemoryBatches).(*submission) }
 
 // Joining keeps a batch from finishing while a job is being submitted to it. Nil clears the mark.
 func (t Tx) Joining(batch []byte) {
@@ -55,11 +60,11 @@ func (t Tx) Joining(batch []byte) {
 }
 
 // Load initializes the in-memory state.
-func Load(m *kernel.Machine) { m.SetFeatureMemory(kernel.MemoryBatches, new(submission)) }
+func Load(m *kernel.Machine) { m.SetFeatureMemory(txn.MemoryBatches, new(submission)) }
 
 // JobCreated adds a new job to its batch. A job that reuses the ID of a purged member takes that
 // member's place.
-func (t Tx) JobCreated(j *kernel.Job) {
+func (t Tx) JobCreated(j *job.Job) {
 	t.Joining(nil)
 	b := t.batch(record.BatchID(j.Opts.Batch))
 	t.addMember(b, j.ID)
@@ -83,7 +88,7 @@ func (t Tx) addMember(b *batch, id record.JobID) {
 
 // JobEnded counts the end of a job in each of its batches. The member key ensures that it is
 // counted only once.
-func (t Tx) JobEnded(j *kernel.Job) {
+func (t Tx) JobEnded(j *job.Job) {
 	for _, id := range batchesOf(j) {
 		if b := t.batch(id); b != nil {
 			t.memberEnded(b, j.ID, j.State)
@@ -107,10 +112,10 @@ func (t Tx) memberEnded(b *batch, id record.JobID, state record.JobState) {
 }
 
 // MayReopen rejects the retry of a job if one of its batches is being canceled.
-func MayReopen(r reader, j *kernel.Job) *kernel.Refusal {
+func MayReopen(r reader, j *job.Job) *refusal.Refusal {
 	for _, id := range batchesOf(j) {
 		if b := readBatch(r, id); b != nil && b.ending != 0 && !b.state.Ended() {
-			return kernel.Refuse(kernel.CodeConflict, "batch %s of job %s is being canceled: try again when that is done", b.id, j.ID)
+			return refusal.New(refusal.CodeConflict, "batch %s of job %s is being canceled: try again when that is done", b.id, j.ID)
 		}
 	}
 	return nil
@@ -118,7 +123,7 @@ func MayReopen(r reader, j *kernel.Job) *kernel.Refusal {
 
 // JobReopened counts a retried job as unfinished again, so a COMPLETE batch returns to CLOSED. A
 // canceled or expired batch keeps its state.
-func (t Tx) JobReopened(j *kernel.Job) {
+func (t Tx) JobReopened(j *job.Job) {
 	for _, id := range batchesOf(j) {
 		if b := t.batch(id); b != nil {
 			t.memberReopened(b, j)
@@ -126,7 +131,7 @@ func (t Tx) JobReopened(j *kernel.Job) {
 	}
 }
 
-func (t Tx) memberReopened(b *batch, j *kernel.Job) {
+func (t Tx) memberReopened(b *batch, j *job.Job) {
 	key := keyMember(b.id, j.ID)
 	raw := t.Get(key)
 	if raw == nil || !decodeMember(raw).Ended() {
@@ -137,7 +142,7 @@ func (t Tx) memberReopened(b *batch, j *kernel.Job) {
 	t.Set(key, encodeMember(record.JobRunning))
 	if b.state == record.BatchComplete {
 		b.state, b.finishedMS = record.BatchClosed, 0
-		if b.expiresMS <= t.Now && t.Since(kernel.VersionQueueRules) {
+		if b.expiresMS <= t.Now && t.Since(meta.VersionQueueRules) {
 			b.expiresMS = 0 // the batch had finished in time, so it must not expire now
 		}
 	}
@@ -193,15 +198,15 @@ func (t Tx) advance(b *batch) {
 // is in use with other types, the callback stays due and is retried.
 func (t Tx) submitCallback(b *batch, callback int) {
 	cb := decodeCallbacks(t.MustGet(keyBatchCallbacks(b.id)))[callback]
-	id := kernel.DerivedID(t.Wall, "batch", string(b.id[:]), callbackNames[callback])
+	id := job.DerivedID(t.Wall, "batch", string(b.id[:]), callbackNames[callback])
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(&fsmpb.JobOptions{CallScope: cb.CallScope})
 	record.Must(err)
-	a := kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
+	a := submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{
 		Job: id[:], Namespace: b.namespace, Graph: cb.Graph, RetainMs: cb.RetainMs, Options: options,
 		Input: &fsmpb.Value{Inline: b.callbackInput(callback, cb.Data)},
-	}, kernel.OfCluster)
+	}, txn.FromCluster)
 	if a.Refusal != nil {
-		b.error = kernel.Truncate(a.Refusal.Message, 1024)
+		b.error = refusal.Truncate(a.Refusal.Message, 1024)
 		return
 	}
 	b.dueCallbacks &^= 1 << callback

@@ -1,7 +1,7 @@
 package batches
 
 import (
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -139,7 +139,7 @@ func (t Tx) nextTimer(b *batch) (due int64) {
 	now := t.Now
 	switch {
 	case b.deleting, b.ending != 0 && !b.state.Ended():
-		if t.Since(kernel.VersionEntryCost) {
+		if t.Since(meta.VersionEntryCost) {
 			return now + 1
 		}
 		return now

@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/unique"
 )
@@ -39,7 +39,7 @@ type BatchJobView struct {
 }
 
 // Unique returns the state of a job's unique key, or nil if the job has none.
-func (v View) Unique(j *kernel.Job, workflow string) *UniqueView {
+func (v View) Unique(j *job.Job, workflow string) *UniqueView {
 	u := j.Opts.Unique
 	if u == nil {
 		return nil
@@ -57,11 +57,11 @@ func (v View) Batch(id record.BatchID) (view *BatchView, err error) {
 	defer record.Catch(&err)
 	raw := v.Disk.Get(keyBatch(id))
 	if raw == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	b := decodeBatch(id, raw)
 	if b.deleting {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return v.batch(b), nil
 }

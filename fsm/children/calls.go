@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -13,16 +14,16 @@ import (
 // takes their outcomes; these methods give it the rules that all children share.
 
 // NewCallID returns the ID for the child job of a call.
-func (t Tx) NewCallID(j *kernel.Job, at record.TaskRef) record.JobID { return t.newID(j, at) }
+func (t Tx) NewCallID(j *job.Job, at record.TaskRef) record.JobID { return t.newID(j, at) }
 
 // CreateCall creates the child job of a call, with the options o.
-func (t Tx) CreateCall(j *kernel.Job, at record.TaskRef, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
+func (t Tx) CreateCall(j *job.Job, at record.TaskRef, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
 	o.Parent, o.ParentStep, o.ParentItem, o.Depth = j.ID[:], at.Step, at.Shard, j.Opts.Depth+1
 	if o.Depth > depthMax {
 		return fmt.Errorf("child jobs are nested %d deep, the maximum: use a loop instead of recursion", depthMax)
 	}
 	t.Set(record.KeyChild(at), id[:]) // store the link first, because the child may end as soon as it starts
-	err := t.Derive(j, id, graph, input, o)
+	err := submit.SubmitDerived(t.Core(), j, id, graph, input, o)
 	if err != nil {
 		t.Del(record.KeyChild(at))
 	}
@@ -36,7 +37,7 @@ func (t Tx) Confine(namespace string, graph []byte, scope []string) ([]byte, err
 }
 
 // CauseOf returns the error that ended a job that has failed or was canceled.
-func (t Tx) CauseOf(c *kernel.Job) *fsmpb.Error { return t.rootCause(c) }
+func (t Tx) CauseOf(c *job.Job) *fsmpb.Error { return t.rootCause(c) }
 
 // WriteOffCall records in the link to a call's child that the function has handled its failure. A
 // nil cause removes that record.

@@ -10,8 +10,11 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -21,14 +24,14 @@ const depthMax = 32
 
 // StepWaits starts a step that runs child jobs. After a retry the step may already have a child.
 // That child is retried if it failed or was compensated, and is otherwise reused.
-func (t Tx) StepWaits(j *kernel.Job, i uint32) {
+func (t Tx) StepWaits(j *job.Job, i uint32) {
 	ref := j.Ref(i)
 	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
 		t.startItems(j, i)
 		return
 	}
 	var err error
-	switch c := t.Child(ref); {
+	switch c := workflow.Child(t.Core(), ref); {
 	case WrittenOff(t, ref):
 		t.collect(j, i)
 	case c == nil && t.DiskPaused():
@@ -37,7 +40,7 @@ func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 	case c == nil:
 		err = t.submit(j, i)
 	case t.mustReopen(c):
-		if r := t.Reopen(c); r != nil {
+		if r := manage.Reopen(t.Core(), c); r != nil {
 			t.failStep(j, i, r.Message)
 		}
 	default:
@@ -49,15 +52,15 @@ func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 }
 
 // mustReopen reports whether a child has ended without a result that its parent can use.
-func (t Tx) mustReopen(c *kernel.Job) bool {
-	return c.State.Ended() && (c.State != record.JobSuccess || t.Compensated(c))
+func (t Tx) mustReopen(c *job.Job) bool {
+	return c.State.Ended() && (c.State != record.JobSuccess || workflow.Compensated(t.Core(), c))
 }
 
 // submit creates the child job of a step that has one child. The graph is the step's own, or for
 // dag.StepExpand the plan in its input.
-func (t Tx) submit(j *kernel.Job, i uint32) error {
+func (t Tx) submit(j *job.Job, i uint32) error {
 	s := j.Plan.Steps[i].Step
-	input, err := t.InputDoc(j, i, kernel.BlobMax)
+	input, err := payload.InputDoc(t.Core(), j, i, job.MaxBlob)
 	if err != nil {
 		return fmt.Errorf(t.StoredText(
 			"cannot read its input: %w",
@@ -148,7 +151,7 @@ func (t Tx) applyScope(namespace string, plan []byte, scope []string) ([]byte, e
 const planBytesPerCost = 20
 
 // createChild creates the child job of a step or item.
-func (t Tx) createChild(j *kernel.Job, at record.TaskRef, graph, input []byte) error {
+func (t Tx) createChild(j *job.Job, at record.TaskRef, graph, input []byte) error {
 	key, err := lockOf(&j.Plan.Steps[at.Step].Opts, input)
 	if err != nil {
 		return err
@@ -159,7 +162,7 @@ func (t Tx) createChild(j *kernel.Job, at record.TaskRef, graph, input []byte) e
 		"child jobs are nested %d deep, the maximum: make the plans less recursive",
 		"jobs lie %d deep in each other, and at most that deep: have fewer of them plan others"), depthMax)
 	if depth <= depthMax {
-		err = t.Derive(j, id, graph, input, &fsmpb.JobOptions{
+		err = submit.SubmitDerived(t.Core(), j, id, graph, input, &fsmpb.JobOptions{
 			Parent: j.ID[:], ParentStep: at.Step, ParentItem: at.Shard, Depth: depth,
 			TimeoutMs: j.Plan.Steps[at.Step].Opts.JobTimeoutMS, Unique: key,
 		})
@@ -184,32 +187,32 @@ func lockOf(o *dag.Options, input []byte) (*fsmpb.Unique, error) {
 }
 
 // newID returns the ID for a new child.
-func (t Tx) newID(j *kernel.Job, at record.TaskRef) record.JobID {
+func (t Tx) newID(j *job.Job, at record.TaskRef) record.JobID {
 	cause := []string{"child", string(j.ID[:]), strconv.Itoa(int(at.Step)), strconv.Itoa(int(j.Round))}
 	if at.Shard > 0 {
 		cause = append(cause, strconv.FormatUint(at.Shard, 10))
 	}
-	if t.Since(kernel.VersionFamily) { // the parent's ID may be reused within a millisecond
+	if t.Since(meta.VersionFamily) { // the parent's ID may be reused within a millisecond
 		cause = append(cause, strconv.FormatUint(t.Counters().JobsSubmitted, 10))
 	}
-	return kernel.DerivedID(t.Wall, cause...)
+	return job.DerivedID(t.Wall, cause...)
 }
 
 // waits reports whether a step is waiting for its children. Package journal takes the outcomes of a
 // function's.
-func waits(j *kernel.Job, i uint32) bool {
+func waits(j *job.Job, i uint32) bool {
 	return !j.State.Ended() && j.Steps[i].State == record.TaskWaiting && j.Steps[i].Seq != 0 && !j.Plan.Steps[i].Opts.Durable
 }
 
 // paused reports whether a job must neither start children nor act on their ends. Resuming it calls
 // FireMany for each step that waits.
-func (t Tx) paused(j *kernel.Job) bool {
-	return j.State == record.JobPaused && t.Since(kernel.VersionFamily)
+func (t Tx) paused(j *job.Job) bool {
+	return j.State == record.JobPaused && t.Since(meta.VersionFamily)
 }
 
 // JobEnded reports the end of a child job to its parent.
-func (t Tx) JobEnded(c *kernel.Job) {
-	switch j, at := t.Parent(c); {
+func (t Tx) JobEnded(c *job.Job) {
+	switch j, at := workflow.Parent(t.Core(), c); {
 	case j == nil || !waits(j, at.Step):
 	case at.Shard > 0:
 		t.itemEnded(c, j, at)
@@ -219,15 +222,15 @@ func (t Tx) JobEnded(c *kernel.Job) {
 }
 
 // collect ends a waiting step that has one child, if that child has finished.
-func (t Tx) collect(j *kernel.Job, i uint32) {
+func (t Tx) collect(j *job.Job, i uint32) {
 	if t.paused(j) {
 		return
 	}
 	ref := j.Ref(i)
-	switch c := t.Child(ref); {
+	switch c := workflow.Child(t.Core(), ref); {
 	case WrittenOff(t, ref):
-		if c == nil || !kernel.Unsettled(t, c.ID) {
-			t.Caught(j, i, caughtError(t, ref))
+		if c == nil || !job.Unsettled(t, c.ID) {
+			workflow.CompleteWaitWithError(t.Core(), j, i, caughtError(t, ref))
 		}
 	case c == nil:
 		t.failStep(j, i, "its child job was purged")
@@ -243,13 +246,13 @@ func (t Tx) collect(j *kernel.Job, i uint32) {
 }
 
 // deliver completes step i of job j with the result of its child c.
-func (t Tx) deliver(c, j *kernel.Job, i uint32) {
-	doc, err := t.OutputDoc(c)
+func (t Tx) deliver(c, j *job.Job, i uint32) {
+	doc, err := payload.OutputDoc(t.Core(), c)
 	if err != nil {
 		t.failStep(j, i, fmt.Sprintf(t.StoredText(
 			"cannot read the result of job %s: %v",
 			"the result of job %s cannot be had: %v"), c.ID, err))
 		return
 	}
-	t.Arrived(j, i, doc)
+	workflow.CompleteWait(t.Core(), j, i, doc)
 }

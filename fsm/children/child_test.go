@@ -5,15 +5,18 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-var job = fsmtest.JobID("a")
+var jobA = fsmtest.JobID("a")
 
 // run completes granted tasks until none is left, and fails the one named by dies. It returns the
 // workflows and steps that ran.
-func run(h *fsmtest.Harness, r *kernel.Result, dies string) string {
+func run(h *fsmtest.Harness, r *txn.Result, dies string) string {
 	var ran []string
 	for len(r.Grants) > 0 {
 		g := r.Grants[0]
@@ -28,9 +31,9 @@ func run(h *fsmtest.Harness, r *kernel.Result, dies string) string {
 	return strings.Join(ran, " ")
 }
 
-func start(t *testing.T) (*fsmtest.Harness, *kernel.Result) {
+func start(t *testing.T) (*fsmtest.Harness, *txn.Result) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t", "u"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t", "u"))
 	return h, h.Apply(fsmtest.Submit("a", fsmtest.Family(t), `1`))
 }
 
@@ -40,8 +43,8 @@ func TestChild_ItsResultIsTheStepsResult(t *testing.T) {
 	if got := run(h, r, ""); got != want {
 		t.Errorf("ran %s", got)
 	}
-	if j := h.Job(job); j.State != record.JobSuccess || h.Result(job) != `"outer/b"` {
-		t.Errorf("%s with %s", j.State, h.Result(job))
+	if j := h.Job(jobA); j.State != record.JobSuccess || h.Result(jobA) != `"outer/b"` {
+		t.Errorf("%s with %s", j.State, h.Result(jobA))
 	}
 	h.Replay(100)
 }
@@ -49,11 +52,11 @@ func TestChild_ItsResultIsTheStepsResult(t *testing.T) {
 func TestChild_ThatFailsFailsAllAroundIt_AndARetryGoesOnInIt(t *testing.T) {
 	h, r := start(t)
 	run(h, r, "inner/b")
-	j := h.Job(job)
+	j := h.Job(jobA)
 	if j.State != record.JobFailure || j.Error.Err.Type != "fanfold.JobFailed" || !strings.Contains(j.Error.Err.Message, "ended as FAILURE") {
 		t.Fatalf("%s: %+v", j.State, j.Error)
 	}
-	if got := run(h, h.Apply(fsmtest.Retry(job)), ""); got != "inner/b middle/b outer/b" {
+	if got := run(h, h.Apply(fsmtest.Retry(jobA)), ""); got != "inner/b middle/b outer/b" {
 		t.Errorf("the retry ran %s", got)
 	}
 	h.Replay(100)
@@ -63,7 +66,7 @@ func TestChild_EndsWithTheJobAroundIt(t *testing.T) {
 	h, r := start(t)
 	r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
 	h.Apply(fsmtest.Complete(r.Grants[0], `1`)) // inner/a runs
-	r = h.Apply(fsmtest.Cancel(job))
+	r = h.Apply(fsmtest.Cancel(jobA))
 	if len(r.Finished) != 3 || len(r.Revokes) != 1 {
 		t.Errorf("%d jobs have ended, %d leases", len(r.Finished), len(r.Revokes))
 	}
@@ -72,8 +75,8 @@ func TestChild_EndsWithTheJobAroundIt(t *testing.T) {
 
 func TestChild_LargeValuesComeThrough(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t", "u"))
-	chunks, value := fsmtest.Upload("big", []byte(`"`+strings.Repeat("x", 2*kernel.InlineMax)+`"`))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t", "u"))
+	chunks, value := fsmtest.Upload("big", []byte(`"`+strings.Repeat("x", 2*job.MaxInline)+`"`))
 	h.Apply(chunks...)
 	c := fsmtest.Submit("a", fsmtest.Family(t), ``)
 	c.GetSubmitJob().Input = value
@@ -87,7 +90,7 @@ func TestChild_LargeValuesComeThrough(t *testing.T) {
 		done.GetCompleteTask().Result = out
 		r = h.Apply(done)
 	}
-	if out := h.Result(job); len(out) != 2*kernel.InlineMax+2 {
-		t.Errorf("%s, %d bytes", h.Job(job).State, len(out))
+	if out := h.Result(jobA); len(out) != 2*job.MaxInline+2 {
+		t.Errorf("%s, %d bytes", h.Job(jobA).State, len(out))
 	}
 }

@@ -10,6 +10,7 @@ package children
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -28,7 +29,7 @@ func For(c *kernel.Checker) Checker { return Checker{c} }
 
 // checkRetried compares a job's count of retried members with its index of them, and with the
 // members.
-func (c Checker) checkRetried(j *kernel.Job) {
+func (c Checker) checkRetried(j *job.Job) {
 	disk, prefix := c.M.Stored(), job.KeyFamily(j.ID)
 	f := job.ReadFamily(disk, j.ID)
 	if !f.Top.IsZero() && j.State.Ended() && !job.Unsettled(disk, j.ID) {
@@ -52,9 +53,9 @@ func (c Checker) checkRetried(j *kernel.Job) {
 
 // CheckJob verifies Many.Live for each step of a job that waits for child jobs, and the job's
 // record of retried members.
-func (c Checker) CheckJob(j *kernel.Job) {
+func (c Checker) CheckJob(j *job.Job) {
 	c.checkRetried(j)
-	if !j.Plan.Graph.Parental() || c.M.Version() < kernel.VersionFamily {
+	if !j.Plan.Graph.Parental() || c.M.Version() < meta.VersionFamily {
 		return
 	}
 	for i := range j.Steps {

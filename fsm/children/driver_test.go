@@ -9,6 +9,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -17,12 +19,12 @@ import (
 // and its input, as in "do1", and a compensation task by its kind alone.
 type driver struct {
 	*fsmtest.Harness
-	running map[string]kernel.Grant
+	running map[string]txn.Grant
 	jobOf   map[string]record.JobID // the job that last ran a task
 }
 
 func newDriver(t *testing.T, version uint32) *driver {
-	d := &driver{fsmtest.NewHarness(t), map[string]kernel.Grant{}, map[string]record.JobID{}}
+	d := &driver{fsmtest.NewHarness(t), map[string]txn.Grant{}, map[string]record.JobID{}}
 	d.Apply(kernel.FinishUpgrade(version), fsmtest.OpenWorker("w", 100, "do", "undo", "ship", "last"))
 	t.Cleanup(func() {
 		if !t.Failed() {
@@ -75,7 +77,7 @@ func (d *driver) wait(ms int64) {
 	d.do()
 }
 
-func (d *driver) take(name string) kernel.Grant {
+func (d *driver) take(name string) txn.Grant {
 	d.T.Helper()
 	g, ok := d.running[name]
 	if !ok {
@@ -124,8 +126,8 @@ func (d *driver) wantState(id record.JobID, want record.JobState) {
 
 func (d *driver) wantResult(want string) {
 	d.T.Helper()
-	d.wantState(job, record.JobSuccess)
-	if got := d.Result(job); got != want {
+	d.wantState(jobA, record.JobSuccess)
+	if got := d.Result(jobA); got != want {
 		d.T.Fatalf("result %s, want %s", got, want)
 	}
 }
@@ -134,7 +136,7 @@ func (d *driver) exists(id record.JobID) bool {
 	v := d.M.View()
 	defer v.Close()
 	_, err := v.Job(id)
-	if err != nil && !errors.Is(err, kernel.ErrNotFound) {
+	if err != nil && !errors.Is(err, job.ErrNotFound) {
 		d.T.Fatal(err)
 	}
 	return err == nil

@@ -6,8 +6,11 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -26,7 +29,7 @@ func WrittenOff(r reader, at record.TaskRef) bool {
 	return len(r.Get(record.KeyChild(at))) > len(record.JobID{})
 }
 
-func (t Tx) writeOff(c *kernel.Job, at record.TaskRef) {
+func (t Tx) writeOff(c *job.Job, at record.TaskRef) {
 	cause := t.rootCause(c)
 	e := record.NewEncoder(8 + len(cause.Type) + len(cause.Message))
 	e.Str(cause.Type)
@@ -49,17 +52,17 @@ func caughtError(r reader, at record.TaskRef) *fsmpb.Error {
 }
 
 // rootCause returns the error of the task that failed a job, at whatever depth it ran.
-func (t Tx) rootCause(c *kernel.Job) *fsmpb.Error {
+func (t Tx) rootCause(c *job.Job) *fsmpb.Error {
 	if c.State == record.JobCanceled {
-		return &fsmpb.Error{Type: errorJobCanceled, Message: fmt.Sprintf("job %s was canceled%s", c.ID, kernel.Because(c.Reason))}
+		return &fsmpb.Error{Type: errorJobCanceled, Message: fmt.Sprintf("job %s was canceled%s", c.ID, refusal.ReasonSuffix(c.Reason))}
 	}
-	e := t.JobError(c)
+	e := lease.JobError(t.Core(), c)
 	if e.GetType() == errorJobFailed {
 		at := c.Ref(c.FailedAt.Step)
 		if m := ManyOf(t, at); m != nil {
 			at.Shard = m.failedBy
 		}
-		if inner := t.Child(at); inner != nil && inner.State.Ended() && inner.State != record.JobSuccess {
+		if inner := workflow.Child(t.Core(), at); inner != nil && inner.State.Ended() && inner.State != record.JobSuccess {
 			return t.rootCause(inner)
 		}
 	}
@@ -68,51 +71,51 @@ func (t Tx) rootCause(c *kernel.Job) *fsmpb.Error {
 }
 
 // describeEnd describes the end of a child that did not succeed, for the error of its parent.
-func (t Tx) describeEnd(c *kernel.Job) string {
-	text := fmt.Sprintf("ended as %s%s", c.State, kernel.Because(c.EndReason(c.Plan.Graph)))
-	if t.Since(kernel.VersionFamily) && c.State == record.JobFailure && c.Reason == "" {
+func (t Tx) describeEnd(c *job.Job) string {
+	text := fmt.Sprintf("ended as %s%s", c.State, refusal.ReasonSuffix(c.EndReason(c.Plan.Graph)))
+	if t.Since(meta.VersionFamily) && c.State == record.JobFailure && c.Reason == "" {
 		cause := t.rootCause(c)
-		text += kernel.Because(cmp.Or(cause.Message, cause.Type))
+		text += refusal.ReasonSuffix(cmp.Or(cause.Message, cause.Type))
 	}
 	return text
 }
 
 // failStep fails a step that runs child jobs, and cancels the children of its items.
-func (t Tx) failStep(j *kernel.Job, i uint32, why string) {
-	e := &fsmpb.Error{Type: errorJobFailed, Message: kernel.Truncate(why, maxErrorBytes)}
+func (t Tx) failStep(j *job.Job, i uint32, why string) {
+	e := &fsmpb.Error{Type: errorJobFailed, Message: refusal.Truncate(why, maxErrorBytes)}
 	if c := t.failedChild(j.Ref(i)); c != nil {
 		cause := t.rootCause(c)
 		e.Cause, e.Details = cause.Type, cause.Details
 	}
 	j.Steps[i].Seq = 0 // makes the step ignore the ends of its children
 	t.cancelAllItems(j, i)
-	t.GiveUp(j, i, e)
+	workflow.FailWait(t.Core(), j, i, e)
 }
 
 // failedChild returns the child job whose failure ends a step, or nil. It finds none below
 // VersionErrorDetails.
-func (t Tx) failedChild(at record.TaskRef) *kernel.Job {
+func (t Tx) failedChild(at record.TaskRef) *job.Job {
 	if !t.Since(meta.VersionErrorDetails) {
 		return nil
 	}
 	if m := ManyOf(t, at); m != nil {
 		at.Shard = m.failedBy
 	}
-	if c := t.Child(at); c != nil && c.State.Ended() && c.State != record.JobSuccess {
+	if c := workflow.Child(t.Core(), at); c != nil && c.State.Ended() && c.State != record.JobSuccess {
 		return c
 	}
 	return nil
 }
 
 // JobSettled resumes a parent that was waiting for the compensation of a child that it wrote off.
-func (t Tx) JobSettled(c *kernel.Job) {
-	j, at := t.Parent(c)
+func (t Tx) JobSettled(c *job.Job) {
+	j, at := workflow.Parent(t.Core(), c)
 	if j == nil || !waits(j, at.Step) || !WrittenOff(t, at) {
 		return
 	}
 	step := j.Ref(at.Step)
 	if at.Shard == 0 {
-		t.AdvanceChildren(step)
+		workflow.AdvanceChildren(t.Core(), step)
 		return
 	}
 	m := ManyOf(t, step)

@@ -7,7 +7,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -17,19 +18,19 @@ func TestSettled_ReturnsTheValueOrTheInnermostError(t *testing.T) {
 	nested := parent(t, dag.StepJobs, parent(t, dag.StepJob, plain(t), dag.Options{}, false), dag.Options{}, false)
 	g := parent(t, dag.StepJob, nested, dag.Options{Settled: true}, false)
 
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", g, `[1,2]`))
 	d.finish("do1", "do2")
 	d.wantResult(`{"value":[1,2]}`)
 
-	d = newDriver(t, kernel.Version)
+	d = newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", g, `[1,2]`))
 	d.fail("do2")
 	d.wantResult(broke("do2"))
 }
 
 func TestSettled_JobsReturnsOneOutcomeForEachItem(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, plain(t), dag.Options{Settled: true}, false), `[1,2,3]`))
 	d.fail("do2")
 	d.do(fsmtest.Cancel(d.jobOf["do3"]))
@@ -45,7 +46,7 @@ func TestSettled_WaitsForTheChildsCompensation(t *testing.T) {
 			"purged":      func(d *driver) { d.do(fsmtest.Purge(d.jobOf["do1"])) },
 		} {
 			t.Run(string(kind)+"/"+name, func(t *testing.T) {
-				d := newDriver(t, kernel.Version)
+				d := newDriver(t, meta.Version)
 				d.do(fsmtest.Submit("a", parent(t, kind, saga(t), dag.Options{Settled: true}, true), fmt.Sprintf(format, "1")))
 				d.finish("do1")
 				d.fail("ship1")
@@ -62,21 +63,21 @@ func TestSettled_WaitsForTheChildsCompensation(t *testing.T) {
 
 func TestTolerate_OneMoreFailsTheJob_AndTheToleratedStayDead(t *testing.T) {
 	for _, o := range []dag.Options{{Tolerate: 1}, {TolerateMilli: 250}} {
-		d := newDriver(t, kernel.Version)
+		d := newDriver(t, meta.Version)
 		d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, plain(t), o, false), `[1,2,3,4]`))
 		d.fail("do4")
-		d.wantState(job, record.JobRunning)
-		d.Refused(fsmtest.Retry(d.jobOf["do4"]), kernel.CodeConflict)
+		d.wantState(jobA, record.JobRunning)
+		d.Refused(fsmtest.Retry(d.jobOf["do4"]), refusal.CodeConflict)
 		d.fail("do1")
-		d.wantState(job, record.JobFailure)
-		if text := d.Job(job).Error.Err.Message; !strings.HasSuffix(text, "do1 broke") {
+		d.wantState(jobA, record.JobFailure)
+		if text := d.Job(jobA).Error.Err.Message; !strings.HasSuffix(text, "do1 broke") {
 			t.Errorf("the parent's error lacks the child's: %s", text)
 		}
-		d.do(fsmtest.Retry(job))
+		d.do(fsmtest.Retry(jobA))
 		d.wantRunning("do1 do2 do3")
 		d.fail("do2") // the tolerance is still used up
-		d.wantState(job, record.JobFailure)
-		d.do(fsmtest.Retry(job))
+		d.wantState(jobA, record.JobFailure)
+		d.do(fsmtest.Retry(jobA))
 		d.finish("do1", "do2", "do3")
 		d.wantResult(`[1,2,3]`)
 	}
@@ -84,14 +85,14 @@ func TestTolerate_OneMoreFailsTheJob_AndTheToleratedStayDead(t *testing.T) {
 
 func TestTolerate_AChildStaysDeadWhenItsSiblingsAreCompensatedAndRunAgain(t *testing.T) {
 	for want, o := range map[string]dag.Options{`[2]`: {Tolerate: 1}, `[` + broke("do1") + `,{"value":2}]`: {Settled: true}} {
-		d := newDriver(t, kernel.Version)
+		d := newDriver(t, meta.Version)
 		d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, saga(t), o, true), `[1,2]`))
 		d.fail("do1")
 		d.finish("do2", "ship2")
 		d.fail("last0")
 		d.wait(1000)
 		d.finish("undo")
-		d.do(fsmtest.Retry(job))
+		d.do(fsmtest.Retry(jobA))
 		d.wantRunning("do2")
 		d.finish("do2", "ship2", "last0")
 		d.wantResult(want)

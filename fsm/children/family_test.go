@@ -8,12 +8,13 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 func TestChild_IgnoresAJobThatReusesItsParentsID(t *testing.T) {
-	for _, version := range []uint32{kernel.Version4, kernel.Version} {
+	for _, version := range []uint32{meta.Version4, meta.Version} {
 		d := newDriver(t, version)
 		d.do(fsmtest.Submit("a", fsmtest.Build(t, "parent", func(b *dag.Builder) {
 			first := b.Task("first", dag.Step{Task: "ship", Input: dag.Input()})
@@ -21,44 +22,44 @@ func TestChild_IgnoresAJobThatReusesItsParentsID(t *testing.T) {
 		}), `1`))
 		d.finish("ship1")
 		d.fail("do1")
-		d.do(fsmtest.Purge(job), fsmtest.Submit("a", plain(t), `2`), fsmtest.Retry(d.jobOf["do1"]))
+		d.do(fsmtest.Purge(jobA), fsmtest.Submit("a", plain(t), `2`), fsmtest.Retry(d.jobOf["do1"]))
 		d.finish("do1")
-		d.wantState(job, record.JobRunning)
+		d.wantState(jobA, record.JobRunning)
 		d.finish("do2")
 		d.wantResult(`2`)
 	}
 }
 
 func TestParent_IgnoresAJobThatReusesItsChildsID(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJob, plain(t), dag.Options{}, false), `1`))
 	d.fail("do1")
 	id, stranger := d.jobOf["do1"], fsmtest.Submit("b", plain(t), `2`)
 	stranger.GetSubmitJob().Job = id[:]
 	d.do(fsmtest.Purge(id), stranger)
 	d.finish("do2")
-	d.do(fsmtest.Retry(job))
+	d.do(fsmtest.Retry(jobA))
 	d.finish("do1")
 	d.wantResult(`1`)
 }
 
 func TestParent_ResubmittedInTheSameMillisecondGetsANewChild(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	submit := fsmtest.Submit("a", parent(t, dag.StepJob, plain(t), dag.Options{}, false), `1`)
-	d.do(submit, fsmtest.Cancel(job), fsmtest.Purge(job), submit)
+	d.do(submit, fsmtest.Cancel(jobA), fsmtest.Purge(jobA), submit)
 	d.finish("do1")
 	d.wantResult(`1`)
 }
 
 // A detached child may end between the parent's retry and the timer that counts the children.
 func TestJobs_AChildThatEndsDuringARetryIsCountedOnce(t *testing.T) {
-	for _, version := range []uint32{kernel.Version4, kernel.Version} {
+	for _, version := range []uint32{meta.Version4, meta.Version} {
 		d := newDriver(t, version)
 		d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, plain(t), dag.Options{Detached: true, MaxParallel: 2}, false), `[1,2,3]`))
-		d.do(fsmtest.Cancel(job), fsmtest.Retry(job), fsmtest.Complete(d.take("do1"), `1`))
-		if version == kernel.Version4 {
+		d.do(fsmtest.Cancel(jobA), fsmtest.Retry(jobA), fsmtest.Complete(d.take("do1"), `1`))
+		if version == meta.Version4 {
 			d.wantRunning("do2") // the count has underflowed, and nothing starts
-			d.do(kernel.FinishUpgrade(kernel.Version))
+			d.do(kernel.FinishUpgrade(meta.Version))
 		}
 		d.wantRunning("do2 do3")
 		d.finish("do3", "do2")
@@ -67,14 +68,14 @@ func TestJobs_AChildThatEndsDuringARetryIsCountedOnce(t *testing.T) {
 }
 
 func TestJobs_CancelAfterRetryReachesTheChildrenOfBefore(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, plain(t), dag.Options{}, false), `[1,2]`))
-	d.do(fsmtest.Cancel(job), fsmtest.Retry(job), fsmtest.Cancel(job))
+	d.do(fsmtest.Cancel(jobA), fsmtest.Retry(jobA), fsmtest.Cancel(jobA))
 	d.wantRunning("")
 }
 
 func TestJobs_ThatLostARaceAreCanceledBeforeContinueAsNew(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", fsmtest.Build(t, "loop", func(b *dag.Builder) {
 		first := []dag.Condition{{Of: dag.Input(), Is: []dag.Raw{dag.Raw("1")}}}
 		slow := b.Jobs("slow", plain(t), dag.Step{Input: dag.Const([]byte("[7]")), When: first})
@@ -89,9 +90,9 @@ func TestJobs_ThatLostARaceAreCanceledBeforeContinueAsNew(t *testing.T) {
 }
 
 func TestJobs_NoChildStartsATaskAfterTheCancel(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, saga(t), dag.Options{}, false), `[1]`))
-	for _, g := range d.Apply(fsmtest.Complete(d.take("do1"), `1`), fsmtest.Cancel(job)).Grants {
+	for _, g := range d.Apply(fsmtest.Complete(d.take("do1"), `1`), fsmtest.Cancel(jobA)).Grants {
 		if g.Kind != "undo" {
 			t.Errorf("task %s was dispatched", g.Kind)
 		}
@@ -99,17 +100,17 @@ func TestJobs_NoChildStartsATaskAfterTheCancel(t *testing.T) {
 }
 
 func TestPause_AStepThatLostARaceMeanwhileDoesNotStart(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", fsmtest.Build(t, "race", func(b *dag.Builder) {
 		fast := b.Task("fast", dag.Step{Task: "ship", Input: dag.Input()})
 		slow := b.Job("slow", plain(t), dag.Step{Input: dag.Input(), After: []string{"fast"}})
 		b.Output(b.Some("race", []dag.Expr{fast, slow}, dag.Options{}))
 	}), `1`))
-	d.do(fsmtest.Pause(job, ""))
+	d.do(fsmtest.Pause(jobA, ""))
 	d.finish("ship1")
-	d.do(fsmtest.Resume(job))
+	d.do(fsmtest.Resume(jobA))
 	d.wantRunning("")
-	d.wantState(job, record.JobSuccess)
+	d.wantState(jobA, record.JobSuccess)
 }
 
 func TestPause_AJobNeitherStartsChildrenNorFinishesWithThem(t *testing.T) {
@@ -127,9 +128,9 @@ func TestPause_AJobNeitherStartsChildrenNorFinishesWithThem(t *testing.T) {
 		{dag.StepJobs, `[1,2]`, true, record.JobFailure, ""},
 	} {
 		t.Run(fmt.Sprint(c.kind, c.input, c.fails), func(t *testing.T) {
-			d := newDriver(t, kernel.Version)
+			d := newDriver(t, meta.Version)
 			d.do(fsmtest.Submit("a", parent(t, c.kind, plain(t), dag.Options{MaxParallel: 1}, false), c.input))
-			d.do(fsmtest.Pause(job, ""))
+			d.do(fsmtest.Pause(jobA, ""))
 			if c.fails {
 				d.fail("do1")
 			} else {
@@ -138,34 +139,34 @@ func TestPause_AJobNeitherStartsChildrenNorFinishesWithThem(t *testing.T) {
 			d.wait(30 * day) // longer than the child's retention
 			d.Reopen()
 			d.wantRunning("")
-			d.wantState(job, record.JobPaused)
-			d.do(fsmtest.Resume(job))
+			d.wantState(jobA, record.JobPaused)
+			d.do(fsmtest.Resume(jobA))
 			d.wantRunning(c.runningAfter)
-			d.wantState(job, c.after)
+			d.wantState(jobA, c.after)
 		})
 	}
 }
 
 func TestPause_AChildThatWasRetriedMeanwhileCounts(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, plain(t), dag.Options{}, false), `[1]`))
-	d.do(fsmtest.Pause(job, ""))
+	d.do(fsmtest.Pause(jobA, ""))
 	d.fail("do1")
 	d.do(fsmtest.Retry(d.jobOf["do1"]))
 	d.finish("do1")
-	d.do(fsmtest.Resume(job))
+	d.do(fsmtest.Resume(jobA))
 	d.wantResult(`[1]`)
 }
 
 func TestChild_HasTheTimeoutOfItsStep(t *testing.T) {
 	for kind, input := range map[dag.StepKind]string{dag.StepJob: `1`, dag.StepJobs: `[1]`} {
-		d := newDriver(t, kernel.Version)
+		d := newDriver(t, meta.Version)
 		d.do(fsmtest.Submit("a", parent(t, kind, plain(t), dag.Options{JobTimeoutMS: 1000}, false), input))
 		d.wait(900)
-		d.wantState(job, record.JobRunning)
+		d.wantState(jobA, record.JobRunning)
 		d.wait(100)
 		d.wantState(d.jobOf["do1"], record.JobFailure)
-		d.wantState(job, record.JobFailure)
+		d.wantState(jobA, record.JobFailure)
 	}
 }
 
@@ -173,20 +174,20 @@ func TestBind_ReachesChildrenAtAnyDepth(t *testing.T) {
 	cost := kernel.EntryCost
 	t.Cleanup(func() { kernel.EntryCost = cost })
 	kernel.EntryCost = 60 // so that binding takes several entries
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	inner := parent(t, dag.StepJob, plain(t), dag.Options{}, false)
 	submit := fsmtest.Submit("a", parent(t, dag.StepJobs, inner, dag.Options{}, false), `[1,2,3,4,5,6]`)
 	d.do(fsmtest.With(submit, &fsmpb.JobOptions{Version: "old"}))
 	d.wantRunning("")
-	d.do(fsmtest.Bind(job, ""))
+	d.do(fsmtest.Bind(jobA, ""))
 	d.wantRunning("do1 do2 do3 do4 do5 do6")
 }
 
 func TestBind_ReachesCompensation(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJob, saga(t), dag.Options{}, true), `1`))
 	d.finish("do1", "ship1")
-	d.do(fsmtest.Bind(job, "gone")) // the child has ended, but is pinned too
+	d.do(fsmtest.Bind(jobA, "gone")) // the child has ended, but is pinned too
 	d.fail("last0")
 	d.wait(1000)
 	d.wantRunning("")
@@ -194,22 +195,22 @@ func TestBind_ReachesCompensation(t *testing.T) {
 	v := d.M.View()
 	ids, _, err := v.BoundTo("default", "parent", "gone", record.JobID{}, 10, func() bool { return false })
 	v.Close()
-	if err != nil || len(ids) != 1 || ids[0] != job {
+	if err != nil || len(ids) != 1 || ids[0] != jobA {
 		t.Fatalf("a roll of the workflow finds %v, %v", ids, err)
 	}
-	d.do(fsmtest.Bind(job, ""))
+	d.do(fsmtest.Bind(jobA, ""))
 	d.finish("undo")
-	d.do(fsmtest.Bind(job, "new")) // allowed on an ended job, for a later retry
+	d.do(fsmtest.Bind(jobA, "new")) // allowed on an ended job, for a later retry
 }
 
 func TestJobs_ARetryReopensCompensatedChildren(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, saga(t), dag.Options{}, false), `[1,2]`))
 	d.finish("do1", "ship1")
 	d.fail("do2")
 	d.wait(1000)
 	d.finish("undo")
-	d.do(fsmtest.Retry(job))
+	d.do(fsmtest.Retry(jobA))
 	d.wantRunning("do1 do2")
 	d.do(fsmtest.Complete(d.take("do1"), `9`))
 	d.finish("ship9", "do2", "ship2")
@@ -218,7 +219,7 @@ func TestJobs_ARetryReopensCompensatedChildren(t *testing.T) {
 
 func TestChild_OfAStaleStepIsReplaced(t *testing.T) {
 	for kind, format := range map[dag.StepKind]string{dag.StepJob: `%d`, dag.StepJobs: `[%d]`} {
-		d := newDriver(t, kernel.Version)
+		d := newDriver(t, meta.Version)
 		d.do(fsmtest.Submit("a", fsmtest.Build(t, "parent", func(b *dag.Builder) {
 			made := b.Task("make", dag.Step{Task: "ship", Input: dag.Input(), Undo: &dag.Undo{Task: "undo"}})
 			add := map[dag.StepKind]func(string, *dag.Graph, dag.Step) dag.Expr{dag.StepJob: b.Job, dag.StepJobs: b.Jobs}[kind]
@@ -228,7 +229,7 @@ func TestChild_OfAStaleStepIsReplaced(t *testing.T) {
 		d.fail("do1")
 		d.wait(1000)
 		d.finish("undo")
-		d.do(fsmtest.Retry(job))
+		d.do(fsmtest.Retry(jobA))
 		d.do(fsmtest.Complete(d.take("ship0"), fmt.Sprintf(format, 2)))
 		d.wait(8 * day)
 		if d.exists(d.jobOf["do1"]) {
@@ -240,7 +241,7 @@ func TestChild_OfAStaleStepIsReplaced(t *testing.T) {
 }
 
 func TestChildOptions_NeedVersion5(t *testing.T) {
-	d := newDriver(t, kernel.Version4)
+	d := newDriver(t, meta.Version4)
 	settled := parent(t, dag.StepJob, plain(t), dag.Options{Settled: true}, false)
 	for _, g := range []*dag.Graph{
 		settled,
@@ -264,11 +265,11 @@ func TestExpand_BelowVersion5RejectsANewPlanInTheOldWords(t *testing.T) {
 		`dag: step "child": tolerate is for a map, and settled for a map or a task: leave them out`: parent(t, dag.StepJob,
 			plain(t), dag.Options{Settled: true}, false),
 	} {
-		d := newDriver(t, kernel.Version4)
+		d := newDriver(t, meta.Version4)
 		d.do(fsmtest.Submit("a", fsmtest.Build(t, "planning", func(b *dag.Builder) {
 			b.Output(b.Expand("steps", dag.Step{Input: dag.Input()}))
 		}), fmt.Sprintf(`{"graph":%s,"input":1}`, dag.Encode(plan))))
-		if got := d.Job(job).Error.Err.Message; got != "fsm: the graph cannot be used: "+want {
+		if got := d.Job(jobA).Error.Err.Message; got != "fsm: the graph cannot be used: "+want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

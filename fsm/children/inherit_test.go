@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/unique"
 )
@@ -46,7 +47,7 @@ type carried [2]proto.Message
 func (d *driver) carriedBy(id record.JobID) carried {
 	v := d.M.View()
 	defer v.Close()
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	return carried{
 		&fsmpb.SubmitJob{Job: id[:], Namespace: j.Namespace, NotBeforeMs: j.NotBefore, RetainMs: j.RetainMS, Key: j.Key},
 		j.Opts,
@@ -55,7 +56,7 @@ func (d *driver) carriedBy(id record.JobID) carried {
 
 func TestDerivedJobs_InheritWhatTheManualSays(t *testing.T) {
 	table := inheritance(t)
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	graph := fsmtest.Build(t, "all", func(b *dag.Builder) {
 		b.Job("detached", plain(t), dag.Step{Input: dag.Input(), Options: dag.Options{Detached: true}})
 		b.Task("finally", dag.Step{Task: "last", Input: dag.Input(), Finally: true})
@@ -71,24 +72,24 @@ func TestDerivedJobs_InheritWhatTheManualSays(t *testing.T) {
 	})
 	submit.GetSubmitJob().RetainMs, submit.GetSubmitJob().Key = day, "key"
 	d.do(fsmtest.CreateBatchCmd(batch), submit)
-	d.do(fsmtest.Cancel(job))
+	d.do(fsmtest.Cancel(jobA))
 
 	v := d.M.View()
 	defer v.Close()
 	child := func(name string) carried {
 		step, _ := graph.Lookup(name)
-		return d.carriedBy(record.JobID(v.Disk.Get(record.KeyChild(record.TaskRef{Job: job, Step: uint32(step)}))))
+		return d.carriedBy(record.JobID(v.Disk.Get(record.KeyChild(record.TaskRef{Job: jobA, Step: uint32(step)}))))
 	}
-	fork, err := v.Fork(job, "", nil, nil)
+	fork, err := v.Fork(jobA, "", nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	origin := d.carriedBy(job)
+	origin := d.carriedBy(jobA)
 	options := origin[1].(*fsmpb.JobOptions)
 	key := unique.UniqueHash("default", "all", options.Unique)
 	options.TopKey, options.TopSchedule = key[:], other[:]
 	derived := []carried{
-		child("child"), child("detached"), d.carriedBy(d.Job(job).Undo.By),
+		child("child"), child("detached"), d.carriedBy(d.Job(jobA).Undo.By),
 		{&fsmpb.SubmitJob{Namespace: "default"}, fork.Options}, // the API adds nothing else
 	}
 	// The job above cannot have these, or they are content that the cluster computes for each job.
@@ -119,7 +120,7 @@ func TestDerivedJobs_InheritWhatTheManualSays(t *testing.T) {
 }
 
 func TestDerivedJobs_TheirTasksSeeTheScheduledTime(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Every(t, "s", hour, func(c *fsmpb.SetSchedule) { c.Graph = dag.Encode(parent(t, dag.StepJob, saga(t), dag.Options{}, true)) }))
 	d.wait(hour)
 	at := d.Schedule("s").LastTickMS

@@ -6,8 +6,11 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -24,8 +27,8 @@ const (
 
 // startItems starts a step that runs a child for each item. After a retry it starts over at the
 // first item.
-func (t Tx) startItems(j *kernel.Job, i uint32) {
-	total, err := t.CountItems(j, i)
+func (t Tx) startItems(j *job.Job, i uint32) {
+	total, err := payload.CountItems(t.Core(), j, i)
 	if err == nil && total > itemsMax {
 		err = fmt.Errorf(t.StoredText(
 			"the list has %d items, and at most %d can be child jobs: use Each, or give each child several items",
@@ -45,7 +48,7 @@ func (t Tx) restart(ref record.TaskRef, total uint64) {
 		m.Dead = old.Dead
 	}
 	t.setMany(ref, m)
-	t.AdvanceChildren(ref)
+	workflow.AdvanceChildren(t.Core(), ref)
 }
 
 // FireMany handles the timer that advances a step with child jobs.
@@ -58,7 +61,7 @@ func (t Tx) FireMany(ref record.TaskRef) {
 	case j.Steps[ref.Step].State != record.TaskWaiting || t.paused(j):
 	case m != nil:
 		t.advance(j, ref, m)
-	case t.Since(kernel.VersionFamily):
+	case t.Since(meta.VersionFamily):
 		switch kind := j.Plan.Steps[ref.Step].Step.Kind; {
 		case kind != dag.StepJob && kind != dag.StepExpand:
 		case t.Since(meta.VersionDiskPause) && waits(j, ref.Step) && t.Get(record.KeyChild(ref)) == nil:
@@ -71,11 +74,11 @@ func (t Tx) FireMany(ref record.TaskRef) {
 
 // advance handles the deferred items, starts as many others as may run, and ends the step when no
 // item is left.
-func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
+func (t Tx) advance(j *job.Job, ref record.TaskRef, m *Many) {
 	maxLive := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
 	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < maxLive && t.mayAdd(j, m) {
 		if t.Spent() {
-			t.AdvanceChildren(ref)
+			workflow.AdvanceChildren(t.Core(), ref)
 			return
 		}
 		var err error
@@ -92,7 +95,7 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 			return
 		}
 		m = ManyOf(t, ref)
-		if m == nil || m.Over || t.Since(kernel.VersionFamily) && !waits(j, ref.Step) {
+		if m == nil || m.Over || t.Since(meta.VersionFamily) && !waits(j, ref.Step) {
 			return
 		}
 	}
@@ -105,14 +108,14 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 
 // mayAdd reports whether the disks and the quotas allow another child job. A quota always allows
 // the first child, because the parent counts toward it too and could otherwise never finish.
-func (t Tx) mayAdd(j *kernel.Job, m *Many) bool {
+func (t Tx) mayAdd(j *job.Job, m *Many) bool {
 	return !t.DiskPaused() && (m.Live == 0 || !t.AtQuota(j.Namespace))
 }
 
-func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
-	doc, err := t.TakeItems(j, ref.Step, m.Total)
+func (t Tx) finish(j *job.Job, ref record.TaskRef, m *Many) {
+	doc, err := payload.TakeItems(t.Core(), j, ref.Step, m.Total)
 	switch {
-	case errors.Is(err, kernel.ErrItemMissing): // before version 5 Live could be too low
+	case errors.Is(err, payload.ErrItemMissing): // before version 5 Live could be too low
 		t.restart(ref, m.Total)
 	case err != nil:
 		t.failStep(j, ref.Step, t.StoredText("cannot combine the results into a list: ", "the results make no list: ")+err.Error())
@@ -120,14 +123,14 @@ func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
 		if m.Dead == 0 { // otherwise keep the record: a retry after compensation needs the count
 			t.Del(keyMany(ref))
 		}
-		t.Arrived(j, ref.Step, doc)
+		workflow.CompleteWait(t.Core(), j, ref.Step, doc)
 	}
 }
 
 // beginNext counts the next item as live and starts it.
-func (t Tx) beginNext(j *kernel.Job, ref record.TaskRef, m *Many) error {
+func (t Tx) beginNext(j *job.Job, ref record.TaskRef, m *Many) error {
 	n := m.Next
-	doc, next, ok, err := t.ItemAt(j, ref.Step, m.cursor)
+	doc, next, ok, err := payload.ItemAt(t.Core(), j, ref.Step, m.cursor)
 	if err != nil || !ok {
 		return fmt.Errorf("item %d cannot be read: %v", n, err)
 	}
@@ -142,20 +145,20 @@ func (t Tx) beginNext(j *kernel.Job, ref record.TaskRef, m *Many) error {
 }
 
 // begin creates or retries the child of an item, unless the item is already done.
-func (t Tx) begin(j *kernel.Job, at record.TaskRef, doc []byte) error {
+func (t Tx) begin(j *job.Job, at record.TaskRef, doc []byte) error {
 	if WrittenOff(t, at) {
 		return t.collectItem(j, at)
 	}
-	c := t.Child(at)
-	if c != nil && t.Since(kernel.VersionFamily) {
+	c := workflow.Child(t.Core(), at)
+	if c != nil && t.Since(meta.VersionFamily) {
 		t.SpendJob(c)
 	}
-	if t.HasItem(at) {
-		if c == nil || !t.Compensated(c) {
+	if payload.HasItem(t.Core(), at) {
+		if c == nil || !workflow.Compensated(t.Core(), c) {
 			t.itemDone(at)
 			return nil
 		}
-		t.DropItem(j, at)
+		payload.DropItem(t.Core(), j, at)
 	}
 	switch {
 	case c == nil:
@@ -163,20 +166,20 @@ func (t Tx) begin(j *kernel.Job, at record.TaskRef, doc []byte) error {
 	case !t.mustReopen(c):
 		return t.collectItem(j, at)
 	}
-	if r := t.Reopen(c); r != nil {
+	if r := manage.Reopen(t.Core(), c); r != nil {
 		return r
 	}
 	return nil
 }
 
 // itemEnded handles the end of an item's child.
-func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
+func (t Tx) itemEnded(c, j *job.Job, at record.TaskRef) {
 	m := ManyOf(t, at)
-	if t.Since(kernel.VersionFamily) {
+	if t.Since(meta.VersionFamily) {
 		// Ignore an item at or beyond Next: its child dates from before a retry, and begin will see
 		// that it has ended. Also ignore an item that is already done, whose child was retried
 		// directly.
-		if at.Shard > m.Next || t.HasItem(at) || WrittenOff(t, at) || slices.Contains(m.deferred, at.Shard) {
+		if at.Shard > m.Next || payload.HasItem(t.Core(), at) || WrittenOff(t, at) || slices.Contains(m.deferred, at.Shard) {
 			return
 		}
 	}
@@ -194,16 +197,16 @@ func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
 
 // collectItem finishes a live item if its child has finished. The caller fails the step on an
 // error.
-func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
-	c := t.Child(at)
+func (t Tx) collectItem(j *job.Job, at record.TaskRef) error {
+	c := workflow.Child(t.Core(), at)
 	m := ManyOf(t, at)
 	opts := &j.Plan.Steps[at.Step].Opts
 	switch {
 	case WrittenOff(t, at):
-		if opts.Settled && !t.HasItem(at) {
-			t.KeepItemError(j, at, caughtError(t, at))
+		if opts.Settled && !payload.HasItem(t.Core(), at) {
+			payload.StoreError(t.Core(), j, at, record.Fence{Index: t.Index}, caughtError(t, at))
 		}
-		if c != nil && kernel.Unsettled(t, c.ID) {
+		if c != nil && job.Unsettled(t, c.ID) {
 			m.compensating = append(m.compensating, at.Shard)
 			t.setMany(at, m)
 		} else {
@@ -222,7 +225,7 @@ func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 		t.writeOff(c, at)
 		return t.collectItem(j, at)
 	}
-	if t.Since(kernel.VersionFamily) {
+	if t.Since(meta.VersionFamily) {
 		m.failedBy = at.Shard
 		t.setMany(at, m)
 	}
@@ -230,14 +233,14 @@ func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 }
 
 // storeResult stores the result of an item's child and finishes the item.
-func (t Tx) storeResult(c, j *kernel.Job, at record.TaskRef) error {
-	doc, err := t.OutputDoc(c)
+func (t Tx) storeResult(c, j *job.Job, at record.TaskRef) error {
+	doc, err := payload.OutputDoc(t.Core(), c)
 	if err != nil {
 		return fmt.Errorf(t.StoredText(
 			"cannot read the result of job %s: %w",
 			"the result of job %s cannot be had: %w"), c.ID, err)
 	}
-	if r := t.KeepItem(j, at, doc); r != nil {
+	if r := payload.StoreItem(t.Core(), j, at, doc); r != nil {
 		return r
 	}
 	t.itemDone(at)
@@ -250,5 +253,5 @@ func (t Tx) itemDone(at record.TaskRef) {
 	m := ManyOf(t, at)
 	m.Live--
 	t.setMany(at, m)
-	t.AdvanceChildren(at)
+	workflow.AdvanceChildren(t.Core(), at)
 }

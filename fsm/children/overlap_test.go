@@ -6,6 +6,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -27,13 +29,13 @@ func keyed(t *testing.T, id, input string, u *fsmpb.Unique) *fsmpb.Command {
 func TestUnique_TheKeyIsHeldUntilTheJobIsSettled(t *testing.T) {
 	for name, settle := range settling {
 		t.Run(name, func(t *testing.T) {
-			d := newDriver(t, kernel.Version)
+			d := newDriver(t, meta.Version)
 			d.do(keyed(t, "a", `1`, &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE}))
 			d.finish("do1", "ship1")
 			d.fail("last0")
 			d.Existing(keyed(t, "b", `2`, &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE}), "a")
-			d.Refused(keyed(t, "b", `2`, &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE, OnConflict: fsmpb.Unique_REJECT}), kernel.CodeExists)
-			settle(d, job)
+			d.Refused(keyed(t, "b", `2`, &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE, OnConflict: fsmpb.Unique_REJECT}), refusal.CodeExists)
+			settle(d, jobA)
 			d.do(keyed(t, "b", `2`, &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE}))
 			d.wantRunning("do2")
 		})
@@ -48,15 +50,15 @@ func TestUnique_TheNextJobStartsWhenTheHolderIsSettled(t *testing.T) {
 	} {
 		for name, settle := range settling {
 			t.Run(u.Mode.String()+"/"+name, func(t *testing.T) {
-				d := newDriver(t, kernel.Version)
+				d := newDriver(t, meta.Version)
 				d.do(keyed(t, "a", `1`, u))
 				d.finish("do1", "ship1")
-				d.do(keyed(t, "b", `2`, u), fsmtest.Cancel(job))
+				d.do(keyed(t, "b", `2`, u), fsmtest.Cancel(jobA))
 				d.do(keyed(t, "c", `3`, u))
 				d.wait(1000)
 				d.wantRunning("undo")
 				d.wantState(fsmtest.JobID("b"), record.JobCanceled)
-				settle(d, job)
+				settle(d, jobA)
 				d.wantRunning("do3")
 			})
 		}
@@ -65,7 +67,7 @@ func TestUnique_TheNextJobStartsWhenTheHolderIsSettled(t *testing.T) {
 
 func TestUnique_TheEndOfThePeriodStartsTheNextJob(t *testing.T) {
 	u := &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE, OnConflict: fsmpb.Unique_REPLACE, PeriodMs: hour}
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(keyed(t, "a", `1`, u))
 	d.finish("do1", "ship1")
 	d.do(keyed(t, "b", `2`, u))
@@ -80,7 +82,7 @@ func TestSchedule_NoRunOverlapsACompensation(t *testing.T) {
 	for _, overlap := range []fsmpb.Overlap{fsmpb.Overlap_OVERLAP_SKIP, fsmpb.Overlap_OVERLAP_QUEUE_ONE, fsmpb.Overlap_OVERLAP_CANCEL_OLD} {
 		for name, settle := range settling {
 			t.Run(overlap.String()+"/"+name, func(t *testing.T) {
-				d := newDriver(t, kernel.Version)
+				d := newDriver(t, meta.Version)
 				set := fsmtest.Every(t, "s", period, func(c *fsmpb.SetSchedule) {
 					c.Graph, c.Input, c.Overlap = dag.Encode(parent(t, dag.StepJob, saga(t), dag.Options{}, true)), fsmtest.Inline(`1`), overlap
 				})
@@ -109,12 +111,12 @@ func TestSchedule_NoRunOverlapsACompensation(t *testing.T) {
 
 // Version 4 released the key and the schedule when the job ended. Settling must not do it again.
 func TestSettling_AfterTheUpgradeReleasesNothingTwice(t *testing.T) {
-	d := newDriver(t, kernel.Version4)
+	d := newDriver(t, meta.Version4)
 	d.do(fsmtest.Every(t, "s", hour, func(c *fsmpb.SetSchedule) { c.Graph, c.Input = dag.Encode(saga(t)), fsmtest.Inline(`1`) }))
 	d.wait(hour)
 	d.finish("do1")
 	d.fail("ship1")
-	d.do(kernel.FinishUpgrade(kernel.Version))
+	d.do(kernel.FinishUpgrade(meta.Version))
 	d.finish("undo")
 	if n := d.Schedule("s").Running; n != 0 {
 		t.Errorf("the schedule has %d running jobs", n)

@@ -10,14 +10,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // wantRefused checks that a retry and its dry run are rejected alike, with a message that names a
 // job.
-func (d *driver) wantRefused(id record.JobID, code kernel.Code, names record.JobID) {
+func (d *driver) wantRefused(id record.JobID, code refusal.Code, names record.JobID) {
 	d.T.Helper()
 	v := d.M.View()
 	_, _, err := v.RetryPlan(id)
@@ -26,7 +27,7 @@ func (d *driver) wantRefused(id record.JobID, code kernel.Code, names record.Job
 	if r == nil || r.Code != code || !strings.Contains(r.Message, names.String()) {
 		d.T.Fatalf("the retry is answered with %v, want %s about job %s", r, code, names)
 	}
-	if dry, ok := errors.AsType[*kernel.Refusal](err); !ok || *dry != *r {
+	if dry, ok := errors.AsType[*refusal.Refusal](err); !ok || *dry != *r {
 		d.T.Fatalf("the dry run is answered with %v, and the retry with %v", err, r)
 	}
 }
@@ -68,13 +69,13 @@ func TestRetry_AChildRunsUnderTheKeyOfItsTopLevelJob(t *testing.T) {
 		"until-start": {&fsmpb.Unique{Scope: fsmpb.Unique_UNTIL_START}, "do1 do3"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDriver(t, kernel.Version)
+			d := newDriver(t, meta.Version)
 			d.do(underKey(t, "a", `1`, c.key))
 			d.fail("do1")
 			child := d.jobOf["do1"]
 			if name != "until-start" {
 				d.do(underKey(t, "b", `2`, c.key))
-				d.wantRefused(child, kernel.CodeExists, job)
+				d.wantRefused(child, refusal.CodeExists, jobA)
 				d.finish("do2")
 			}
 			d.do(fsmtest.Retry(child))
@@ -87,7 +88,7 @@ func TestRetry_AChildRunsUnderTheKeyOfItsTopLevelJob(t *testing.T) {
 				d.do(underKey(t, "c", `3`, c.key))
 				d.wantRunning("do3")
 			case "keep-latest":
-				d.wantRefused(job, kernel.CodeExists, fsmtest.JobID("c"))
+				d.wantRefused(jobA, refusal.CodeExists, fsmtest.JobID("c"))
 				d.finish("do1")
 				d.wantRunning("do3")
 			}
@@ -97,7 +98,7 @@ func TestRetry_AChildRunsUnderTheKeyOfItsTopLevelJob(t *testing.T) {
 
 func TestRetry_AChildKeepsItsTopLevelJobUntilThatIsPurged(t *testing.T) {
 	key := &fsmpb.Unique{Mode: fsmpb.Unique_KEEP_LATEST}
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	first := underKey(t, "a", `1`, key)
 	first.GetSubmitJob().RetainMs = 1000
 	d.do(first)
@@ -106,22 +107,22 @@ func TestRetry_AChildKeepsItsTopLevelJobUntilThatIsPurged(t *testing.T) {
 	d.do(fsmtest.Retry(child), underKey(t, "b", `2`, key))
 	d.wait(hour)
 	d.wantRunning("do1")
-	d.do(fsmtest.Purge(job))
+	d.do(fsmtest.Purge(jobA))
 	d.wantRunning("do1 do2")
 	d.fail("do1")
-	d.wantRefused(child, kernel.CodeExists, fsmtest.JobID("b"))
+	d.wantRefused(child, refusal.CodeExists, fsmtest.JobID("b"))
 }
 
 func TestRetry_ACompensationRunsUnderTheKeyOfItsSaga(t *testing.T) {
 	key := &fsmpb.Unique{Mode: fsmpb.Unique_UNIQUE, OnConflict: fsmpb.Unique_REPLACE}
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(keyed(t, "a", `1`, key))
 	d.finish("do1", "ship1")
 	d.fail("last0")
 	d.fail("undo")
-	stuck := d.Job(job).Undo.By
+	stuck := d.Job(jobA).Undo.By
 	d.do(keyed(t, "b", `2`, key))
-	d.wantRefused(stuck, kernel.CodeExists, fsmtest.JobID("b"))
+	d.wantRefused(stuck, refusal.CodeExists, fsmtest.JobID("b"))
 	d.fail("do2")
 	d.do(fsmtest.Retry(stuck))
 	d.do(keyed(t, "c", `3`, key))
@@ -132,7 +133,7 @@ func TestRetry_ACompensationRunsUnderTheKeyOfItsSaga(t *testing.T) {
 
 func TestRetry_RespectsTheOverlapPolicy(t *testing.T) {
 	for _, overlap := range []fsmpb.Overlap{fsmpb.Overlap_OVERLAP_SKIP, fsmpb.Overlap_OVERLAP_ALLOW} {
-		d := newDriver(t, kernel.Version)
+		d := newDriver(t, meta.Version)
 		d.do(fsmtest.Every(t, "s", hour, func(c *fsmpb.SetSchedule) {
 			c.Graph, c.Overlap = dag.Encode(parent(t, dag.StepJob, plain(t), dag.Options{}, false)), overlap
 		}))
@@ -146,10 +147,10 @@ func TestRetry_RespectsTheOverlapPolicy(t *testing.T) {
 			continue
 		}
 		second := d.Job(d.jobOf["do1"]).PartOf
-		d.wantRefused(first, kernel.CodeConflict, second)
-		d.wantRefused(child, kernel.CodeConflict, first)
+		d.wantRefused(first, refusal.CodeConflict, second)
+		d.wantRefused(child, refusal.CodeConflict, first)
 		d.do(fsmtest.Purge(first))
-		d.wantRefused(child, kernel.CodeConflict, second)
+		d.wantRefused(child, refusal.CodeConflict, second)
 		d.finish("do1")
 		d.do(fsmtest.Retry(child))
 		d.wait(hour)
@@ -160,7 +161,7 @@ func TestRetry_RespectsTheOverlapPolicy(t *testing.T) {
 }
 
 func TestRedrive_RunsTheJobsOfAScheduleOneAtATimeAndLast(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Every(t, "s", hour, func(c *fsmpb.SetSchedule) { c.Graph = dag.Encode(plain(t)) }))
 	var failed []record.JobID
 	for range 3 {
@@ -186,7 +187,7 @@ func TestRedrive_RunsTheJobsOfAScheduleOneAtATimeAndLast(t *testing.T) {
 }
 
 func TestSchedule_WaitsForTheHandlerOfACanceledCompensation(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Every(t, "s", hour, func(c *fsmpb.SetSchedule) { c.Graph, c.Overlap = dag.Encode(saga(t)), fsmpb.Overlap_OVERLAP_QUEUE_ONE }))
 	d.wait(hour)
 	d.finish("do1")
@@ -226,7 +227,7 @@ func TestRetry_RevivesNoPartOfASagaThatWasRolledBack(t *testing.T) {
 		})},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := newDriver(t, kernel.Version)
+			d := newDriver(t, meta.Version)
 			d.do(fsmtest.Submit("a", nested(t, c.graph), c.input))
 			d.finish(strings.Fields(c.finish)...)
 			d.fail("do2")
@@ -239,8 +240,8 @@ func TestRetry_RevivesNoPartOfASagaThatWasRolledBack(t *testing.T) {
 				d.do(fsmtest.Retry(d.jobOf["do2"]))
 				return
 			}
-			d.wantRefused(d.jobOf["do2"], kernel.CodeConflict, job)
-			d.do(fsmtest.Retry(job))
+			d.wantRefused(d.jobOf["do2"], refusal.CodeConflict, jobA)
+			d.do(fsmtest.Retry(jobA))
 			if _, ok := d.running["do2"]; !ok {
 				t.Errorf("after the retry of the top-level job, these run: %s", d.names())
 			}
@@ -249,39 +250,39 @@ func TestRetry_RevivesNoPartOfASagaThatWasRolledBack(t *testing.T) {
 }
 
 func TestRedrive_RetriesEachTopLevelJobOnce(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, plain(t), dag.Options{}, false), `[1,2,3]`),
 		fsmtest.Submit("tolerant", parent(t, dag.StepJobs, plain(t), dag.Options{Tolerate: 1}, false), `[4]`),
 		fsmtest.Submit("alone", plain(t), `5`))
-	d.do(fsmtest.Pause(job, "")) // so that all of its children fail before it does
+	d.do(fsmtest.Pause(jobA, "")) // so that all of its children fail before it does
 	for _, task := range []string{"do1", "do2", "do3", "do4", "do5"} {
 		d.fail(task)
 	}
-	d.do(fsmtest.Resume(job))
+	d.do(fsmtest.Resume(jobA))
 	// The retried job is canceled before it has resumed its children, so they are still dead.
 	d.entry(redrive(&fsmpb.StartRedrive{Filter: &fsmpb.DeadFilter{Workflow: "plain"}, TopLevel: true, Jobs: 2, PeriodMs: 100}))
 	d.Now++
-	if a := d.Answer(fsmtest.Pause(job, "")); a.Refusal != nil {
+	if a := d.Answer(fsmtest.Pause(jobA, "")); a.Refusal != nil {
 		t.Fatalf("the top-level job was not retried: %v", a.Refusal)
 	}
-	d.do(fsmtest.Cancel(job))
+	d.do(fsmtest.Cancel(jobA))
 	for range 3 {
 		d.wait(100)
 	}
 	d.wantRunning("do5")
-	d.wantState(job, record.JobCanceled)
+	d.wantState(jobA, record.JobCanceled)
 	d.wantRedrive(2, 1) // the failure of do4 was tolerated
 }
 
 func TestExplain_NamesTheWorkerThatACompensationWaitsFor(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJob, saga(t), dag.Options{}, false), `1`))
 	handler := d.take("do1")
-	d.do(fsmtest.Cancel(job))
+	d.do(fsmtest.Cancel(jobA))
 	d.wait(hour)
 	v := d.M.View()
 	defer v.Close()
-	for _, id := range []record.JobID{job, d.Job(job).Undo.By, d.Job(handler.Task.Job).Undo.By} {
+	for _, id := range []record.JobID{jobA, d.Job(jobA).Undo.By, d.Job(handler.Task.Job).Undo.By} {
 		e, err := v.Explain(id, "", nil)
 		want := "step do of job " + handler.Task.Job.String() + " to stop on worker w"
 		if err != nil || !slices.ContainsFunc(e.Reasons, func(r view.Reason) bool { return strings.Contains(r.Text, want) }) ||

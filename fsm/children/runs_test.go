@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	jobs "github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/tasklog"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -31,7 +32,7 @@ func (d *driver) attempts(f view.AttemptFilter, pageSize int) (all []string) {
 	v := d.M.View()
 	defer v.Close()
 	for after := (view.AttemptToken{}); ; {
-		page, next, err := v.Attempts(job, f, after, pageSize)
+		page, next, err := v.Attempts(jobA, f, after, pageSize)
 		if err != nil {
 			d.T.Fatal(err)
 		}
@@ -48,7 +49,7 @@ func (d *driver) logs() (all []string) {
 	d.T.Helper()
 	v := d.M.View()
 	defer v.Close()
-	page, err := v.Logs(job, tasklog.LogFilter{}, 0, 1000)
+	page, err := v.Logs(jobA, tasklog.LogFilter{}, 0, 1000)
 	if err != nil {
 		d.T.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func (d *driver) logs() (all []string) {
 func TestAgain_KeepsTheLogAndTheAttemptsOfRecentRuns(t *testing.T) {
 	const runs = jobs.PastRunsKept + 3
 	for _, logged := range []bool{true, false} { // a job without a log is purged key by key
-		d := newDriver(t, kernel.Version)
+		d := newDriver(t, meta.Version)
 		d.entry(fsmtest.Submit("a", loop(t, nil), strconv.Itoa(runs)))
 		var attempts, lines []string
 		for run := range runs {
@@ -98,7 +99,7 @@ func TestAgain_KeepsTheLogAndTheAttemptsOfRecentRuns(t *testing.T) {
 		if got := d.logs(); !slices.Equal(got, lines) {
 			t.Errorf("log: %q\nwant %q", got, lines)
 		}
-		d.do(fsmtest.Purge(job))
+		d.do(fsmtest.Purge(jobA))
 		if n := d.Own("a"); n != 0 {
 			t.Errorf("the purge has left %d keys", n)
 		}
@@ -107,14 +108,14 @@ func TestAgain_KeepsTheLogAndTheAttemptsOfRecentRuns(t *testing.T) {
 
 // A run of this size is deleted by range, which must spare the log.
 func TestAgain_KeepsALimitedHistoryOfALargeRun(t *testing.T) {
-	d := newDriver(t, kernel.Version)
+	d := newDriver(t, meta.Version)
 	g := fsmtest.Build(t, "pages", func(b *dag.Builder) {
 		m := b.Map("m", dag.Step{Task: "do", Input: dag.Input(), Options: dag.Options{Tolerate: 1}})
 		b.Again(dag.Again{When: []dag.Condition{{Of: dag.Pick(m, "/0"), Is: []dag.Raw{dag.Raw("1")}}}, Input: dag.Const([]byte("[2]"))})
 		b.Output(m)
 	})
 	const items = 600
-	d.Run(t, d.Apply(fsmtest.Submit("a", g, "[1"+strings.Repeat(",1", items-1)+"]")), func(g kernel.Grant, in string) *fsmpb.Command {
+	d.Run(t, d.Apply(fsmtest.Submit("a", g, "[1"+strings.Repeat(",1", items-1)+"]")), func(g txn.Grant, in string) *fsmpb.Command {
 		if g.Task.Shard == items-1 {
 			d.Apply(fsmtest.LogLines(g, "last"))
 			return fsmtest.Failure(g, " no", true)
@@ -151,7 +152,7 @@ func TestUndoScope_SaysWhatIsNotCompensated(t *testing.T) {
 		"loop of one run":   {parent(t, dag.StepJob, loop(t, undo), dag.Options{}, true), 1, view.UndoScope{}},
 		"loop":              {parent(t, dag.StepJob, nested(t, loop(t, undo)), dag.Options{}, true), 3, view.UndoScope{EarlierRuns: true}},
 	} {
-		d := newDriver(t, kernel.Version)
+		d := newDriver(t, meta.Version)
 		d.do(fsmtest.Submit("a", c.graph, strconv.Itoa(c.runs)))
 		for n := c.runs; n > 0; n-- {
 			d.do(fsmtest.Complete(d.take("do"+strconv.Itoa(n)), strconv.Itoa(n-1)))
@@ -159,8 +160,8 @@ func TestUndoScope_SaysWhatIsNotCompensated(t *testing.T) {
 		}
 		d.fail("last0")
 		for {
-			if got := d.Job(job).UndoScope; got != c.want {
-				t.Errorf("%s, %s: %+v, want %+v", name, d.Job(job).Undo.State, got, c.want)
+			if got := d.Job(jobA).UndoScope; got != c.want {
+				t.Errorf("%s, %s: %+v, want %+v", name, d.Job(jobA).Undo.State, got, c.want)
 			}
 			if d.names() == "" {
 				break

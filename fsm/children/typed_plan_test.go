@@ -38,7 +38,7 @@ func TestExpand_TypesAndErrorDetailsStartWithVersion6(t *testing.T) {
 		failure := fsmtest.Failure(g, "no", true)
 		failure.GetFailTask().Error.Details = `{"n":1}`
 		d.do(failure)
-		if e := d.Job(job).Error.Err; e.Type != "fanfold.JobFailed" || e.Cause != want.cause || e.Details != want.details {
+		if e := d.Job(jobA).Error.Err; e.Type != "fanfold.JobFailed" || e.Cause != want.cause || e.Details != want.details {
 			t.Errorf("version %d: %v", version, e)
 		}
 	}
@@ -57,7 +57,7 @@ func TestExpand_BelowVersion6RejectsATypedPlanInTheOldWords(t *testing.T) {
 		for _, o := range []dag.Options{{}, {PlanQueue: "q"}, {PlanScope: []string{"q"}}} {
 			d := newDriver(t, meta.Version5)
 			d.do(submitPlan(t, o, fmt.Sprintf(`{"graph":%s,"input":1}`, plan)))
-			if got := d.Job(job).Error.Err.Message; !strings.Contains(got, want) {
+			if got := d.Job(jobA).Error.Err.Message; !strings.Contains(got, want) {
 				t.Errorf("%s: got %s, want %s", plan, got, want)
 			}
 		}

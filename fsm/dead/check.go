@@ -1,12 +1,13 @@
 package dead
 
 import (
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // CheckJob verifies that a job in FAILURE is in the dead-letter queue, with its last error.
-func (c Checker) CheckJob(j *kernel.Job) {
+func (c Checker) CheckJob(j *job.Job) {
 	if j.State != record.JobFailure {
 		return
 	}
@@ -16,10 +17,10 @@ func (c Checker) CheckJob(j *kernel.Job) {
 		return
 	}
 	want := newDeadJob(j, e, func(id uint32) string { return c.M.QueueByID(id).Name })
-	if c.Memory[kernel.MemoryDead] == nil {
-		c.Memory[kernel.MemoryDead] = make(map[string]bool)
+	if c.Memory[txn.MemoryDead] == nil {
+		c.Memory[txn.MemoryDead] = make(map[string]bool)
 	}
-	c.Memory[kernel.MemoryDead].(map[string]bool)[string(want.key())] = true
+	c.Memory[txn.MemoryDead].(map[string]bool)[string(want.key())] = true
 	if got := c.M.Stored().Get(want.key()); string(got) != string(want.encode()) {
 		c.Bad("job %s is in the dead set as %x, should be %x", j.ID, got, want.encode())
 	}
@@ -28,7 +29,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 // Check verifies that the dead-letter queue holds no other jobs, and that every running redrive has
 // its timer.
 func (c Checker) Check() {
-	dead, _ := c.Memory[kernel.MemoryDead].(map[string]bool)
+	dead, _ := c.Memory[txn.MemoryDead].(map[string]bool)
 	c.Index("dead job", record.TagDead, dead)
 	c.M.Stored().Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
 		d := decodeRedrive(RedriveID(k[1:]), append([]byte(nil), b...))

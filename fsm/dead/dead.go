@@ -8,6 +8,10 @@ package dead
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -81,7 +85,7 @@ func (e *deadJob) matches(f *fsmpb.DeadFilter) bool {
 }
 
 // JobEnded adds a failed job to the dead-letter queue.
-func (t Tx) JobEnded(j *kernel.Job) {
+func (t Tx) JobEnded(j *job.Job) {
 	if j.State == record.JobFailure {
 		e := newDeadJob(j, t.failureOf(j), func(id uint32) string { return t.M.QueueByID(id).Name })
 		t.Set(e.key(), e.encode())
@@ -90,7 +94,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 
 // EndUndone removes a job that is being purged or retried from the dead-letter queue. Precondition:
 // j.FinishedMS is still set.
-func (t Tx) EndUndone(j *kernel.Job) {
+func (t Tx) EndUndone(j *job.Job) {
 	if j.State == record.JobFailure {
 		t.Del(keyDead(j.Namespace, j.FinishedMS, j.ID))
 	}
@@ -99,23 +103,23 @@ func (t Tx) EndUndone(j *kernel.Job) {
 func (e *deadJob) key() []byte { return keyDead(e.namespace, e.finishedMS, e.id) }
 
 // newDeadJob builds the entry for a job that failed with error e.
-func newDeadJob(j *kernel.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJob {
+func newDeadJob(j *job.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJob {
 	sp := &j.Plan.Steps[j.FailedAt.Step]
 	return &deadJob{
 		namespace: j.Namespace, finishedMS: j.FinishedMS, id: j.ID,
 		workflow: j.Plan.Graph.Name, step: sp.Step.Name, queue: queueName(sp.Queue),
-		errorType: e.GetType(), message: kernel.Truncate(e.GetMessage(), deadMessageMax), fingerprint: kernel.Fingerprint(e),
+		errorType: e.GetType(), message: refusal.Truncate(e.GetMessage(), deadMessageMax), fingerprint: job.Fingerprint(e),
 	}
 }
 
 // failureOf returns the error that failed a job: the error of the step itself, or else that of the
 // failed task's last attempt.
-func (t Tx) failureOf(j *kernel.Job) *fsmpb.Error {
-	if b := t.Get(record.KeyAttempt(j.FailedAt, kernel.StepErrorNumber)); b != nil {
-		return kernel.DecodeAttempt(b).Err
+func (t Tx) failureOf(j *job.Job) *fsmpb.Error {
+	if b := t.Get(record.KeyAttempt(j.FailedAt, job.StepErrorNumber)); b != nil {
+		return job.DecodeAttempt(b).Err
 	}
 	if tk := t.Task(j, j.FailedAt); tk != nil && tk.Tries > 0 {
-		return kernel.DecodeAttempt(t.MustGet(record.KeyAttempt(j.FailedAt, tk.Tries))).Err
+		return job.DecodeAttempt(t.MustGet(record.KeyAttempt(j.FailedAt, tk.Tries))).Err
 	}
 	return nil
 }
@@ -125,26 +129,26 @@ func (t Tx) failureOf(j *kernel.Job) *fsmpb.Error {
 //
 // Refusals: NOT_FOUND, CONFLICT (the job has not failed), INVALID (the reason is missing or too
 // long).
-func (t Tx) DiscardJob(c *fsmpb.DiscardJob) kernel.Answer {
+func (t Tx) DiscardJob(c *fsmpb.DiscardJob) txn.Answer {
 	j := t.Lookup(c.Job)
 	switch {
 	case j == nil:
-		return kernel.UnknownJob(c.Job)
+		return txn.UnknownJob(c.Job)
 	case j.State != record.JobFailure:
-		return kernel.No(kernel.CodeConflict, "job %s is %s: only a dead job (FAILURE) is discarded", j.ID, j.State)
+		return txn.Reject(refusal.CodeConflict, "job %s is %s: only a dead job (FAILURE) is discarded", j.ID, j.State)
 	case c.Reason == "" || len(c.Reason) > reasonMax:
-		return kernel.No(kernel.CodeInvalid, "a discard needs a reason of 1 to %d bytes: it removes a job that was never done", reasonMax)
+		return txn.Reject(refusal.CodeInvalid, "a discard needs a reason of 1 to %d bytes: it removes a job that was never done", reasonMax)
 	}
 	t.discard(j)
-	return kernel.Answer{Job: j.ID, State: record.JobFailure}
+	return txn.Answer{Job: j.ID, State: record.JobFailure}
 }
 
 // reasonMax limits the reason for a discard, in bytes.
 const reasonMax = 1024
 
-func (t Tx) discard(j *kernel.Job) {
+func (t Tx) discard(j *job.Job) {
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-	t.Purge(j)
+	manage.Purge(t.Core(), j)
 	t.Counters().JobsDiscarded++
 }
 

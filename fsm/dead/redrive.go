@@ -8,8 +8,11 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -142,10 +145,10 @@ func (r *redrive) pace() (jobs int, waitMS int64) {
 //
 // Refusals: INVALID, CONFLICT (the ID belongs to a redrive with other settings), TOO_LARGE (20 are
 // already running).
-func (t Tx) StartRedrive(c *fsmpb.StartRedrive) kernel.Answer {
+func (t Tx) StartRedrive(c *fsmpb.StartRedrive) txn.Answer {
 	id, r := checkRedrive(c)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	c = proto.CloneOf(c)
 	if c.Jobs == 0 {
@@ -155,12 +158,12 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) kernel.Answer {
 	record.Must(err)
 	if b := t.Get(keyRedrive(id)); b != nil {
 		if old := decodeRedrive(id, b); !bytes.Equal(old.raw, raw) {
-			return kernel.No(kernel.CodeConflict, "redrive %s already exists with different settings: choose a new id", record.JobID(id))
+			return txn.Reject(refusal.CodeConflict, "redrive %s already exists with different settings: choose a new id", record.JobID(id))
 		}
-		return kernel.Answer{Job: record.JobID(id), Existing: true}
+		return txn.Answer{Job: record.JobID(id), Existing: true}
 	}
 	if r := t.roomForRedrive(); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	d := &redrive{id: id, raw: raw, start: c, state: RedriveRunning, startedMS: t.Now}
 	due := t.Now
@@ -168,29 +171,29 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) kernel.Answer {
 		due++ // so that a job which it has retried cannot have ended at startedMS; see topLevel
 	}
 	t.scheduleRedrive(d, due)
-	return kernel.Answer{Job: record.JobID(id)}
+	return txn.Answer{Job: record.JobID(id)}
 }
 
-func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *kernel.Refusal) {
+func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *refusal.Refusal) {
 	id, ok := record.JobIDOf(c.Id)
 	switch {
 	case !ok:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
-	case !kernel.ValidName(c.Namespace):
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
+		return RedriveID{}, refusal.New(refusal.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
+	case !refusal.ValidName(c.Namespace):
+		return RedriveID{}, refusal.New(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > redriveJobsMax || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS ||
 		c.PeriodMs > 0 && c.PeriodMs < redriveIntervalMS:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid,
+		return RedriveID{}, refusal.New(refusal.CodeInvalid,
 			"the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000",
 			redriveJobsMax, redriveIntervalMS)
 	case c.Discard && c.Reason == "" || len(c.Reason) > reasonMax:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
+		return RedriveID{}, refusal.New(refusal.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
 	case c.Discard && c.TopLevel:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a redrive can retry top-level jobs, but cannot discard them: leave out one of the two options")
+		return RedriveID{}, refusal.New(refusal.CodeInvalid, "a redrive can retry top-level jobs, but cannot discard them: leave out one of the two options")
 	}
 	for _, s := range []string{c.GetFilter().GetWorkflow(), c.GetFilter().GetQueue(), c.GetFilter().GetErrorType()} {
 		if len(s) > 255 {
-			return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a name in the filter has more than 255 bytes")
+			return RedriveID{}, refusal.New(refusal.CodeInvalid, "a name in the filter has more than 255 bytes")
 		}
 	}
 	return RedriveID(id), nil
@@ -198,7 +201,7 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *kernel.Refusal) {
 
 // roomForRedrive rejects a new redrive if too many are running. Otherwise it deletes the oldest
 // finished ones that exceed redrivesKept.
-func (t Tx) roomForRedrive() *kernel.Refusal {
+func (t Tx) roomForRedrive() *refusal.Refusal {
 	running := 0
 	var ended [][]byte
 	t.Scan([]byte{record.TagRedrive}, func(k, b []byte) bool { // at most redrivesKept + redrivesRunning records
@@ -210,7 +213,7 @@ func (t Tx) roomForRedrive() *kernel.Refusal {
 		return true
 	})
 	if running >= redrivesRunning {
-		return kernel.Refuse(kernel.CodeTooLarge, "%d redrives are already running: stop one, or wait for one to finish", running)
+		return refusal.New(refusal.CodeTooLarge, "%d redrives are already running: stop one, or wait for one to finish", running)
 	}
 	for len(ended) >= redrivesKept {
 		t.Del(ended[0])
@@ -223,26 +226,26 @@ func (t Tx) roomForRedrive() *kernel.Refusal {
 // returns Existing and changes nothing.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) StopRedrive(c *fsmpb.StopRedrive) kernel.Answer {
+func (t Tx) StopRedrive(c *fsmpb.StopRedrive) txn.Answer {
 	id, ok := record.JobIDOf(c.Id)
 	if !ok {
-		return kernel.No(kernel.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
+		return txn.Reject(refusal.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
 	}
 	b := t.Get(keyRedrive(RedriveID(id)))
 	if b == nil {
-		return kernel.No(kernel.CodeNotFound,
+		return txn.Reject(refusal.CodeNotFound,
 			"there is no redrive %s: it was never started, or was forgotten after %d others", id, redrivesKept)
 	}
 	d := decodeRedrive(RedriveID(id), b)
 	if d.start.Namespace != c.Namespace {
-		return kernel.No(kernel.CodeNotFound, "there is no redrive %s in namespace %s", id, c.Namespace)
+		return txn.Reject(refusal.CodeNotFound, "there is no redrive %s in namespace %s", id, c.Namespace)
 	}
 	if d.state != RedriveRunning {
-		return kernel.Answer{Job: id, Existing: true}
+		return txn.Answer{Job: id, Existing: true}
 	}
 	t.ClearTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: id})
 	t.endRedrive(d, RedriveStopped)
-	return kernel.Answer{Job: id}
+	return txn.Answer{Job: id}
 }
 
 func (t Tx) endRedrive(d *redrive, s RedriveState) {
@@ -261,7 +264,7 @@ func (t Tx) scheduleRedrive(d *redrive, due int64) {
 // FireRedrive processes the next jobs of a redrive. It scans a limited part of the dead-letter
 // queue, and continues in the next log entry if too few jobs matched. If waits returns a reason for
 // a job, the redrive stops before that job and tries again later.
-func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string) {
+func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *job.Job) string) {
 	d := decodeRedrive(id, t.MustGet(keyRedrive(id)))
 	jobs, wait := d.pace()
 	fromMS, fromJob := d.cursorMS, d.cursorJob
@@ -277,7 +280,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 		if j == nil {
 			continue // purged together with an earlier job of this firing
 		}
-		if !d.start.Discard && t.Since(kernel.VersionQueueRules) {
+		if !d.start.Discard && t.Since(meta.VersionQueueRules) {
 			if !j.State.Ended() {
 				continue // retried by its parent during this firing
 			}
@@ -306,15 +309,15 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 			}
 		}
 		steps += len(j.Steps)
-		var a kernel.Answer
+		var a txn.Answer
 		if d.start.Discard {
 			t.discard(j)
 		} else {
-			a = kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: j.ID[:]})
+			a = manage.RetryJob(t.Core(), &fsmpb.RetryJob{Job: j.ID[:]})
 		}
 		if a.Refusal != nil {
 			d.refused++
-			d.refusal = kernel.Truncate(a.Refusal.Message, 255)
+			d.refusal = refusal.Truncate(a.Refusal.Message, 255)
 			continue
 		}
 		d.done++
@@ -335,7 +338,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 // topLevel returns the job that a redrive with the option top_level retries in place of j. It
 // returns nil if that job is running, or has run since the redrive started. So the job is retried
 // once, however many of its descendants are dead.
-func (t Tx) topLevel(d *redrive, j *kernel.Job) *kernel.Job {
+func (t Tx) topLevel(d *redrive, j *job.Job) *job.Job {
 	t.SpendJob(j)
 	root, running := manage.RetryRoot(t, j)
 	if running || root.FinishedMS > d.startedMS {

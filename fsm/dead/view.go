@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -128,8 +128,8 @@ func (v View) NotUndone() (n uint64, err error) {
 	defer record.Catch(&err)
 	left := deadScan
 	v.Disk.Scan([]byte{record.TagDead}, []byte{record.TagDead + 1}, func(k, b []byte) bool {
-		if e := decodeDead(k, b); strings.HasSuffix(e.workflow, kernel.UndoSuffix) {
-			if job := v.Disk.Get(record.KeyJob(e.id)); job != nil && len(kernel.DecodeJob(e.id, bytes.Clone(job)).Opts.GetUndoOf()) > 0 {
+		if e := decodeDead(k, b); strings.HasSuffix(e.workflow, job.CompensationSuffix) {
+			if jobID := v.Disk.Get(record.KeyJob(e.id)); jobID != nil && len(job.DecodeJob(e.id, bytes.Clone(jobID)).Opts.GetUndoOf()) > 0 {
 				n++
 			}
 		}

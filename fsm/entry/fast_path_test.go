@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -160,7 +160,7 @@ func TestDecodeEntry_BadStringsAreRefused(t *testing.T) {
 func BenchmarkEntry(b *testing.B) {
 	cmds := fsmtest.BenchSubmits(fsmtest.BenchBatch, dag.Encode(fsmtest.Chain(b, 1)))
 	for i := range fsmtest.BenchBatch {
-		cmds = append(cmds, fsmtest.Complete(kernel.Grant{Session: 1, Fence: record.Fence{Index: 1000, Pos: uint32(i)},
+		cmds = append(cmds, fsmtest.Complete(txn.Grant{Session: 1, Fence: record.Fence{Index: 1000, Pos: uint32(i)},
 			Task: record.TaskRef{Job: fsmtest.JobID("a")}}, `{"ok":true}`))
 	}
 	data, err := entry.EncodeEntry(1, cmds)

@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // CompareColdReplica applies a log to two replicas. The warm one keeps its caches and buffers its
@@ -19,10 +19,10 @@ import (
 //
 // Charges are compared because a difference in them changes the state only when an entry happens to
 // exhaust its budget, which random histories almost never hit.
-func CompareColdReplica(log []kernel.LogEntry, every int) error {
+func CompareColdReplica(log []txn.LogEntry, every int) error {
 	var replicas [2]*fsm.Machine
 	for i := range replicas {
-		m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{CacheBytes: 32 << 20, Logger: slog.New(slog.DiscardHandler)})
+		m, err := fsm.Open(vfs.NewMem(), "state", txn.Options{CacheBytes: 32 << 20, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			return err
 		}
@@ -67,14 +67,14 @@ func (h *Harness) CheckColdReplica() {
 }
 
 // outcome describes the parts of a result that must be the same on every replica.
-func outcome(r *kernel.Result) string {
+func outcome(r *txn.Result) string {
 	text := fmt.Appendf(nil, "cost %d, revokes %v, closed %v", r.Work.Charged, r.Revokes, r.ClosedSessions)
 	for _, a := range r.Answers {
 		refusal := a.Refusal
 		a.Refusal = nil
 		text = fmt.Appendf(text, ", answer %v %v", a, refusal)
 	}
-	for _, g := range kernel.EachGrant(r.Grants) {
+	for _, g := range txn.EachGrant(r.Grants) {
 		text = fmt.Appendf(text, ", grant %s %s to %d (attempt %d, key %d)", g.Task, g.Fence, g.Session, g.Attempt, g.Undone)
 	}
 	for _, f := range r.Finished {

@@ -8,7 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -92,14 +93,14 @@ func Connected(session uint64, is bool) *fsmpb.Command {
 }
 
 // Complete returns the report that a leased task succeeded with the result doc.
-func Complete(g kernel.Grant, doc string) *fsmpb.Command {
+func Complete(g txn.Grant, doc string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Result: Inline(doc),
 	}}}
 }
 
 // Together returns one report with the results of consecutive map items, starting at g.
-func Together(g kernel.Grant, docs ...string) *fsmpb.Command {
+func Together(g txn.Grant, docs ...string) *fsmpb.Command {
 	c := &fsmpb.CompleteItems{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()}
 	for _, doc := range docs {
 		c.Results = append(c.Results, []byte(doc))
@@ -108,14 +109,14 @@ func Together(g kernel.Grant, docs ...string) *fsmpb.Command {
 }
 
 // Failure returns the report that a leased task failed. A permanent failure is not retried.
-func Failure(g kernel.Grant, msg string, permanent bool) *fsmpb.Command {
+func Failure(g txn.Grant, msg string, permanent bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Permanent: permanent,
 		Error: &fsmpb.Error{Type: "test", Message: msg},
 	}}}
 }
 
-func failureOf(g kernel.Grant, errorType string) *fsmpb.Command {
+func failureOf(g txn.Grant, errorType string) *fsmpb.Command {
 	c := Failure(g, "err", false)
 	c.GetFailTask().Error.Type = errorType
 	return c
@@ -123,28 +124,28 @@ func failureOf(g kernel.Grant, errorType string) *fsmpb.Command {
 
 // RateLimited returns the report that a task was rate-limited, which pauses its task type for ms
 // milliseconds.
-func RateLimited(g kernel.Grant, ms int64) *fsmpb.Command {
+func RateLimited(g txn.Grant, ms int64) *fsmpb.Command {
 	c := Failure(g, "429", false)
 	c.GetFailTask().RateLimitedMs = ms
 	return c
 }
 
 // Release returns the command that puts a leased task back in its queue.
-func Release(g kernel.Grant) *fsmpb.Command {
+func Release(g txn.Grant) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(),
 	}}}
 }
 
 // Save returns the command that stores doc as a checkpoint of a leased task.
-func Save(g kernel.Grant, slot uint32, name string, seq uint64, doc string) *fsmpb.Command {
+func Save(g txn.Grant, slot uint32, name string, seq uint64, doc string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: &fsmpb.SaveTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Slot: slot, Name: name, Seq: seq, Data: []byte(doc),
 	}}}
 }
 
 // LogLines returns the command that appends lines to the log of a leased task.
-func LogLines(g kernel.Grant, texts ...string) *fsmpb.Command {
+func LogLines(g txn.Grant, texts ...string) *fsmpb.Command {
 	l := &fsmpb.TaskLines{Fence: g.Fence.Proto(), Task: g.Task.Proto()}
 	for i, text := range texts {
 		l.Lines = append(l.Lines, &fsmpb.LogLine{TimeMs: int64(1000 + i), Level: int32(4 * i), Text: text})
@@ -154,7 +155,7 @@ func LogLines(g kernel.Grant, texts ...string) *fsmpb.Command {
 
 // Tell returns the command by which a leased task sets attributes of its job, and publishes value
 // under the name show.
-func Tell(g kernel.Grant, attributes map[string]string, show, value string) *fsmpb.Command {
+func Tell(g txn.Grant, attributes map[string]string, show, value string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_TellJob{TellJob: &fsmpb.TellJob{
 		Session: g.Session, Fence: &fsmpb.Fence{Index: g.Fence.Index, Pos: g.Fence.Pos}, Task: g.Task.Proto(),
 		Attributes: attributes, Show: show, Value: []byte(value),
@@ -262,8 +263,8 @@ func Upload(name string, doc []byte) ([]*fsmpb.Command, *fsmpb.Value) {
 	id := [16]byte(s[:16])
 	var cmds []*fsmpb.Command
 	var sums []byte
-	for n := 0; n*kernel.ChunkBytes < len(doc); n++ {
-		part := doc[n*kernel.ChunkBytes : min((n+1)*kernel.ChunkBytes, len(doc))]
+	for n := 0; n*job.ChunkBytes < len(doc); n++ {
+		part := doc[n*job.ChunkBytes : min((n+1)*job.ChunkBytes, len(doc))]
 		cmds = append(cmds, chunk(id, uint32(n), part))
 		sum := sha256.Sum256(part)
 		sums = append(sums, sum[:]...)

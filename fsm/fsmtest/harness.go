@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -21,12 +22,12 @@ type Harness struct {
 	T     testing.TB
 	Fs    vfs.FS
 	M     *fsm.Machine
-	Log   []kernel.LogEntry
+	Log   []txn.LogEntry
 	Now   int64
 	Ahead int64 // wall clock minus Now; used from cluster version 2 on
 	Index uint64
 	Hash  map[uint64]string
-	Last  *kernel.Result // of the latest entry, with lease ranges expanded to one grant per lease
+	Last  *txn.Result // of the latest entry, with lease ranges expanded to one grant per lease
 	// Stretches maps the first fence of each granted lease range to its number of items.
 	Stretches map[record.Fence]int
 }
@@ -45,7 +46,7 @@ func NewHarness(t testing.TB) *Harness {
 func (h *Harness) Open(fs vfs.FS, dir string) *fsm.Machine {
 	h.T.Helper()
 	// Memtables count against the cache. With a smaller cache, every check would reread the tables.
-	m, err := fsm.Open(fs, dir, kernel.Options{CheckInvariants: true, CacheBytes: 32 << 20, OnHash: func(r kernel.HashResult) {
+	m, err := fsm.Open(fs, dir, txn.Options{CheckInvariants: true, CacheBytes: 32 << 20, OnHash: func(r txn.HashResult) {
 		if old, ok := h.Hash[r.Index]; ok && old != r.Hash {
 			h.T.Fatalf("two hashes at index %d: %s and %s", r.Index, old, r.Hash)
 		}
@@ -58,17 +59,17 @@ func (h *Harness) Open(fs vfs.FS, dir string) *fsm.Machine {
 }
 
 // Apply puts the commands into one entry and applies it.
-func (h *Harness) Apply(cmds ...*fsmpb.Command) *kernel.Result {
+func (h *Harness) Apply(cmds ...*fsmpb.Command) *txn.Result {
 	h.T.Helper()
 	data, err := h.encode(cmds)
 	if err != nil {
 		h.T.Fatal(err)
 	}
 	h.Index++
-	e := kernel.LogEntry{Index: h.Index, Term: 1, Data: data}
+	e := txn.LogEntry{Index: h.Index, Term: 1, Data: data}
 	h.Log = append(h.Log, e)
 	e.Data = bytes.Clone(data)
-	res, err := h.M.Apply([]kernel.LogEntry{e})
+	res, err := h.M.Apply([]txn.LogEntry{e})
 	if err != nil {
 		h.T.Fatal(err)
 	}
@@ -84,7 +85,7 @@ func (h *Harness) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 			h.Stretches[g.Fence] = 1 + len(g.Items)
 		}
 	}
-	h.Last.Grants = kernel.EachGrant(h.Last.Grants)
+	h.Last.Grants = txn.EachGrant(h.Last.Grants)
 	return h.Last
 }
 
@@ -150,7 +151,7 @@ func (h *Harness) Replay(n int) {
 
 // Run acts as a worker until nothing more is granted. It reports all grants of r in one entry, with
 // the commands that work returns, and repeats with that entry's result.
-func (h *Harness) Run(t *testing.T, r *kernel.Result, work func(g kernel.Grant, in string) *fsmpb.Command) {
+func (h *Harness) Run(t *testing.T, r *txn.Result, work func(g txn.Grant, in string) *fsmpb.Command) {
 	t.Helper()
 	for n := 0; len(r.Grants) > 0 || r.More; n++ {
 		var cmds []*fsmpb.Command
@@ -162,7 +163,7 @@ func (h *Harness) Run(t *testing.T, r *kernel.Result, work func(g kernel.Grant, 
 			t.Fatal("no end")
 		}
 		for i, a := range r.Answers {
-			if a.Refusal != nil && a.Refusal.Code != kernel.CodeCanceled {
+			if a.Refusal != nil && a.Refusal.Code != refusal.CodeCanceled {
 				t.Fatalf("%v: %v", cmds[i], a.Refusal)
 			}
 		}
@@ -181,7 +182,7 @@ func sum(in string) string {
 
 // Work is the usual work function for Run. The task "sum" adds up a list of numbers, and any other
 // task returns its input.
-func Work(g kernel.Grant, in string) *fsmpb.Command {
+func Work(g txn.Grant, in string) *fsmpb.Command {
 	if g.Kind == "sum" {
 		return Complete(g, sum(in))
 	}
@@ -202,13 +203,13 @@ func (h *Harness) Granted(job string, d int64) int64 {
 }
 
 // Answer applies one command and returns its answer.
-func (h *Harness) Answer(c *fsmpb.Command) kernel.Answer {
+func (h *Harness) Answer(c *fsmpb.Command) txn.Answer {
 	h.T.Helper()
 	return h.Apply(c).Answers[0]
 }
 
 // Refused applies c and fails the test unless it is rejected with code.
-func (h *Harness) Refused(c *fsmpb.Command, code kernel.Code) {
+func (h *Harness) Refused(c *fsmpb.Command, code refusal.Code) {
 	h.T.Helper()
 	if a := h.Answer(c); a.Refusal == nil || a.Refusal.Code != code {
 		h.T.Fatalf("answered %+v, want %s", a, code)
@@ -225,7 +226,7 @@ func (h *Harness) Existing(c *fsmpb.Command, job string) {
 }
 
 // Created applies a submission and fails the test unless it creates a job.
-func (h *Harness) Created(c *fsmpb.Command) *kernel.Result {
+func (h *Harness) Created(c *fsmpb.Command) *txn.Result {
 	h.T.Helper()
 	r := h.Apply(c)
 	if a := r.Answers[0]; a.Existing || a.Refusal != nil {
@@ -235,7 +236,7 @@ func (h *Harness) Created(c *fsmpb.Command) *kernel.Result {
 }
 
 // Accepted fails the test if any command of r was rejected. It returns r.
-func (h *Harness) Accepted(r *kernel.Result) *kernel.Result {
+func (h *Harness) Accepted(r *txn.Result) *txn.Result {
 	h.T.Helper()
 	for _, a := range r.Answers {
 		if a.Refusal != nil {

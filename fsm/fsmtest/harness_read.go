@@ -5,20 +5,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // Input returns the input of a leased task. It fails the test unless all three ways to read an
 // input agree.
-func (h *Harness) Input(g kernel.Grant) string {
+func (h *Harness) Input(g txn.Grant) string {
 	h.T.Helper()
 	doc, large, err := h.M.TaskInputBytes(g.Task, 64<<20)
 	if err != nil || large {
 		h.T.Fatalf("input of %s: large %v, %v", g.Task, large, err)
 	}
-	many := []kernel.Grant{g, g, g, g}
+	many := []txn.Grant{g, g, g, g}
 	if err := h.M.LoadInputs(many, 64<<20); err != nil || many[3].Input != nil && string(many[3].Input) != string(doc) {
 		h.T.Fatalf("inputs of %s: %s (%v), the state has %s", g.Task, many[3].Input, err, doc)
 	}
@@ -115,7 +115,7 @@ func (h *Harness) Sessions() (ids []uint64) {
 }
 
 // GrantsOf returns the leases that a session holds.
-func (h *Harness) GrantsOf(t *testing.T, session uint64) []kernel.Grant {
+func (h *Harness) GrantsOf(t *testing.T, session uint64) []txn.Grant {
 	v := h.M.View()
 	defer v.Close()
 	g, _, err := v.Leases(session)
@@ -126,7 +126,7 @@ func (h *Harness) GrantsOf(t *testing.T, session uint64) []kernel.Grant {
 }
 
 // GrantOfB returns the lease that session 1 holds for job "b".
-func (h *Harness) GrantOfB(t *testing.T) kernel.Grant {
+func (h *Harness) GrantOfB(t *testing.T) txn.Grant {
 	v := h.M.View()
 	defer v.Close()
 	gs, _, err := v.Leases(1)
@@ -139,5 +139,5 @@ func (h *Harness) GrantOfB(t *testing.T) kernel.Grant {
 		}
 	}
 	t.Fatal("b has no lease")
-	return kernel.Grant{}
+	return txn.Grant{}
 }

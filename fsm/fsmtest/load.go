@@ -4,6 +4,9 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -18,10 +21,10 @@ const (
 // Load is a Harness with a small work budget that records the most expensive entry.
 type Load struct {
 	*Harness
-	Worst   kernel.Work
-	Ticks   int            // entries that Wait has applied
-	Grants  []kernel.Grant // from every Do, until the caller clears them
-	Measure func(kernel.Work) int
+	Worst   meter.Work
+	Ticks   int         // entries that Wait has applied
+	Grants  []txn.Grant // from every Do, until the caller clears them
+	Measure func(meter.Work) int
 	Mixed   bool // Do tolerates rejections, because commands of several scenarios interfere
 }
 
@@ -31,15 +34,15 @@ func NewLoad(t *testing.T) *Load {
 	was := kernel.EntryCost
 	kernel.EntryCost = testCost
 	t.Cleanup(func() { kernel.EntryCost = was })
-	l := &Load{Harness: NewHarness(t), Measure: kernel.Work.Micros}
+	l := &Load{Harness: NewHarness(t), Measure: meter.Work.Micros}
 	l.M.Opts.CheckInvariants = false // they would dominate the run time; Judge checks them
-	l.Apply(kernel.FinishUpgrade(kernel.Version))
+	l.Apply(kernel.FinishUpgrade(meta.Version))
 	return l
 }
 
 // Do applies cmds as one entry and records its grants and its cost. A rejection fails the test
 // unless Mixed is set.
-func (l *Load) Do(cmds ...*fsmpb.Command) *kernel.Result {
+func (l *Load) Do(cmds ...*fsmpb.Command) *txn.Result {
 	l.T.Helper()
 	r := l.Apply(cmds...)
 	for i, a := range r.Answers {
@@ -84,7 +87,7 @@ func (l *Load) Judge(what string) {
 	if err := l.M.Check(); err != nil {
 		l.T.Errorf("%s: %v", what, err)
 	}
-	l.Worst, l.Ticks = kernel.Work{}, 0
+	l.Worst, l.Ticks = meter.Work{}, 0
 }
 
 // Ended returns the number of canceled jobs that the queue "default" retains.

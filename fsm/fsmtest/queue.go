@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 )
 
 // DrainQ returns the command that makes a queue reject new jobs.
@@ -174,7 +174,7 @@ func (s *Script) Weights(t *rapid.T) {
 
 // Space changes the namespace's limit on running tasks, which covers all of its queues.
 func (s *Script) Space(t *rapid.T) {
-	if s.H.M.Version() < kernel.Version2 {
+	if s.H.M.Version() < meta.Version2 {
 		t.Skip()
 	}
 	s.Apply(setNamespaceSlots(uint64(rapid.IntRange(0, 3).Draw(t, "slots"))))

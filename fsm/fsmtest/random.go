@@ -11,6 +11,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -21,12 +24,12 @@ type Script struct {
 	H           *Harness
 	jobs        []record.JobID
 	sessions    []uint64                // open sessions
-	Held        []kernel.Grant          // leases that workers hold
-	endedLeases []kernel.Grant          // leases that have ended
+	Held        []txn.Grant             // leases that workers hold
+	endedLeases []txn.Grant             // leases that have ended
 	fences      map[string]record.Fence // the newest fence of each task
 	ended       map[record.JobID]record.JobState
-	timedOut    []kernel.Grant // leases revoked by a timeout, which still occupy a slot
-	purged      []string       // names of purged jobs, which Submit may reuse
+	timedOut    []txn.Grant // leases revoked by a timeout, which still occupy a slot
+	purged      []string    // names of purged jobs, which Submit may reuse
 	names       map[record.JobID]string
 	N           int
 
@@ -51,7 +54,7 @@ func NewScript(t *testing.T, rt *rapid.T) *Script {
 // ShortItems starts a history with a long map and a worker that prefetches, so that items are
 // leased in ranges.
 func (s *Script) ShortItems(rt *rapid.T) {
-	s.Apply(kernel.FinishUpgrade(kernel.Version))
+	s.Apply(kernel.FinishUpgrade(meta.Version))
 	worker := s.Apply(OpenWorker("short", 2, "t", "u", "sum")).Answers[0].Session
 	s.sessions = append(s.sessions, worker)
 	s.Apply(Prefetch(worker, "default", 9))
@@ -77,7 +80,7 @@ func (s *Script) ShortItems(rt *rapid.T) {
 // SlowItems starts a history with a map of four items, of which two are done and two have
 // speculative copies.
 func (s *Script) SlowItems() {
-	s.Apply(kernel.FinishUpgrade(kernel.Version))
+	s.Apply(kernel.FinishUpgrade(meta.Version))
 	for _, name := range []string{"slow1", "slow2"} {
 		s.sessions = append(s.sessions, s.Apply(OpenWorker(name, 4, "t", "sum")).Answers[0].Session)
 	}
@@ -85,7 +88,7 @@ func (s *Script) SlowItems() {
 	s.jobs = append(s.jobs, JobID("slow"))
 	s.names[JobID("slow")] = "slow"
 	for _, g := range s.Apply(Submit("slow", s.Shapes[0], `[1,2,3,4]`)).Grants[:2] {
-		s.Held = slices.DeleteFunc(s.Held, func(h kernel.Grant) bool { return h.Fence == g.Fence })
+		s.Held = slices.DeleteFunc(s.Held, func(h txn.Grant) bool { return h.Fence == g.Fence })
 		s.Apply(Complete(g, `1`))
 	}
 	s.H.Now += 1000
@@ -94,7 +97,7 @@ func (s *Script) SlowItems() {
 
 // Apply applies cmds as one entry, checks the fences and inputs of its grants, and updates the
 // script's record of jobs, sessions and leases.
-func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
+func (s *Script) Apply(cmds ...*fsmpb.Command) *txn.Result {
 	r := s.H.Apply(cmds...)
 	for i, g := range r.Grants {
 		if g.Fence != (record.Fence{Index: r.Index, Pos: uint32(i)}) {
@@ -104,7 +107,7 @@ func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 			s.H.T.Fatalf("task %s: fence %s after %s (guarantee 2)", g.Task, g.Fence, old)
 		}
 		s.fences[g.Task.String()] = g.Fence
-		if b := s.H.M.Disk.Get(record.KeyTask(g.Task)); b != nil && kernel.DecodeTask(b).Fence != g.Fence {
+		if b := s.H.M.Disk.Get(record.KeyTask(g.Task)); b != nil && job.DecodeTask(b).Fence != g.Fence {
 			s.Copies++
 		}
 		s.H.Input(g)
@@ -117,7 +120,7 @@ func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 	s.syncJobs(r)
 	for _, id := range r.ClosedSessions {
 		s.sessions = slices.DeleteFunc(s.sessions, func(x uint64) bool { return x == id })
-		s.Held = slices.DeleteFunc(s.Held, func(g kernel.Grant) bool {
+		s.Held = slices.DeleteFunc(s.Held, func(g txn.Grant) bool {
 			if g.Session == id {
 				s.endedLeases = append(s.endedLeases, g)
 			}
@@ -133,10 +136,10 @@ func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 // Upgrade raises the cluster to the latest version, so that the upgrade can fall anywhere in a
 // history.
 func (s *Script) Upgrade(t *rapid.T) {
-	if s.H.M.Version() == kernel.Version {
+	if s.H.M.Version() == meta.Version {
 		t.Skip()
 	}
-	s.Apply(kernel.FinishUpgrade(kernel.Version))
+	s.Apply(kernel.FinishUpgrade(meta.Version))
 }
 
 // Time advances the clock and applies an empty entry.
@@ -155,7 +158,7 @@ func (s *Script) Snapshot(t *rapid.T) {
 	}
 	s.H.M.Close()
 	s.H.Fs = vfs.NewMem()
-	w2, err := fsm.RestoreSnapshot(s.H.Fs, "state", &b, kernel.Options{})
+	w2, err := fsm.RestoreSnapshot(s.H.Fs, "state", &b, txn.Options{})
 	if err != nil || w2.Index != w.Index {
 		t.Fatalf("restored %+v of %+v: %v", w2, w, err)
 	}
@@ -191,7 +194,7 @@ func (s *Script) Settle(t *rapid.T) {
 	}
 	s.removeLimits()
 	s.Apply(OpenWorker("last", 50, "t", "u", "sum"))
-	if s.H.M.Version() >= kernel.Version3 {
+	if s.H.M.Version() >= meta.Version3 {
 		for _, version := range []string{"v1", "v2"} {
 			c := OpenWorker("last "+version, 50, "t", "u", "sum")
 			c.GetOpenSession().Version = version
@@ -226,10 +229,10 @@ func (s *Script) Settle(t *rapid.T) {
 
 // forgetTimedOut moves the leases that a timeout has revoked out of Held. Reports under them are
 // stale.
-func (s *Script) forgetTimedOut(r *kernel.Result) {
+func (s *Script) forgetTimedOut(r *txn.Result) {
 	for _, v := range r.Revokes {
-		if v.Cause == kernel.CauseTimeout {
-			s.Held = slices.DeleteFunc(s.Held, func(g kernel.Grant) bool {
+		if v.Cause == job.CauseTimeout {
+			s.Held = slices.DeleteFunc(s.Held, func(g txn.Grant) bool {
 				if g.Fence == v.Fence {
 					s.timedOut = append(s.timedOut, g)
 				}
@@ -241,7 +244,7 @@ func (s *Script) forgetTimedOut(r *kernel.Result) {
 
 // syncJobs updates the script's record of the jobs that an entry has purged or retried, which a
 // redrive does without a command for each job.
-func (s *Script) syncJobs(r *kernel.Result) {
+func (s *Script) syncJobs(r *txn.Result) {
 	s.jobs = slices.DeleteFunc(s.jobs, func(id record.JobID) bool {
 		j := s.H.M.Disk.Get(record.KeyJob(id))
 		if j == nil {
@@ -249,7 +252,7 @@ func (s *Script) syncJobs(r *kernel.Result) {
 			s.purged = append(s.purged, s.names[id])
 			return true
 		}
-		if s.ended[id] == record.JobFailure && !slices.ContainsFunc(r.Finished, func(f kernel.Finished) bool { return f.Job == id }) {
+		if s.ended[id] == record.JobFailure && !slices.ContainsFunc(r.Finished, func(f txn.Finished) bool { return f.Job == id }) {
 			if _, now, _ := s.H.M.Disk.JobHead(id); now == record.JobRunning {
 				delete(s.ended, id)
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -63,7 +63,7 @@ func (s *Script) withSlow(shapes []*dag.Graph) []*dag.Graph {
 	switch {
 	case s.Shapes != nil:
 		return s.Shapes
-	case s.H.M.Version() >= kernel.Version3:
+	case s.H.M.Version() >= meta.Version3:
 		return append(shapes, Slow(s.H.T))
 	}
 	return shapes
@@ -78,12 +78,12 @@ func (s *Script) Submit(t *rapid.T) {
 	}
 	s.names[JobID(name)] = name
 	shapes := Graphs(s.H.T)
-	if s.H.M.Version() >= kernel.Version2 {
+	if s.H.M.Version() >= meta.Version2 {
 		shapes = append(shapes, MapFold(s.H.T, 2, dag.Options{
 			MaxParallel: 2, Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}, RunAll: true,
 		}))
 	}
-	if s.H.M.Version() >= kernel.Version3 {
+	if s.H.M.Version() >= meta.Version3 {
 		shapes = append(shapes, Delayed(s.H.T), Choosing(s.H.T), Listening(s.H.T), Saga(s.H.T), Family(s.H.T),
 			Racing(s.H.T), Restless(s.H.T), Crowd(s.H.T), Early(s.H.T))
 	}
@@ -155,8 +155,8 @@ func (s *Script) Unique(t *rapid.T) {
 	case a.Refusal == nil && !a.Existing:
 		s.jobs = append(s.jobs, JobID(name))
 		s.names[JobID(name)] = name
-	case a.Refusal != nil && a.Refusal.Code != kernel.CodeExists && a.Refusal.Code != kernel.CodeNotFound &&
-		a.Refusal.Code != kernel.CodeConflict:
+	case a.Refusal != nil && a.Refusal.Code != refusal.CodeExists && a.Refusal.Code != refusal.CodeNotFound &&
+		a.Refusal.Code != refusal.CodeConflict:
 		t.Fatal(a.Refusal)
 	}
 }
@@ -164,7 +164,7 @@ func (s *Script) Unique(t *rapid.T) {
 // Signal sends a signal to a job or a subject. It may be a duplicate, or arrive before or after the
 // wait for it.
 func (s *Script) Signal(t *rapid.T) {
-	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
+	if len(s.jobs) == 0 || s.H.M.Version() < meta.Version3 {
 		t.Skip()
 	}
 	key := rapid.SampledFrom([]string{"", "", "k1", "k2"}).Draw(t, "key")
@@ -178,7 +178,7 @@ func (s *Script) Signal(t *rapid.T) {
 
 // Link creates or uses an approval link.
 func (s *Script) Link(t *rapid.T) {
-	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
+	if len(s.jobs) == 0 || s.H.M.Version() < meta.Version3 {
 		t.Skip()
 	}
 	job, secret := rapid.SampledFrom(s.jobs).Draw(t, "job"), rapid.SampledFrom([]string{"a", "b"}).Draw(t, "secret")
@@ -199,10 +199,10 @@ func (s *Script) Cancel(t *rapid.T) {
 
 // Start moves the start time of a job, or skips its retry backoffs.
 func (s *Script) Start(t *rapid.T) {
-	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version2 {
+	if len(s.jobs) == 0 || s.H.M.Version() < meta.Version2 {
 		t.Skip()
 	}
-	if s.H.M.Version() >= kernel.VersionRetryNow && rapid.Bool().Draw(t, "retries") {
+	if s.H.M.Version() >= meta.VersionRetryNow && rapid.Bool().Draw(t, "retries") {
 		s.Apply(RetryNow(rapid.SampledFrom(s.jobs).Draw(t, "job")))
 		return
 	}
@@ -242,7 +242,7 @@ func (s *Script) Purge(t *rapid.T) {
 
 // SetMap changes the parallelism and failure tolerance of a job's map.
 func (s *Script) SetMap(t *rapid.T) {
-	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
+	if len(s.jobs) == 0 || s.H.M.Version() < meta.Version3 {
 		t.Skip()
 	}
 	job := rapid.SampledFrom(s.jobs).Draw(t, "job")
@@ -251,7 +251,7 @@ func (s *Script) SetMap(t *rapid.T) {
 
 // Change replaces the input of a job or of one of its steps.
 func (s *Script) Change(t *rapid.T) {
-	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
+	if len(s.jobs) == 0 || s.H.M.Version() < meta.Version3 {
 		t.Skip()
 	}
 	step := rapid.SampledFrom([]string{"", "", "a", "b", "last"}).Draw(t, "step")
@@ -261,7 +261,7 @@ func (s *Script) Change(t *rapid.T) {
 
 // Bind pins a job to a worker version, or unpins it.
 func (s *Script) Bind(t *rapid.T) {
-	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
+	if len(s.jobs) == 0 || s.H.M.Version() < meta.Version3 {
 		t.Skip()
 	}
 	s.Apply(Bind(rapid.SampledFrom(s.jobs).Draw(t, "job"), rapid.SampledFrom([]string{"", "", "v1", "v2"}).Draw(t, "version")))
@@ -269,7 +269,7 @@ func (s *Script) Bind(t *rapid.T) {
 
 // Pause pauses or resumes a job.
 func (s *Script) Pause(t *rapid.T) {
-	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
+	if len(s.jobs) == 0 || s.H.M.Version() < meta.Version3 {
 		t.Skip()
 	}
 	job := rapid.SampledFrom(s.jobs).Draw(t, "job")

@@ -8,7 +8,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // Save stores a checkpoint. Sometimes it uses a lease that has ended, and checks that nothing is
@@ -29,20 +32,20 @@ func (s *Script) Save(t *rapid.T) {
 	if !live && s.H.M.State.Saves != before {
 		t.Fatal("a checkpoint was accepted under a lease that is over")
 	}
-	if no := r.Answers[0].Refusal; live && no != nil && no.Code != kernel.CodeConflict && no.Code != revokedCode(r, g) {
+	if no := r.Answers[0].Refusal; live && no != nil && no.Code != refusal.CodeConflict && no.Code != revokedCode(r, g) {
 		t.Fatal(no)
 	}
 }
 
 // revokedCode returns the only refusal that r may give for a lease that was held before the entry.
 // An entry fires the timers that earlier ones deferred, so the lease may time out in r itself.
-func revokedCode(r *kernel.Result, g kernel.Grant) kernel.Code {
+func revokedCode(r *txn.Result, g txn.Grant) refusal.Code {
 	for _, v := range r.Revokes {
-		if v.Fence == g.Fence && v.Cause == kernel.CauseTimeout {
-			return kernel.CodeStale
+		if v.Fence == g.Fence && v.Cause == job.CauseTimeout {
+			return refusal.CodeStale
 		}
 	}
-	return kernel.CodeCanceled
+	return refusal.CodeCanceled
 }
 
 // Log appends log lines. Sometimes it uses a lease that has ended, and checks that nothing is
@@ -64,7 +67,7 @@ func (s *Script) Log(t *rapid.T) {
 }
 
 // anyLease draws a live or an ended lease. ok is false if there is none of the drawn kind.
-func (s *Script) anyLease(t *rapid.T) (g kernel.Grant, live, ok bool) {
+func (s *Script) anyLease(t *rapid.T) (g txn.Grant, live, ok bool) {
 	live = len(s.endedLeases) == 0 || rapid.IntRange(0, 4).Draw(t, "over") > 0
 	from := s.Held
 	if !live {
@@ -87,7 +90,7 @@ func (s *Script) Open(t *rapid.T) {
 	if rapid.IntRange(0, 3).Draw(t, "shared") == 0 {
 		c.GetOpenSession().Slots, c.GetOpenSession().Strict = 2, rapid.Bool().Draw(t, "strict")
 	}
-	if s.H.M.Version() >= kernel.Version3 {
+	if s.H.M.Version() >= meta.Version3 {
 		c.GetOpenSession().Version = rapid.SampledFrom([]string{"", "v1", "v2"}).Draw(t, "version")
 	}
 	r := s.Apply(c)
@@ -113,7 +116,7 @@ func (s *Script) Drain(t *rapid.T) {
 
 // Away marks a session as connected or disconnected.
 func (s *Script) Away(t *rapid.T) {
-	if len(s.sessions) == 0 || s.H.M.Version() < kernel.Version2 {
+	if len(s.sessions) == 0 || s.H.M.Version() < meta.Version2 {
 		t.Skip()
 	}
 	s.Apply(Connected(rapid.SampledFrom(s.sessions).Draw(t, "session"), rapid.Bool().Draw(t, "connected")))
@@ -135,7 +138,7 @@ func (s *Script) Report(t *rapid.T) {
 	}
 	n := rapid.IntRange(1, min(6, len(s.Held))).Draw(t, "n")
 	var cmds []*fsmpb.Command
-	var reported []kernel.Grant
+	var reported []txn.Grant
 	for range n {
 		i := rapid.IntRange(0, len(s.Held)-1).Draw(t, "lease")
 		g := s.Held[i]
@@ -170,22 +173,22 @@ func (s *Script) Report(t *rapid.T) {
 // Together completes consecutive items of a map in one command: a whole lease range, or any run of
 // consecutive leases.
 func (s *Script) Together(t *rapid.T) {
-	if len(s.Held) == 0 || s.H.M.Version() < kernel.VersionItems {
+	if len(s.Held) == 0 || s.H.M.Version() < meta.VersionItems {
 		t.Skip()
 	}
 	from := s.Held
 	if rapid.Bool().Draw(t, "whole") {
-		from = slices.DeleteFunc(slices.Clone(from), func(g kernel.Grant) bool { return s.H.Stretches[g.Fence] == 0 })
+		from = slices.DeleteFunc(slices.Clone(from), func(g txn.Grant) bool { return s.H.Stretches[g.Fence] == 0 })
 	}
 	if len(from) == 0 {
 		t.Skip()
 	}
 	first := rapid.SampledFrom(from).Draw(t, "lease")
-	all := []kernel.Grant{first}
+	all := []txn.Grant{first}
 	for next := first; ; {
 		next.Fence.Pos++
 		next.Task.Shard++
-		i := slices.IndexFunc(s.Held, func(g kernel.Grant) bool {
+		i := slices.IndexFunc(s.Held, func(g txn.Grant) bool {
 			return g.Session == next.Session && g.Fence == next.Fence && g.Task == next.Task
 		})
 		if i < 0 {
@@ -202,7 +205,7 @@ func (s *Script) Together(t *rapid.T) {
 	r := s.Apply(Together(first, slices.Repeat([]string{`[1,2]`}, len(all))...))
 	done := s.H.M.State.Completions - before
 	if no := r.Answers[0].Refusal; no != nil {
-		if no.Code != kernel.CodeConflict || done > 0 {
+		if no.Code != refusal.CodeConflict || done > 0 {
 			t.Fatalf("%d items were done: %v", done, no)
 		}
 		return // one of the leases was revoked and only occupies its slot
@@ -211,8 +214,8 @@ func (s *Script) Together(t *rapid.T) {
 		t.Fatalf("%d of %d items were done", done, len(all))
 	}
 	s.Joined += len(all) - 1
-	s.Held = slices.DeleteFunc(s.Held, func(g kernel.Grant) bool {
-		return slices.ContainsFunc(all, func(x kernel.Grant) bool { return x.Fence == g.Fence })
+	s.Held = slices.DeleteFunc(s.Held, func(g txn.Grant) bool {
+		return slices.ContainsFunc(all, func(x txn.Grant) bool { return x.Fence == g.Fence })
 	})
 	s.endedLeases = append(s.endedLeases, all...)
 }
@@ -235,7 +238,7 @@ func (s *Script) Silent(t *rapid.T) {
 	if len(s.timedOut) > 0 {
 		g := s.timedOut[0]
 		s.timedOut = s.timedOut[1:]
-		if r := s.Apply(Complete(g, `"late"`)); r.Answers[0].Refusal == nil || r.Answers[0].Refusal.Code != kernel.CodeStale {
+		if r := s.Apply(Complete(g, `"late"`)); r.Answers[0].Refusal == nil || r.Answers[0].Refusal.Code != refusal.CodeStale {
 			t.Fatalf("a result under a withdrawn lease: %+v", r.Answers[0])
 		}
 	}
@@ -246,7 +249,7 @@ func (s *Script) Silent(t *rapid.T) {
 	r := s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{
 		TimeOutTask: &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()},
 	}})
-	if a := r.Answers[0]; a.Refusal != nil && a.Refusal.Code != kernel.CodeInvalid && a.Refusal.Code != kernel.CodeStale {
+	if a := r.Answers[0]; a.Refusal != nil && a.Refusal.Code != refusal.CodeInvalid && a.Refusal.Code != refusal.CodeStale {
 		t.Fatal(a.Refusal)
 	}
 }
@@ -254,7 +257,7 @@ func (s *Script) Silent(t *rapid.T) {
 // Tell sets an attribute and publishes a value, under a lease that may have ended.
 func (s *Script) Tell(t *rapid.T) {
 	held := append(slices.Clone(s.Held), s.endedLeases...)
-	if len(held) == 0 || s.H.M.Version() < kernel.Version3 {
+	if len(held) == 0 || s.H.M.Version() < meta.Version3 {
 		t.Skip()
 	}
 	g := rapid.SampledFrom(held).Draw(t, "lease")

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/zones"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
 	"github.com/fanfold/fanfold/fsm/view"
@@ -105,7 +105,7 @@ func (r *Runner) schedule(t *testing.T, d *datadriven.TestData, who string) *fsm
 }
 
 // nameTicks names each new job of a schedule "SCHEDULE@TIME" in the script's output.
-func (r *Runner) nameTicks(res *kernel.Result) {
+func (r *Runner) nameTicks(res *txn.Result) {
 	v := r.H.M.View()
 	defer v.Close()
 	for _, id := range res.Touched {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -23,8 +23,8 @@ var CommandKind = (&fsmpb.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0)
 type Runner struct {
 	H      *Harness
 	Graphs map[string]*dag.Graph
-	Grants map[string][]kernel.Grant // by task, oldest first
-	Names  map[string]string         // job names by ID
+	Grants map[string][]txn.Grant // by task, oldest first
+	Names  map[string]string      // job names by ID
 
 	batches []record.BatchID
 	Seen    map[protoreflect.Name]bool // the kinds of commands applied so far

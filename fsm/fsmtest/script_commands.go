@@ -15,7 +15,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -213,7 +213,7 @@ func (r *Runner) report(t *testing.T, d *datadriven.TestData, task string) *fsmp
 }
 
 // saveOrLog parses a save or log directive for the lease g.
-func saveOrLog(d *datadriven.TestData, g kernel.Grant) *fsmpb.Command {
+func saveOrLog(d *datadriven.TestData, g txn.Grant) *fsmpb.Command {
 	size := int(number(d, "size"))
 	if d.Cmd == "log" {
 		var lines []string

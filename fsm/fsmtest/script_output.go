@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/tasklog"
 )
@@ -52,7 +52,7 @@ func (r *Runner) printTaskData(t *testing.T, d *datadriven.TestData) string {
 }
 
 // show prints the answers, grants, revocations and finished jobs of an entry.
-func (r *Runner) show(res *kernel.Result) string {
+func (r *Runner) show(res *txn.Result) string {
 	var b strings.Builder
 	r.nameTicks(res)
 	r.nameCallbacks()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -94,7 +94,7 @@ func TestApply_UnknownIsAFault(t *testing.T) {
 		"empty":   nil,
 	} {
 		h := fsmtest.NewHarness(t)
-		if _, err := h.M.Apply([]kernel.LogEntry{{Index: 1, Term: 1, Data: data}}); err == nil {
+		if _, err := h.M.Apply([]txn.LogEntry{{Index: 1, Term: 1, Data: data}}); err == nil {
 			t.Errorf("%s was applied", name)
 		}
 	}

@@ -9,7 +9,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -61,7 +63,7 @@ func TestAttempts_AreBounded(t *testing.T) {
 		r = h.Apply()
 	}
 	lines := strings.Split(strings.TrimSpace(h.AttemptText(id, 10)), "\n")
-	if len(lines) != kernel.AttemptsKept || !strings.HasSuffix(lines[0], "no 1") ||
+	if len(lines) != job.AttemptsKept || !strings.HasSuffix(lines[0], "no 1") ||
 		!strings.HasSuffix(lines[1], "no 70") || !strings.HasSuffix(lines[31], "no 100") {
 		t.Errorf("%d attempts:\n%s", len(lines), strings.Join(lines, "\n"))
 	}
@@ -101,10 +103,10 @@ m/1 #1 SUCCESS by "a" of 1, 0 ms
 	defer v.Close()
 	shard := uint64(1)
 	if all, _, err := v.Attempts(id, view.AttemptFilter{Step: "m", Shard: &shard}, view.AttemptToken{},
-		10); err != nil || len(all) != 1 || all[0].Why != kernel.EndSuccess {
+		10); err != nil || len(all) != 1 || all[0].Why != job.EndSuccess {
 		t.Errorf("attempts of item 1: %v, %v", all, err)
 	}
-	if _, _, err := v.Attempts(id, view.AttemptFilter{Step: "none"}, view.AttemptToken{}, 10); err != kernel.ErrNotFound {
+	if _, _, err := v.Attempts(id, view.AttemptFilter{Step: "none"}, view.AttemptToken{}, 10); err != job.ErrNotFound {
 		t.Errorf("attempts of an unknown step: %v", err)
 	}
 }
@@ -147,7 +149,7 @@ func TestAttempts_AJobOutOfTimeSaysSo(t *testing.T) {
 		t.Errorf("explained as %+v, %v", e.Reasons, err)
 	}
 	if a := h.Apply(fsmtest.Save(g, 0, "", 1, `1`)).Answers[0]; a.Refusal == nil ||
-		a.Refusal.Code != kernel.CodeCanceled || !strings.Contains(a.Refusal.Message, why) {
+		a.Refusal.Code != refusal.CodeCanceled || !strings.Contains(a.Refusal.Message, why) {
 		t.Errorf("a late checkpoint is answered %+v", a)
 	}
 	h.Apply(fsmtest.Retry(id))
@@ -165,7 +167,7 @@ func TestSaveTask_AfterATimeLimitNamesIt(t *testing.T) {
 	h.Now += 100
 	h.Apply()
 	a := h.Apply(fsmtest.Save(r.Grants[0], 0, "", 1, `1`)).Answers[0]
-	if a.Refusal == nil || a.Refusal.Code != kernel.CodeStale || !strings.Contains(a.Refusal.Message, "timed out") {
+	if a.Refusal == nil || a.Refusal.Code != refusal.CodeStale || !strings.Contains(a.Refusal.Message, "timed out") {
 		t.Errorf("a checkpoint after the hard limit is answered %+v", a)
 	}
 }
@@ -218,7 +220,7 @@ func TestReleases_OnlyAnUnbrokenRunIsNoted(t *testing.T) {
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
 	r := h.Apply(fsmtest.Submit("job", fsmtest.Chain(t, 1), `1`))
 	almost := func() {
-		for range kernel.RepeatedReleases - 1 {
+		for range txn.RepeatedReleases - 1 {
 			r = h.Apply(fsmtest.Release(r.Grants[0]))
 		}
 	}
@@ -232,7 +234,7 @@ func TestReleases_OnlyAnUnbrokenRunIsNoted(t *testing.T) {
 	}
 	r = h.Apply(fsmtest.Release(r.Grants[0]))
 	h.Apply(fsmtest.Release(r.Grants[0]))
-	want := kernel.ReleasedTask{Job: fsmtest.JobID("job"), Step: "s0", AtMS: h.Now}
+	want := txn.ReleasedTask{Job: fsmtest.JobID("job"), Step: "s0", AtMS: h.Now}
 	if got := h.M.ReleasedTasks(); len(got) != 1 || got[0] != want {
 		t.Errorf("noted %v, want %v", got, want)
 	}

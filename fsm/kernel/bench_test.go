@@ -13,27 +13,27 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/queues"
 )
 
 // The benchmarks apply entries of 500 commands to a machine on disk, as a follower does: no Raft,
 // no network. One operation is one task.
 
-func benchMachine(b testing.TB) (*fsm.Machine, func(cmds ...*fsmpb.Command) *kernel.Result) {
-	m, err := fsm.Open(vfs.Default, b.TempDir(), kernel.Options{})
+func benchMachine(b testing.TB) (*fsm.Machine, func(cmds ...*fsmpb.Command) *txn.Result) {
+	m, err := fsm.Open(vfs.Default, b.TempDir(), txn.Options{})
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { m.Close() })
 	index := uint64(0)
-	return m, func(cmds ...*fsmpb.Command) *kernel.Result {
+	return m, func(cmds ...*fsmpb.Command) *txn.Result {
 		data, err := entry.EncodeEntry(int64(index), cmds)
 		if err != nil {
 			b.Fatal(err)
 		}
 		index++
-		r, err := m.Apply([]kernel.LogEntry{{Index: index, Term: 1, Data: data}})
+		r, err := m.Apply([]txn.LogEntry{{Index: index, Term: 1, Data: data}})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -237,7 +237,7 @@ func BenchmarkManyQueues(b *testing.B) {
 				graphs[q] = dag.Encode(queued(b, fmt.Sprint("queue-", q)))
 			}
 			next := 0
-			var grants []kernel.Grant
+			var grants []txn.Grant
 			turn := func() {
 				var cmds []*fsmpb.Command
 				for range entry {

@@ -13,6 +13,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/webhooks"
@@ -38,8 +40,8 @@ const (
 )
 
 // charged converts an entry's work to the units of the budget.
-func charged(w kernel.Work) int {
-	return w.Micros() - w.BytesScanned/200 + w.BytesScanned/kernel.ReadPerCost
+func charged(w meter.Work) int {
+	return w.Micros() - w.BytesScanned/200 + w.BytesScanned/txn.ReadBytesPerCost
 }
 
 // scenario prepares a state, and returns commands that are expensive in that state.
@@ -115,7 +117,7 @@ func (w *fixture) worker(slots uint32, kinds ...string) {
 }
 
 // startedJobs submits jobs and leases the first step of each.
-func (w *fixture) startedJobs() (ids []record.JobID, grants []kernel.Grant) {
+func (w *fixture) startedJobs() (ids []record.JobID, grants []txn.Grant) {
 	ids = w.jobs(nil)
 	w.worker(scenarioJobs, "first")
 	if len(w.Grants) != scenarioJobs {
@@ -127,7 +129,7 @@ func (w *fixture) startedJobs() (ids []record.JobID, grants []kernel.Grant) {
 // failedJobs returns jobs that are in the dead-letter queue.
 func (w *fixture) failedJobs() []record.JobID {
 	ids, grants := w.startedJobs()
-	w.all(each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) })...)
+	w.all(each(grants, func(g txn.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) })...)
 	w.Wait(100)
 	return ids
 }
@@ -211,7 +213,7 @@ func one(c *fsmpb.Command) []*fsmpb.Command { return []*fsmpb.Command{c} }
 
 // gates leases one step of each of many jobs, on which all other steps of that job wait. It returns
 // the reports that end builds for those leases.
-func (w *fixture) gates(end func(kernel.Grant) *fsmpb.Command) []*fsmpb.Command {
+func (w *fixture) gates(end func(txn.Grant) *fsmpb.Command) []*fsmpb.Command {
 	g := fsmtest.Build(w.T, w.name("gate"), func(b *dag.Builder) {
 		o := dag.Options{Queue: w.name("q")}
 		b.Output(b.Task("gate", dag.Step{Task: w.name("gate"), Input: dag.Input(), Options: o}))
@@ -267,7 +269,7 @@ func (w *fixture) finish(all ...*fixture) {
 		if n == 5000 {
 			w.T.Fatalf("%d jobs do not end", w.M.Names.Total.Jobs)
 		}
-		w.all(each(w.Grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) })...)
+		w.all(each(w.Grants, func(g txn.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) })...)
 		if len(w.Grants) == 0 {
 			w.Wait(10_000) // for timers
 		}

@@ -9,7 +9,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/samples"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/webhooks"
@@ -159,7 +161,7 @@ var scenarios = withSamples(map[string]scenario{
 		return one(fsmtest.Connected(session, true))
 	},
 	"complete_task": func(w *fixture) []*fsmpb.Command {
-		return w.gates(func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) })
+		return w.gates(func(g txn.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) })
 	},
 	"complete_items": func(w *fixture) (cmds []*fsmpb.Command) {
 		g := fsmtest.Build(w.T, w.name("maps"), func(b *dag.Builder) {
@@ -178,7 +180,7 @@ var scenarios = withSamples(map[string]scenario{
 	},
 	"fail_task": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
-		return each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) })
+		return each(grants, func(g txn.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) })
 	},
 	"release_task": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
@@ -186,7 +188,7 @@ var scenarios = withSamples(map[string]scenario{
 	},
 	"time_out_task": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
-		return each(grants, func(g kernel.Grant) *fsmpb.Command {
+		return each(grants, func(g txn.Grant) *fsmpb.Command {
 			return &fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{
 				TimeOutTask: &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()},
 			}}
@@ -194,7 +196,7 @@ var scenarios = withSamples(map[string]scenario{
 	},
 	"save_task": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
-		return each(grants, func(g kernel.Grant) *fsmpb.Command {
+		return each(grants, func(g txn.Grant) *fsmpb.Command {
 			return fsmtest.Save(g, 0, "", 1, `"`+strings.Repeat("x", 2000)+`"`)
 		})
 	},
@@ -204,7 +206,7 @@ var scenarios = withSamples(map[string]scenario{
 		}))
 		records := slices.Repeat([]*fsmpb.JournalRecord{{Kind: 2, Name: "call", Occurrence: 1, Value: fsmtest.Inline("1"), Graph: callee}}, 20)
 		_, grants := w.startedJobs()
-		return each(grants, func(g kernel.Grant) *fsmpb.Command {
+		return each(grants, func(g txn.Grant) *fsmpb.Command {
 			return &fsmpb.Command{Kind: &fsmpb.Command_WriteJournal{WriteJournal: &fsmpb.WriteJournal{
 				Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Sequence: 1, Records: records, Suspend: true, Await: []uint64{20},
 			}}}
@@ -212,13 +214,13 @@ var scenarios = withSamples(map[string]scenario{
 	},
 	"tell_job": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
-		return each(grants, func(g kernel.Grant) *fsmpb.Command {
+		return each(grants, func(g txn.Grant) *fsmpb.Command {
 			return fsmtest.Tell(g, map[string]string{"a": strings.Repeat("x", 4000)}, "v", `"`+strings.Repeat("x", 60_000)+`"`)
 		})
 	},
 	"log_task": func(w *fixture) []*fsmpb.Command {
 		_, grants := w.startedJobs()
-		return each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.LogLines(g, strings.Repeat("x", 2000)) })
+		return each(grants, func(g txn.Grant) *fsmpb.Command { return fsmtest.LogLines(g, strings.Repeat("x", 2000)) })
 	},
 	"put_chunk": func(w *fixture) (cmds []*fsmpb.Command) { // uploads that no job uses
 		for i := range 10 {
@@ -395,7 +397,7 @@ var scenarios = withSamples(map[string]scenario{
 		}
 		return one(fsmtest.SetZone("Europe/Berlin", "2020b", fsmtest.RulesOf(w.T, "Europe/Athens")))
 	},
-	"finish_upgrade": func(w *fixture) []*fsmpb.Command { return one(kernel.FinishUpgrade(kernel.Version)) },
+	"finish_upgrade": func(w *fixture) []*fsmpb.Command { return one(kernel.FinishUpgrade(meta.Version)) },
 })
 
 // withSamples adds a scenario for each job command of the samples table that has no hand-written

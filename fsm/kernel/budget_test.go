@@ -8,6 +8,10 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -91,7 +95,7 @@ func TestBudget_ManyListsAtOnce(t *testing.T) {
 		}
 		b.Output(dag.Result("m0"))
 	}), `1`))
-	var gate kernel.Grant
+	var gate txn.Grant
 	for _, g := range r.Grants {
 		if g.Kind == "gate" {
 			gate = g
@@ -175,7 +179,7 @@ func TestBudget_LargeItems(t *testing.T) {
 		t.Errorf("%d items were leased in %d entries", len(grants), l.Ticks)
 	}
 	for _, g := range grants {
-		if _, large, err := l.M.GrantInput(&g, kernel.InlineMax); g.Task.Shard == 0 && (g.Input != nil || !large || err != nil) {
+		if _, large, err := l.M.GrantInput(&g, job.MaxInline); g.Task.Shard == 0 && (g.Input != nil || !large || err != nil) {
 			t.Errorf("the lease of %s holds %d bytes: large %v, %v", g.Task, len(g.Input), large, err)
 		}
 	}
@@ -220,26 +224,26 @@ func TestWork_CountsWhatAnEntryCausesToBeDone(t *testing.T) {
 	h.Apply(fsmtest.Submit("warm", wide(1), `1`), fsmtest.Submit("warm2", fsmtest.MapFold(t, 2, dag.Options{}), `[1]`))
 	for _, c := range []struct {
 		name  string
-		work  kernel.Work
-		count func(kernel.Work) int
+		work  meter.Work
+		count func(meter.Work) int
 		least int
 	}{
-		{"steps of a graph", h.Apply(fsmtest.Submit("a", wide(1000), `1`)).Work, func(w kernel.Work) int { return w.Steps }, 1000},
+		{"steps of a graph", h.Apply(fsmtest.Submit("a", wide(1000), `1`)).Work, func(w meter.Work) int { return w.Steps }, 1000},
 		{
 			"keys that are written", h.Apply(fsmtest.Submit("b", wide(1000), `1`)).Work,
-			func(w kernel.Work) int { return w.KeysWritten }, 1000,
+			func(w meter.Work) int { return w.KeysWritten }, 1000,
 		},
 		{
 			"steps of a job that is canceled", h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))).Work,
-			func(w kernel.Work) int { return w.Steps }, 1000,
+			func(w meter.Work) int { return w.Steps }, 1000,
 		},
 		{
 			"bytes of a list", h.Apply(fsmtest.Submit("c", fsmtest.MapFold(t, 2, dag.Options{}), long)).Work,
-			func(w kernel.Work) int { return w.BytesScanned }, len(long),
+			func(w meter.Work) int { return w.BytesScanned }, len(long),
 		},
 		{
 			"bytes that are written", h.Apply(fsmtest.Submit("d", fsmtest.Chain(t, 1), long)).Work,
-			func(w kernel.Work) int { return w.BytesWritten }, len(long),
+			func(w meter.Work) int { return w.BytesWritten }, len(long),
 		},
 	} {
 		if got := c.count(c.work); got < c.least || got > 10*c.least {
@@ -270,7 +274,7 @@ func TestWide_AStepMayWaitForThousands(t *testing.T) {
 	if r := h.Apply(c).Answers[0].Refusal; r == nil || !strings.Contains(r.Message, "cluster upgrade finish") {
 		t.Fatalf("version 1 answers %+v", r)
 	}
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	r := h.Apply(c)
 	if r.Answers[0].Refusal != nil {
 		t.Fatal(r.Answers[0].Refusal)

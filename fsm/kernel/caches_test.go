@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -35,7 +36,7 @@ func TestValueCache_FollowsANewValueUnderTheSameKey(t *testing.T) {
 	g := chainOf(t, "pick", 1, func(_ int, s *dag.Step) { s.Input = dag.Pick(dag.Input(), "/a") })
 	for _, size := range []int{10_000, 300_000} {
 		w := &workload{Harness: fsmtest.NewHarness(t)}
-		w.do(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t"))
+		w.do(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t"))
 		for i, format := range []string{`{"a":%[1]d,"b":%[2]s}`, `{"b":%[2]s,"a":%[1]d}`} {
 			w.submit("j", g, fmt.Sprintf(format, i, itemOf(0, size)))
 			if got := w.Input(w.grants[i]); got != fmt.Sprint(i) {

@@ -17,6 +17,8 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
@@ -26,7 +28,7 @@ import (
 func TestClose_WaitsForReadsAndRefusesLaterOnes(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 8, "t"))
-	var grants []kernel.Grant
+	var grants []txn.Grant
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		grants = append(grants, h.Apply(fsmtest.Submit(name, fsmtest.Chain(t, 2), `1`)).Grants...)
 	}
@@ -37,10 +39,10 @@ func TestClose_WaitsForReadsAndRefusesLaterOnes(t *testing.T) {
 	for range 4 {
 		readers.Go(func() {
 			for {
-				own := append([]kernel.Grant(nil), grants...)
-				err := h.M.LoadInputs(own, kernel.InlineMax)
+				own := append([]txn.Grant(nil), grants...)
+				err := h.M.LoadInputs(own, job.MaxInline)
 				if err == nil {
-					_, _, err = h.M.GrantInput(&grants[0], kernel.InlineMax)
+					_, _, err = h.M.GrantInput(&grants[0], job.MaxInline)
 				}
 				if err == nil {
 					_, _, err = h.M.JobHead(grants[0].Task.Job)
@@ -59,7 +61,7 @@ func TestClose_WaitsForReadsAndRefusesLaterOnes(t *testing.T) {
 		t.Error(err)
 	}
 	readers.Wait()
-	if _, _, err := h.M.TaskInputBytes(grants[0].Task, kernel.InlineMax); !errors.Is(err, pebble.ErrClosed) {
+	if _, _, err := h.M.TaskInputBytes(grants[0].Task, job.MaxInline); !errors.Is(err, pebble.ErrClosed) {
 		t.Errorf("a read after Close: %v", err)
 	}
 	h.M = h.Open(h.Fs, "state") // the harness closes it at the end
@@ -126,7 +128,7 @@ func TestView_OfAClosedMachine(t *testing.T) {
 
 // A failed Open must close the store, or the next Open would find it locked.
 func TestOpen_WhatFailsLeavesNothingOpen(t *testing.T) {
-	dir, o := t.TempDir(), kernel.Options{Logger: slog.New(slog.DiscardHandler)}
+	dir, o := t.TempDir(), txn.Options{Logger: slog.New(slog.DiscardHandler)}
 	m, err := fsm.Open(vfs.Default, dir, o)
 	if err != nil {
 		t.Fatal(err)
@@ -185,7 +187,7 @@ func TestFlush_OneThatFailsIsFatalWhateverThePath(t *testing.T) {
 	for _, dir := range []string{"data", "closed"} {
 		disk := onFullDisk(vfs.NewMem(), "")
 		var code atomic.Int64
-		m, err := fsm.Open(disk, dir, kernel.Options{
+		m, err := fsm.Open(disk, dir, txn.Options{
 			Logger: slog.New(slog.DiscardHandler), OnFatal: func(c int, _ string) { code.Store(int64(c)) },
 		})
 		if err != nil {
@@ -210,7 +212,7 @@ func TestRestore_WithoutRoomIsAnError(t *testing.T) {
 	if _, err := h.M.WriteSnapshot(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	o := kernel.Options{Logger: slog.New(slog.DiscardHandler), OnFatal: func(code int, reason string) {
+	o := txn.Options{Logger: slog.New(slog.DiscardHandler), OnFatal: func(code int, reason string) {
 		t.Errorf("the process ends with %d: %s", code, reason)
 	}}
 	for _, pattern := range []string{"*.sst", "MANIFEST*"} {

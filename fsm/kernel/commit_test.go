@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -88,12 +89,12 @@ func TestBehind_WhatComesAndGoesIsNeverWritten(t *testing.T) {
 // answered.
 func TestBehind_AfterAFaultNobodyReads(t *testing.T) {
 	var code int
-	m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{OnFatal: func(c int, _ string) { code = c }})
+	m, err := fsm.Open(vfs.NewMem(), "state", txn.Options{OnFatal: func(c int, _ string) { code = c }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	if _, err := m.Apply([]kernel.LogEntry{{Index: 1, Term: 1, Data: []byte("?")}}); !errors.Is(err, record.ErrFormat) {
+	if _, err := m.Apply([]txn.LogEntry{{Index: 1, Term: 1, Data: []byte("?")}}); !errors.Is(err, record.ErrFormat) {
 		t.Fatal(err)
 	}
 	m.View().Close()
@@ -109,7 +110,7 @@ func TestBehind_AfterAFaultNobodyReads(t *testing.T) {
 // buffer keeps growing.
 func TestBehind_TheAnswersDoNotWaitForTheStore(t *testing.T) {
 	asked := 0
-	m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{OnFull: func() { asked++ }})
+	m, err := fsm.Open(vfs.NewMem(), "state", txn.Options{OnFull: func() { asked++ }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +123,7 @@ func TestBehind_TheAnswersDoNotWaitForTheStore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Apply([]kernel.LogEntry{{Index: index, Term: 1, Data: data}}); err != nil {
+		if _, err := m.Apply([]txn.LogEntry{{Index: index, Term: 1, Data: data}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -148,19 +149,19 @@ func TestBehind_TheAnswersDoNotWaitForTheStore(t *testing.T) {
 func TestBehind_ManyLeasesWaitLonger(t *testing.T) {
 	entries := func(slots uint32) (n int) {
 		full := false
-		m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{OnFull: func() { full = true }})
+		m, err := fsm.Open(vfs.NewMem(), "state", txn.Options{OnFull: func() { full = true }})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer m.Close()
 		index := uint64(0)
-		apply := func(cmds ...*fsmpb.Command) *kernel.Result {
+		apply := func(cmds ...*fsmpb.Command) *txn.Result {
 			index++
 			data, err := entry.EncodeEntry(1, cmds)
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, err := m.Apply([]kernel.LogEntry{{Index: index, Term: 1, Data: data}})
+			r, err := m.Apply([]txn.LogEntry{{Index: index, Term: 1, Data: data}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -20,8 +20,7 @@ import (
 )
 
 // This file forwards the names that releases up to 0.3 exported to the packages that now declare
-// and document them. The feature packages still use many. New code imports those packages directly,
-// so nothing is added here.
+// and document them. Nothing in this module may use them, which `.ci/run forwarders` checks.
 
 type (
 	Code    = refusal.Code

@@ -8,15 +8,17 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // completeTasks completes every granted task with the result [1,2]. It returns the steps that ran,
 // in order and without consecutive repeats.
-func completeTasks(h *fsmtest.Harness, r *kernel.Result) (ran []string) {
+func completeTasks(h *fsmtest.Harness, r *txn.Result) (ran []string) {
 	for n := 0; n < 100; n++ {
-		var next []kernel.Grant
+		var next []txn.Grant
 		for _, g := range r.Grants {
 			if len(ran) == 0 || ran[len(ran)-1] != g.Step {
 				ran = append(ran, g.Step)
@@ -31,7 +33,7 @@ func completeTasks(h *fsmtest.Harness, r *kernel.Result) (ran []string) {
 			}
 			continue
 		}
-		r = &kernel.Result{Grants: next}
+		r = &txn.Result{Grants: next}
 	}
 	return ran
 }
@@ -48,7 +50,7 @@ func TestChoose_TakesOneWayAndSkipsTheOther(t *testing.T) {
 			`{"last":{"value":[1,2]},"yes":null}`},
 	} {
 		h := fsmtest.NewHarness(t)
-		h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
+		h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
 		ran := completeTasks(h, h.Apply(fsmtest.Submit("a", fsmtest.Choosing(t), input)))
 		if diff := cmp.Diff(want.ran, ran); diff != "" {
 			t.Error(input, diff)
@@ -79,7 +81,7 @@ func TestChoose_WhatCannotDecideFailsTheJob(t *testing.T) {
 		b.Output(b.Task("b", dag.Step{Task: "t", Input: a, When: []dag.Condition{{Of: a, Is: []dag.Raw{dag.Raw("true")}}}}))
 	})
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t"))
 	completeTasks(h, h.Apply(fsmtest.Submit("a", g, `1`)))
 	if j := h.Job(fsmtest.JobID("a")); j.State != record.JobFailure || j.Steps[1].State != record.TaskDead ||
 		j.Error.Err.Type != "fanfold.BadCondition" {

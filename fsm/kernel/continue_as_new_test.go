@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -31,7 +32,7 @@ func TestAgain_IsTheSameJob(t *testing.T) {
 	}{"small": {small, "", ""}, "large": {large, "[", "]"}} {
 		t.Run(name, func(t *testing.T) {
 			h := fsmtest.NewHarness(t)
-			h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t"))
+			h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t"))
 			id := fsmtest.JobID("a")
 			r := h.Apply(fsmtest.Submit("a", c.g, c.open+`0`+c.close))
 			for i := range 9 {
@@ -92,7 +93,7 @@ func TestAgain_WithoutWorkDoesNotSpin(t *testing.T) {
 		b.Output(dag.Input())
 	})
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	r := h.Apply(fsmtest.Submit("a", g, `1`))
 	entries := 0
 	for end := h.Now + 10_000; h.Now < end; entries++ {

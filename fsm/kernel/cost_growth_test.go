@@ -9,6 +9,10 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -126,7 +130,7 @@ var workloads = []struct {
 		})
 		w.do(fsmtest.CancelBatchCmd("b"))
 		w.wait(10_000)
-		w.total = kernel.Work{} // measure only the purge, because only the smaller batch fits the job cache
+		w.total = meter.Work{} // measure only the purge, because only the smaller batch fits the job cache
 		w.do(fsmtest.PurgeBatchCmd("b"))
 		w.wait(10_000)
 		w.expect("keys of the batch", uint64(w.Count(record.TagMember)), 0)
@@ -146,7 +150,7 @@ func retriedItems(list dag.Expr, input string, itemBytes int) func(*workload, in
 			}))
 		}), fmt.Sprintf(input, listOf(n, itemBytes)))
 		failures := 0
-		w.work(3*n, func(g kernel.Grant, in string) *fsmpb.Command {
+		w.work(3*n, func(g txn.Grant, in string) *fsmpb.Command {
 			if want := itemOf(int(g.Task.Shard), itemBytes); in != want {
 				w.T.Fatalf("%s has the input %.20s, want %.20s", g.Task, in, want)
 			}
@@ -162,7 +166,7 @@ func retriedItems(list dag.Expr, input string, itemBytes int) func(*workload, in
 func compensatedChain(resultBytes int) func(*workload, int) {
 	return func(w *workload, n int) {
 		w.submit("j", chainOf(w.T, "saga", n+1, func(_ int, s *dag.Step) { s.Undo = &dag.Undo{Task: "u"} }), `1`)
-		w.work(2*n+1, func(g kernel.Grant, in string) *fsmpb.Command {
+		w.work(2*n+1, func(g txn.Grant, in string) *fsmpb.Command {
 			if g.Kind == "u" && !strings.Contains(in, "/"+g.Step+"/0") {
 				w.T.Fatalf("the compensation of %s has the input of another step", g.Step)
 			}
@@ -217,20 +221,20 @@ func listOf(n, itemBytes int) string {
 	return "[" + strings.Join(items, ",") + "]"
 }
 
-func succeed(g kernel.Grant, _ string) *fsmpb.Command { return fsmtest.Complete(g, `1`) }
+func succeed(g txn.Grant, _ string) *fsmpb.Command { return fsmtest.Complete(g, `1`) }
 
 // workload adds up the work of a machine that commits every entry, so that each deletion leaves a
 // tombstone.
 type workload struct {
 	*fsmtest.Harness
-	total  kernel.Work
-	grants []kernel.Grant
+	total  meter.Work
+	grants []txn.Grant
 }
 
-func measure(t *testing.T, n int, run func(*workload, int)) kernel.Work {
+func measure(t *testing.T, n int, run func(*workload, int)) meter.Work {
 	w := &workload{Harness: fsmtest.NewHarness(t)}
 	w.M.Opts.CheckInvariants = false
-	w.Apply(kernel.FinishUpgrade(kernel.Version))
+	w.Apply(kernel.FinishUpgrade(meta.Version))
 	run(w, n)
 	if err := w.M.Check(); err != nil {
 		t.Error(err)
@@ -266,7 +270,7 @@ func (w *workload) each(n int, command func(i int) *fsmpb.Command) {
 
 func (w *workload) submit(name string, g *dag.Graph, input string) {
 	c := fsmtest.Submit(name, g, input)
-	if len(input) > kernel.InlineMax {
+	if len(input) > job.MaxInline {
 		var chunks []*fsmpb.Command
 		chunks, c.GetSubmitJob().Input = fsmtest.Upload(name, []byte(input))
 		w.do(chunks...)
@@ -285,7 +289,7 @@ func (w *workload) wait(ms int64) {
 
 // work runs a number of tasks on a worker with eight slots. If none is left before that, it retries
 // the job "j" once.
-func (w *workload) work(tasks int, run func(g kernel.Grant, input string) *fsmpb.Command, kinds ...string) {
+func (w *workload) work(tasks int, run func(g txn.Grant, input string) *fsmpb.Command, kinds ...string) {
 	w.T.Helper()
 	w.do(fsmtest.OpenWorker("w", 8, kinds...))
 	for done, retried := 0, false; done < tasks; {

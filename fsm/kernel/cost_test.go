@@ -13,6 +13,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -44,7 +46,7 @@ var costs = map[string]cost{
 func TestCost_NothingHasBecomeDearer(t *testing.T) {
 	got := map[string]cost{
 		"submit":            costOfSubmit(t, func(*fsmpb.SubmitJob) {}),
-		"submit, bounded":   costOfSubmit(t, func(*fsmpb.SubmitJob) {}, kernel.FinishUpgrade(kernel.Version), setAllQuotas()),
+		"submit, bounded":   costOfSubmit(t, func(*fsmpb.SubmitJob) {}, kernel.FinishUpgrade(meta.Version), setAllQuotas()),
 		"submit, with keys": costOfSubmit(t, func(c *fsmpb.SubmitJob) { c.Key = fmt.Sprintf("key-%x", c.Job[8:]) }),
 		"complete, next":    costOfChain(t, 1),
 		"step of a chain":   costOfChain(t, 10),
@@ -68,8 +70,8 @@ func check(t *testing.T, what string, got, most, slack float64) {
 	}
 }
 
-// meter applies entries to an in-memory machine and adds up their cost.
-type meter struct {
+// costMeter applies entries to an in-memory machine and adds up their cost.
+type costMeter struct {
 	t     *testing.T
 	m     *fsm.Machine
 	index uint64
@@ -77,16 +79,16 @@ type meter struct {
 	mallocs uint64
 }
 
-func newMeter(t *testing.T) *meter {
-	m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{})
+func newMeter(t *testing.T) *costMeter {
+	m, err := fsm.Open(vfs.NewMem(), "state", txn.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { m.Close() })
-	return &meter{t: t, m: m}
+	return &costMeter{t: t, m: m}
 }
 
-func (x *meter) apply(cmds ...*fsmpb.Command) *kernel.Result {
+func (x *costMeter) apply(cmds ...*fsmpb.Command) *txn.Result {
 	x.t.Helper()
 	x.index++
 	data, err := entry.EncodeEntry(int64(x.index), cmds)
@@ -99,7 +101,7 @@ func (x *meter) apply(cmds ...*fsmpb.Command) *kernel.Result {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	result, keys, bytes := x.m.ApplyCounted(kernel.LogEntry{Index: x.index, Term: 1, Data: data},
+	result, keys, bytes := x.m.ApplyCounted(txn.LogEntry{Index: x.index, Term: 1, Data: data},
 		entry, func() { runtime.ReadMemStats(&after) })
 	x.log += len(data)
 	x.keys += float64(keys)
@@ -109,11 +111,11 @@ func (x *meter) apply(cmds ...*fsmpb.Command) *kernel.Result {
 }
 
 // per returns the cost since the last reset, divided by n.
-func (x *meter) per(n int) cost {
+func (x *costMeter) per(n int) cost {
 	return cost{log: x.log / n, keys: x.keys / float64(n), state: x.state / n, allocs: float64(x.mallocs) / float64(n)}
 }
 
-func (x *meter) reset() { x.cost, x.mallocs = cost{}, 0 }
+func (x *costMeter) reset() { x.cost, x.mallocs = cost{}, 0 }
 
 const costRounds = 10
 
@@ -181,7 +183,7 @@ func costOfMap(t *testing.T) cost {
 	return x.per(done)
 }
 
-func completeAll(grants []kernel.Grant, value string) (cmds []*fsmpb.Command) {
+func completeAll(grants []txn.Grant, value string) (cmds []*fsmpb.Command) {
 	for _, g := range grants {
 		cmds = append(cmds, fsmtest.Complete(g, value))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -34,12 +35,12 @@ type fleet struct {
 }
 
 type fleetRun struct {
-	kernel.Grant
+	txn.Grant
 	endMS  int64
 	poison bool
 }
 
-func (f *fleet) apply(cmds ...*fsmpb.Command) *kernel.Result {
+func (f *fleet) apply(cmds ...*fsmpb.Command) *txn.Result {
 	r := f.h.Apply(cmds...)
 	for _, g := range r.Grants {
 		var ms int64

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -59,7 +59,7 @@ func TestOpen_ADirectoryWithPebblesOwnLog(t *testing.T) {
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
 	}
-	m, err := fsm.Open(killed, "state", kernel.Options{})
+	m, err := fsm.Open(killed, "state", txn.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,11 +69,11 @@ func TestOpen_ADirectoryWithPebblesOwnLog(t *testing.T) {
 	}
 }
 
-func crashOnce(t *testing.T, seed uint64, log []kernel.LogEntry, hashes []string) {
+func crashOnce(t *testing.T, seed uint64, log []txn.LogEntry, hashes []string) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	fs := vfs.NewCrashableMem()
 	open := func(fs vfs.FS) *fsm.Machine {
-		m, err := fsm.Open(fs, "state", kernel.Options{CheckInvariants: seed%2 == 0})
+		m, err := fsm.Open(fs, "state", txn.Options{CheckInvariants: seed%2 == 0})
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -86,7 +86,7 @@ func crashOnce(t *testing.T, seed uint64, log []kernel.LogEntry, hashes []string
 	var promised uint64
 	crashAt := 1 + rng.IntN(len(log)-1)
 	for _, e := range log[:crashAt] {
-		if _, err := m.Apply([]kernel.LogEntry{e}); err != nil {
+		if _, err := m.Apply([]txn.LogEntry{e}); err != nil {
 			t.Fatal(err)
 		}
 		if rng.IntN(4) == 0 {
@@ -122,7 +122,7 @@ func crashOnce(t *testing.T, seed uint64, log []kernel.LogEntry, hashes []string
 }
 
 // crashLog returns a log with jobs, maps, failures, blobs and purges.
-func crashLog(t *testing.T) []kernel.LogEntry {
+func crashLog(t *testing.T) []txn.LogEntry {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
 	up, v := fsmtest.Upload("big", largeNumber())
@@ -137,11 +137,11 @@ func crashLog(t *testing.T) []kernel.LogEntry {
 	c := fsmtest.Submit("big", fsmtest.Graphs(t)[0], "")
 	c.GetSubmitJob().Input = v
 	h.Apply(c)
-	held := append([]kernel.Grant(nil), h.GrantsOf(t, 1)...)
+	held := append([]txn.Grant(nil), h.GrantsOf(t, 1)...)
 	for n := 0; n < 60 && len(held) > 0; n++ {
 		g := held[0]
 		held = held[1:]
-		var r *kernel.Result
+		var r *txn.Result
 		if n%7 == 3 {
 			r = h.Apply(fsmtest.Failure(g, "x", false))
 			h.Now += 200
@@ -166,8 +166,8 @@ func largeNumber() []byte {
 }
 
 // hashAfterEach returns the state hash at each index of a log, starting with the empty state.
-func hashAfterEach(t *testing.T, log []kernel.LogEntry) []string {
-	m, err := fsm.Open(vfs.NewMem(), "x", kernel.Options{})
+func hashAfterEach(t *testing.T, log []txn.LogEntry) []string {
+	m, err := fsm.Open(vfs.NewMem(), "x", txn.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func hashAfterEach(t *testing.T, log []kernel.LogEntry) []string {
 	first, _ := m.Hash()
 	hashes := []string{first}
 	for _, e := range log {
-		if _, err := m.Apply([]kernel.LogEntry{e}); err != nil {
+		if _, err := m.Apply([]txn.LogEntry{e}); err != nil {
 			t.Fatal(err)
 		}
 		s, _ := m.Hash()
@@ -213,7 +213,7 @@ func (fs *powerCut) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 func TestOpen_AManifestIsOnTheDiskBeforeItsMarker(t *testing.T) {
 	fs := &powerCut{MemFS: vfs.NewCrashableMem(), t: t}
 	for range 2 {
-		m, err := fsm.Open(fs, "state", kernel.Options{})
+		m, err := fsm.Open(fs, "state", txn.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}

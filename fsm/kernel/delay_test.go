@@ -8,6 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -16,13 +18,13 @@ import (
 // records the granted steps by the milliseconds since submission.
 func TestDelay_BeginsToTheMillisecond(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
 	r := h.Apply(fsmtest.Submit("a", fsmtest.Delayed(t), `1`))
 	begin, got := h.Now, map[int64][]uint32{}
 	for range 20 {
 		for len(r.Grants) > 0 {
 			grants := r.Grants
-			r = &kernel.Result{NextDueMS: r.NextDueMS}
+			r = &txn.Result{NextDueMS: r.NextDueMS}
 			for _, g := range grants {
 				got[h.Now-begin] = append(got[h.Now-begin], g.Task.Step)
 				next := h.Apply(fsmtest.Complete(g, `[1]`))
@@ -49,7 +51,7 @@ func TestDelay_BeginsToTheMillisecond(t *testing.T) {
 
 func TestDelay_ACanceledJobLeavesNothing_AndARetryDoesNotWaitAgain(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
 	h.Apply(fsmtest.Submit("a", fsmtest.Delayed(t), `1`))
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))) // the invariants check that no timer outlives its step
 	h.Now += 300
@@ -79,7 +81,7 @@ func TestDelay_UntilADate(t *testing.T) {
 	for date, want := range map[string]int64{"+1h": 3_600_000, "-1h": 0, "null": 0,
 		"7": -1, `"soon"`: -1, `"9999-01-01T00:00:00Z"`: -1} {
 		h := fsmtest.NewHarness(t)
-		h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))
+		h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t"))
 		begin := h.Now
 		if d, err := time.ParseDuration(date); err == nil && date != "7" {
 			date = time.UnixMilli(h.Now).Add(d).UTC().Format(`"2006-01-02T15:04:05.000Z"`)

@@ -4,13 +4,15 @@
 //
 // # Packages
 //
-// The kernel consists of sixteen packages, all but this one in fsm/internal. Each may import only
+// The kernel consists of these packages, all but this one in fsm/internal. Each may import only
 // those listed before it, and job does not import dispatch.
 //
 //	refusal     the codes with which commands are refused, and the validation of names
 //	meta        the machine's own record, its clocks and counters, and the version gates
 //	window      the first keys of a stored range, cached in memory
 //	meter       statistics that are not replicated
+//	pool        the workers of a queue, ordered by their free slots
+//	trial       the isolation of tasks that may have crashed workers
 //	dispatch    queues, lanes, sessions and limits; matches runnable tasks with free slots
 //	job         the records of jobs, steps and tasks, and their encodings
 //	txn         the transaction: write buffer, caches, timers, work budget and hooks

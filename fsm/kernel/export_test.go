@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
@@ -104,7 +105,7 @@ func (m *Machine) Held() (held []txn.Grant) {
 func (m *Machine) FreeShared(n int) (before, after int) {
 	before = m.MarkedQueues()
 	all := m.SessionsAfter(0)
-	m.FreeSlot(all[slices.IndexFunc(all, func(s *Session) bool { return s.Shared > 0 })].Slots[n])
+	m.FreeSlot(all[slices.IndexFunc(all, func(s *dispatch.Session) bool { return s.Shared > 0 })].Slots[n])
 	return before, m.MarkedQueues()
 }
 

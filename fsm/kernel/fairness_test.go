@@ -8,6 +8,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -51,7 +53,7 @@ func TestPartitions_AboveTheBoundAreRefused(t *testing.T) {
 	r := h.Apply(fsmtest.OpenWorker("w", 1, "t"), fsmtest.Partitioned(t, "a", "x", dag.Options{}),
 		fsmtest.Partitioned(t, "b", "y", dag.Options{}), fsmtest.Partitioned(t, "c", "z", dag.Options{}),
 		fsmtest.Partitioned(t, "d", "", dag.Options{}))
-	if a := r.Answers[3]; a.Refusal == nil || a.Refusal.Code != kernel.CodeOverloaded || r.Answers[4].Refusal != nil {
+	if a := r.Answers[3]; a.Refusal == nil || a.Refusal.Code != refusal.CodeOverloaded || r.Answers[4].Refusal != nil {
 		t.Fatalf("the third partition: %+v, no partition: %+v", a, r.Answers[4])
 	}
 	h.Apply(fsmtest.Complete(r.Grants[0], `1`))
@@ -64,7 +66,7 @@ func TestPartitions_AboveTheBoundAreRefused(t *testing.T) {
 func TestPriority_AnOldTaskGoesBeforeAMoreUrgentOne(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Partitioned(t, "old", "", dag.Options{Priority: 10}))
-	h.Now += 9*kernel.DefaultAgeingMS - 1
+	h.Now += 9*dispatch.DefaultAgeingMS - 1
 	h.Apply(fsmtest.Partitioned(t, "urgent", "", dag.Options{Priority: 1}))
 	h.Now += 2
 	h.Apply(fsmtest.Partitioned(t, "late", "", dag.Options{Priority: 1}))

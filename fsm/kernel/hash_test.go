@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -21,9 +21,9 @@ func TestHash_ApplyWaitsForNone(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	var background []func()
 	late := map[uint64]string{}
-	m, err := fsm.Open(vfs.NewMem(), "late", kernel.Options{
+	m, err := fsm.Open(vfs.NewMem(), "late", txn.Options{
 		Background: func(f func()) { background = append(background, f) },
-		OnHash:     func(r kernel.HashResult) { late[r.Index] = r.Hash },
+		OnHash:     func(r txn.HashResult) { late[r.Index] = r.Hash },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func TestHash_ApplyWaitsForNone(t *testing.T) {
 			t.Errorf("at index %d the hash is %q, and was %q when it was taken at once", index, late[index], h.Hash[index])
 		}
 	}
-	if _, err := m.Apply([]kernel.LogEntry{{Index: h.Index + 1, Term: 1,
+	if _, err := m.Apply([]txn.LogEntry{{Index: h.Index + 1, Term: 1,
 		Data: h.Log[len(h.Log)-1].Data}}); err != nil || len(background) != 2 {
 		t.Errorf("afterwards nobody hashes: %v", err)
 	}
@@ -73,7 +73,7 @@ func rangeHashes(t *testing.T, damage func(*fsmtest.Harness)) (hashes []string) 
 	}
 	damage(h)
 	var from []byte
-	h.M.Opts.OnRangeHash = func(r kernel.HashResult, next []byte) { hashes, from = append(hashes, r.Hash), next }
+	h.M.Opts.OnRangeHash = func(r txn.HashResult, next []byte) { hashes, from = append(hashes, r.Hash), next }
 	for h.Apply(hashRange(nil, 1000)); from != nil; {
 		h.Apply(hashRange(from, 1000))
 	}
@@ -129,7 +129,7 @@ func TestHashRange_IgnoresRaftConfiguration(t *testing.T) {
 
 func TestHashRange_WholeStateTakesPrecedence(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.M.Opts.OnRangeHash = func(r kernel.HashResult, _ []byte) { t.Errorf("a range was hashed at index %d", r.Index) }
+	h.M.Opts.OnRangeHash = func(r txn.HashResult, _ []byte) { t.Errorf("a range was hashed at index %d", r.Index) }
 	for _, cmds := range [][]*fsmpb.Command{{hashRange(nil, 1), fsmtest.HashNow()}, {fsmtest.HashNow(), hashRange(nil, 1)}} {
 		h.Apply(cmds...)
 		if want, err := h.M.Hash(); err != nil || h.Hash[h.Index] != want {

@@ -11,12 +11,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Tx is the transaction type that feature packages use. It embeds txn.Tx, and compat.go adds
-// methods that forward to the functions of the internal packages.
+// Tx is the transaction type that feature packages use. Released signatures name it.
 type Tx struct {
 	txn.Tx
 	M *Machine
 }
+
+// Core returns the transaction as the functions of the internal packages take it.
+func (t *Tx) Core() *txn.Tx { return &t.Tx }
 
 // Checker is the invariant checker that feature packages use.
 type Checker struct {

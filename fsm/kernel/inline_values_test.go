@@ -12,7 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -23,7 +25,7 @@ func sized(n int) string { return `"` + strings.Repeat("x", n-2) + `"` }
 // Every reader finds a job's input and result, whether they are inline in the job's record or under
 // their own keys. That depends on their size and on the number of steps.
 func TestCarry_AllThatReadAValueFindIt(t *testing.T) {
-	const in, out = kernel.CarryInputMax, kernel.CarryResultMax
+	const in, out = job.MaxInlineInput, job.MaxInlineResult
 	for i, c := range []struct{ steps, in, out, pending, ended int }{
 		{1, in, out, 1, 1},
 		{1, in + 1, out, 2, 2},
@@ -57,17 +59,17 @@ func TestCarry_AllThatReadAValueFindIt(t *testing.T) {
 			if a := h.Apply(fsmtest.Complete(g, result)).Answers[0]; !a.Duplicate {
 				t.Errorf("the same result again: %+v", a)
 			}
-			if a := h.Apply(fsmtest.Complete(g, `1`)).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeStale {
+			if a := h.Apply(fsmtest.Complete(g, `1`)).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeStale {
 				t.Errorf("another result: %+v", a)
 			}
 			if a := h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, c.steps), input)).Answers[0]; !a.Existing {
 				t.Errorf("the same submission again: %+v", a)
 			}
-			h.Refused(fsmtest.Submit("a", fsmtest.Chain(t, c.steps), `1`), kernel.CodeConflict)
+			h.Refused(fsmtest.Submit("a", fsmtest.Chain(t, c.steps), `1`), refusal.CodeConflict)
 			v := h.M.View()
 			defer v.Close()
 			tries, _, err := v.Attempts(fsmtest.JobID("a"), view.AttemptFilter{}, view.AttemptToken{}, 10)
-			if err != nil || len(tries) != c.steps || tries[0].Why != kernel.EndSuccess || tries[0].Worker != "w" {
+			if err != nil || len(tries) != c.steps || tries[0].Why != job.EndSuccess || tries[0].Worker != "w" {
 				t.Errorf("attempts: %+v, %v", tries, err)
 			}
 			if later, _, _ := v.Attempts(fsmtest.JobID("a"), view.AttemptFilter{}, tries[len(tries)-1].Token(), 10); len(later) != 0 {
@@ -87,7 +89,7 @@ func TestCarry_ADebouncedInputMoves(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	u := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 1000}
 	h.Created(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u))
-	for i, n := range []int{kernel.CarryInputMax + 1, kernel.CarryInputMax + 2, 5, 6} {
+	for i, n := range []int{job.MaxInlineInput + 1, job.MaxInlineInput + 2, 5, 6} {
 		h.Existing(fsmtest.Unique(fsmtest.Submit(fmt.Sprint("b", i), fsmtest.Chain(t, 1), sized(n)), u), "a")
 		if want := 1 + (5-i)/4; h.Own("a") != want {
 			t.Errorf("with an input of %d bytes it has %d keys, want %d", n, h.Own("a"), want)
@@ -105,7 +107,7 @@ func TestCarry_ADebouncedInputMoves(t *testing.T) {
 // buffer.
 func TestCarry_NothingOfAnEntryIsKept(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	apply := func(cmds ...*fsmpb.Command) *kernel.Result {
+	apply := func(cmds ...*fsmpb.Command) *txn.Result {
 		r := h.Apply(cmds...)
 		e := &h.Log[len(h.Log)-1]
 		kept := bytes.Clone(e.Data)
@@ -136,7 +138,7 @@ func TestGolden_ValuesApart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := fsm.RestoreSnapshot(h.Fs, "old", bytes.NewReader(raw), kernel.Options{}); err != nil {
+		if _, err := fsm.RestoreSnapshot(h.Fs, "old", bytes.NewReader(raw), txn.Options{}); err != nil {
 			t.Fatal(err)
 		}
 		return d.Expected
@@ -145,8 +147,8 @@ func TestGolden_ValuesApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.M, h.Index = h.Open(h.Fs, "old"), 2
-	ended := kernel.Grant{Session: 1, Fence: record.Fence{Index: 1}, Task: record.TaskRef{Job: fsmtest.JobID("ended")}}
-	leased := kernel.Grant{Session: 1, Fence: record.Fence{Index: 2}, Task: record.TaskRef{Job: fsmtest.JobID("leased")}}
+	ended := txn.Grant{Session: 1, Fence: record.Fence{Index: 1}, Task: record.TaskRef{Job: fsmtest.JobID("ended")}}
+	leased := txn.Grant{Session: 1, Fence: record.Fence{Index: 2}, Task: record.TaskRef{Job: fsmtest.JobID("leased")}}
 	if got := h.Input(ended) + h.Result(ended.Task.Job) + h.Input(leased); got != "1102" {
 		t.Errorf("read %s", got)
 	}
@@ -174,7 +176,7 @@ func TestFinished_BringsWhatTheStateSays(t *testing.T) {
 	for _, c := range []struct {
 		steps, out int
 		with       bool
-	}{{1, kernel.CarryResultMax, true}, {1, kernel.CarryResultMax + 1, true}, {2, 10, true}} {
+	}{{1, job.MaxInlineResult, true}, {1, job.MaxInlineResult + 1, true}, {2, 10, true}} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, c.steps), `1`))
 		if running := h.M.Running([]record.JobID{fsmtest.JobID("b"), fsmtest.JobID("a")}); running[0] != "" ||

@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -18,7 +19,7 @@ func TestJobTimeout_NamesTheStepThatWasRunning(t *testing.T) {
 	})
 	for task, want := range map[string]string{"t": "d-running", "other": "c-queued"} {
 		h := fsmtest.NewHarness(t)
-		h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, task))
+		h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, task))
 		h.Apply(fsmtest.With(fsmtest.Submit("a", g, `1`), &fsmpb.JobOptions{TimeoutMs: 1000}))
 		h.Now += 1000
 		h.Apply()

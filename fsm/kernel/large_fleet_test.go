@@ -7,6 +7,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -30,14 +32,14 @@ var fleetShapes = []struct {
 
 // largeFleet is a machine with idle workers of four slots.
 type largeFleet struct {
-	apply func(...*fsmpb.Command) *kernel.Result
+	apply func(...*fsmpb.Command) *txn.Result
 	graph []byte
 	job   *fsmpb.JobOptions
 }
 
 func newLargeFleet(t testing.TB, workers, shape int) largeFleet {
 	_, apply := benchMachine(t)
-	apply(kernel.FinishUpgrade(kernel.Version))
+	apply(kernel.FinishUpgrade(meta.Version))
 	for first := 0; first < workers; first += 100 {
 		var cmds []*fsmpb.Command
 		for i := first; i < first+100; i++ {

@@ -8,6 +8,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -17,7 +19,7 @@ const (
 )
 
 // limitedBacklog sets a limit, queues jobs, and opens a worker with 4 slots that prefetches 50 tasks.
-func limitedBacklog(t *testing.T, version uint32, l *fsmpb.Limit, jobs int) (*fsmtest.Harness, []kernel.Grant) {
+func limitedBacklog(t *testing.T, version uint32, l *fsmpb.Limit, jobs int) (*fsmtest.Harness, []txn.Grant) {
 	h := fsmtest.NewHarness(t)
 	l.Namespace, l.Name = "default", "t"
 	if l.Scope != fsmpb.LimitScope_LIMIT_SCOPE_TASK {
@@ -66,7 +68,7 @@ func TestPrefetch_UnderALimitBeginsInTheEntryThatFinishesTheUpgrade(t *testing.T
 }
 
 func TestPrefetch_CountsEachItemOfAMapInItsQueuesLimit(t *testing.T) {
-	h, _ := limitedBacklog(t, kernel.Version, &fsmpb.Limit{Kind: concurrencyKind, N: 270}, 0)
+	h, _ := limitedBacklog(t, meta.Version, &fsmpb.Limit{Kind: concurrencyKind, N: 270}, 0)
 	g := fsmtest.Build(t, "map", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
 	if n := len(h.Apply(fsmtest.Submit("map", g, `[1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19,20]`)).Grants); n != 14 {
 		t.Errorf("%d leases, want 14", n)
@@ -76,10 +78,10 @@ func TestPrefetch_CountsEachItemOfAMapInItsQueuesLimit(t *testing.T) {
 // The rate must hold however long each prefetched task waits in its worker, up to 100 ms.
 func TestPrefetch_KeepsARateLimitAndIsTheSameAfterARestart(t *testing.T) {
 	const burst, perSecond = 340, 500
-	h, held := limitedBacklog(t, kernel.Version, &fsmpb.Limit{Kind: rateKind, N: perSecond, PeriodMs: 1000, Burst: burst}, 420)
+	h, held := limitedBacklog(t, meta.Version, &fsmpb.Limit{Kind: rateKind, N: perSecond, PeriodMs: 1000, Burst: burst}, 420)
 	type start struct{ earliest, latest int64 }
 	var starts []start
-	note := func(grants []kernel.Grant, delay int64) {
+	note := func(grants []txn.Grant, delay int64) {
 		for range grants {
 			starts = append(starts, start{h.Now, h.Now + delay})
 		}

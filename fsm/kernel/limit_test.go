@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -37,7 +37,7 @@ func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 		s.Apply(fsmtest.SetLimitOf(l), fsmtest.OpenWorker("w", 50, "t", "u"))
 		parts := make(map[record.JobID]string)
 		starts := make(map[string][]int64) // start times of the limited tasks, by fairness key
-		note := func(r *kernel.Result) {
+		note := func(r *txn.Result) {
 			for _, g := range r.Grants {
 				if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK && g.Kind != l.Name {
 					continue
@@ -129,7 +129,7 @@ func checkWindows(t *rapid.T, l *fsmpb.Limit, part string, times []int64) {
 	}
 }
 
-func namesOf(gs []kernel.Grant, names ...string) (out []string) {
+func namesOf(gs []txn.Grant, names ...string) (out []string) {
 	for _, g := range gs {
 		for _, n := range names {
 			if g.Task.Job == fsmtest.JobID(n) {

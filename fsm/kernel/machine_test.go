@@ -7,6 +7,9 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -46,7 +49,7 @@ func TestCompleteTask_StaleFencingTokenIsRejected(t *testing.T) {
 	if g2.Fence.Compare(g1.Fence) <= 0 || g2.Crashes != 1 || g2.Attempt != 1 {
 		t.Fatalf("second grant %+v after %+v", g2, g1)
 	}
-	if a := h.Apply(fsmtest.Complete(g1, `"late"`)).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeStale {
+	if a := h.Apply(fsmtest.Complete(g1, `"late"`)).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeStale {
 		t.Fatalf("late result: %+v", a)
 	}
 	if a := h.Apply(fsmtest.Complete(g2, `"good"`)).Answers[0]; a.Refusal != nil {
@@ -141,7 +144,7 @@ func TestCancelJob_StartsNoTasksAndFreesSlots(t *testing.T) {
 		t.Fatal("a slot was given away while its worker is still busy")
 	}
 	r = h.Apply(fsmtest.Complete(held[0], `1`))
-	if a := r.Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeCanceled {
+	if a := r.Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeCanceled {
 		t.Fatalf("%+v", a)
 	}
 	if len(r.Grants) != 1 || r.Grants[0].Task.Job != fsmtest.JobID("b") {
@@ -169,7 +172,7 @@ func TestPurgeJob_NothingIsLeft(t *testing.T) {
 	c.GetSubmitJob().Input = v
 	h.Apply(append(up, c)...)
 	h.Apply(fsmtest.Submit("b", fsmtest.Chain(t, 2), `1`))
-	if a := h.Apply(fsmtest.Purge(fsmtest.JobID("a"))).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeNotEnded {
+	if a := h.Apply(fsmtest.Purge(fsmtest.JobID("a"))).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeNotEnded {
 		t.Fatalf("%+v", a)
 	}
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")), fsmtest.Cancel(fsmtest.JobID("b")))
@@ -184,7 +187,7 @@ func TestPurgeJob_NothingIsLeft(t *testing.T) {
 			return true
 		})
 	}
-	if a := h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeNotFound {
+	if a := h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeNotFound {
 		t.Fatalf("%+v", a)
 	}
 	h.Replay(100)
@@ -246,7 +249,7 @@ func TestLane_BacklogBeyondTheWindowKeepsItsOrder(t *testing.T) {
 func TestTellJob_OfTheLeaseAlone(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	job := fsmtest.JobID("a")
-	r := h.Apply(kernel.FinishUpgrade(kernel.Version), workerOf("w", ""),
+	r := h.Apply(kernel.FinishUpgrade(meta.Version), workerOf("w", ""),
 		submitTo(t, "a", "v", fsmtest.Chain(t, 1)), fsmtest.Bind(job, ""))
 	g := r.Grants[0]
 	h.Apply(fsmtest.Tell(g, map[string]string{"b": "2", "a": "1"}, "place", `"Kiel"`),
@@ -259,18 +262,18 @@ func TestTellJob_OfTheLeaseAlone(t *testing.T) {
 		t.Errorf("attributes %v, shown %+v, %v", j.Attributes, shown, err)
 	}
 	many := map[string]string{}
-	for i := range kernel.AttributesMax {
+	for i := range worker.MaxAttributes {
 		many[fmt.Sprint(i)] = "x"
 	}
-	h.Refused(fsmtest.Tell(g, many, "", ""), kernel.CodeTooLarge)
-	h.Refused(fsmtest.Tell(g, map[string]string{"a b": "1"}, "", ""), kernel.CodeInvalid)
-	h.Refused(fsmtest.Tell(g, nil, "x", strings.Repeat("1", kernel.ShownMax+1)), kernel.CodeTooLarge)
-	for i := range kernel.ShownNames - 1 {
+	h.Refused(fsmtest.Tell(g, many, "", ""), refusal.CodeTooLarge)
+	h.Refused(fsmtest.Tell(g, map[string]string{"a b": "1"}, "", ""), refusal.CodeInvalid)
+	h.Refused(fsmtest.Tell(g, nil, "x", strings.Repeat("1", worker.MaxViewBytes+1)), refusal.CodeTooLarge)
+	for i := range worker.MaxViews - 1 {
 		h.Apply(fsmtest.Tell(g, nil, fmt.Sprint(i), "1"))
 	}
-	h.Refused(fsmtest.Tell(g, nil, "more", "1"), kernel.CodeTooLarge)
+	h.Refused(fsmtest.Tell(g, nil, "more", "1"), refusal.CodeTooLarge)
 	h.Apply(fsmtest.Complete(g, `1`))
-	h.Refused(fsmtest.Tell(g, nil, "late", "1"), kernel.CodeStale)
+	h.Refused(fsmtest.Tell(g, nil, "late", "1"), refusal.CodeStale)
 	h.Apply(fsmtest.Purge(job))
 	h.M.Disk.Scan([]byte{record.TagData}, []byte{record.TagData + 1}, func(k, _ []byte) bool {
 		t.Errorf("%x is left of the job", k)
@@ -281,7 +284,7 @@ func TestTellJob_OfTheLeaseAlone(t *testing.T) {
 
 func atLatestVersion(t *testing.T) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	return h
 }
 
@@ -296,7 +299,7 @@ func oneTask(t *testing.T, task string, o dag.Options) *dag.Graph {
 func TestEnd_AJobThatEndsAsItBeginsIsCountedOnce(t *testing.T) {
 	g := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	r := h.Apply(fsmtest.Submit("a", g, `[]`))
 	if n := h.M.State.JobsSucceeded; n != 1 || len(r.Finished) != 1 {
 		t.Errorf("%d jobs have succeeded, %d are reported", n, len(r.Finished))
@@ -315,6 +318,6 @@ func TestFinishUpgrade_CountsAnew(t *testing.T) {
 	h.Apply(fsmtest.Submit("d", empty, `[1,2]`))
 	h.Apply(fsmtest.Purge(fsmtest.JobID("a")))
 	h.M.Opts.CheckInvariants = true
-	h.Apply(fsmtest.Purge(fsmtest.JobID("b")), kernel.FinishUpgrade(kernel.Version), fsmtest.Submit("e", empty, `[]`))
+	h.Apply(fsmtest.Purge(fsmtest.JobID("b")), kernel.FinishUpgrade(meta.Version), fsmtest.Submit("e", empty, `[]`))
 	h.Apply()
 }

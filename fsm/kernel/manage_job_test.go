@@ -9,18 +9,21 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 func harnessWithWorker(t *testing.T, slots uint32) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", slots, "t", "u", "sum"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", slots, "t", "u", "sum"))
 	return h
 }
 
 // granted lists the steps that an entry dispatched, as "workflow/step".
-func granted(r *kernel.Result) string {
+func granted(r *txn.Result) string {
 	var all []string
 	for _, g := range r.Grants {
 		all = append(all, g.Workflow+"/"+g.Step)
@@ -55,7 +58,7 @@ func TestPauseJob_StartsNoTasksAndLetsRunningOnesFinish(t *testing.T) {
 	if s := h.Job(job).State; s != record.JobSuccess {
 		t.Errorf("the job ended as %s", s)
 	}
-	h.Refused(fsmtest.Pause(job, ""), kernel.CodeConflict)
+	h.Refused(fsmtest.Pause(job, ""), refusal.CodeConflict)
 	h.Replay(100)
 }
 
@@ -66,8 +69,8 @@ func TestPauseJob_BeforeAStep(t *testing.T) {
 	if granted(r) != "" || h.Job(job).Halt.At != "job" {
 		t.Fatalf("began %s, stopped before %+v", granted(r), h.Job(job).Halt)
 	}
-	h.Refused(fsmtest.Pause(job, "a"), kernel.CodeConflict)
-	h.Refused(fsmtest.Pause(job, "none"), kernel.CodeNotFound)
+	h.Refused(fsmtest.Pause(job, "a"), refusal.CodeConflict)
+	h.Refused(fsmtest.Pause(job, "none"), refusal.CodeNotFound)
 	r = h.Apply(fsmtest.Resume(job))
 	if granted(r) != "middle/a" {
 		t.Fatalf("resumed with %s", granted(r))
@@ -117,7 +120,7 @@ func TestPauseJob_TimeLimitsStandStill(t *testing.T) {
 
 func TestSetMap_TheWindowCountsAtOnce(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "sum"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t", "sum"))
 	id := fsmtest.JobID("a")
 	held := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{MaxParallel: 2}), "[1,2,3,4,5,6,7,8]")).Grants
 	for _, c := range []struct {
@@ -156,13 +159,13 @@ func TestSetMap_TheWindowCountsAtOnce(t *testing.T) {
 func TestSetMap_ABudgetThatIsRaisedLetsTheJobGoOn(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		h := fsmtest.NewHarness(t)
-		h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t", "sum"))
+		h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t", "sum"))
 		id, broken := fsmtest.JobID("a"), 0
 		r := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{Tolerate: 1}), "[1,2,3,4,5,6]"))
 		if early {
 			h.Apply(fsmtest.SetMap(id, "m", 0, 2))
 		}
-		work := func(g kernel.Grant, in string) *fsmpb.Command {
+		work := func(g txn.Grant, in string) *fsmpb.Command {
 			if g.Kind == "t" && (in == "1" || in == "2") {
 				broken++
 				return fsmtest.Failure(g, "no", true)
@@ -192,24 +195,24 @@ func TestSetMap_Refusals(t *testing.T) {
 		b.Map("all", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{RunAll: true}})
 		b.Output(b.Map("later", dag.Step{Task: "t", Input: m, After: []string{"all"}}))
 	})
-	if a := h.Apply(fsmtest.SetMap(id, "m", 1, -1)).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeInvalid {
+	if a := h.Apply(fsmtest.SetMap(id, "m", 1, -1)).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeInvalid {
 		t.Errorf("an old cluster answers %+v", a)
 	}
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.Submit("a", g, "[1,2]"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.Submit("a", g, "[1,2]"))
 	for _, c := range []struct {
 		step     string
 		window   uint32
 		tolerate int
-		code     kernel.Code
+		code     refusal.Code
 	}{
-		{"m", 10_001, -1, kernel.CodeInvalid},
-		{"all", 0, 1, kernel.CodeInvalid},
+		{"m", 10_001, -1, refusal.CodeInvalid},
+		{"all", 0, 1, refusal.CodeInvalid},
 		{"all", 1, -1, ""},
-		{"none", 1, -1, kernel.CodeNotFound},
-		{"later", 1, -1, kernel.CodeConflict},
+		{"none", 1, -1, refusal.CodeNotFound},
+		{"later", 1, -1, refusal.CodeConflict},
 		{"m", 1, 3, ""},
 	} {
-		got := kernel.Code("")
+		got := refusal.Code("")
 		if r := h.Apply(fsmtest.SetMap(id, c.step, c.window, c.tolerate)).Answers[0].Refusal; r != nil {
 			got = r.Code
 		}
@@ -217,14 +220,14 @@ func TestSetMap_Refusals(t *testing.T) {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
-	h.Refused(fsmtest.SetMap(fsmtest.JobID("b"), "m", 1, -1), kernel.CodeNotFound)
+	h.Refused(fsmtest.SetMap(fsmtest.JobID("b"), "m", 1, -1), refusal.CodeNotFound)
 	h.Apply(fsmtest.Cancel(id), fsmtest.SetMap(id, "m", 2, -1))
 	h.Replay(2)
 }
 
 func TestChangeInput_IsThatOfWhatBeginsLater(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	job, list := fsmtest.JobID("chain"), fsmtest.JobID("list")
 	h.Apply(fsmtest.Submit("chain", fsmtest.Chain(t, 2), `1`), fsmtest.Submit("list", fsmtest.MapFold(t, 2, dag.Options{}), `[1,2,3]`))
 	second := fsmtest.Chain(t, 2).Steps[1].Name
@@ -238,15 +241,15 @@ func TestChangeInput_IsThatOfWhatBeginsLater(t *testing.T) {
 	if fmt.Sprint(inputs) != "[2 7]" {
 		t.Errorf("what began had the inputs %s", inputs)
 	}
-	h.Refused(fsmtest.ChangeInput(job, "", `3`), kernel.CodeConflict)
-	h.Refused(fsmtest.ChangeInput(list, "", `[3]`), kernel.CodeConflict)
-	h.Refused(fsmtest.ChangeInput(job, "none", `3`), kernel.CodeNotFound)
+	h.Refused(fsmtest.ChangeInput(job, "", `3`), refusal.CodeConflict)
+	h.Refused(fsmtest.ChangeInput(list, "", `[3]`), refusal.CodeConflict)
+	h.Refused(fsmtest.ChangeInput(job, "none", `3`), refusal.CodeNotFound)
 	r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
 	if len(r.Grants) != 1 || h.Input(r.Grants[0]) != `"other"` {
 		t.Errorf("the second step has %s", h.Input(r.Grants[0]))
 	}
 	h.Apply(fsmtest.Complete(r.Grants[0], `1`))
-	h.Refused(fsmtest.ChangeInput(job, "", `3`), kernel.CodeConflict)
+	h.Refused(fsmtest.ChangeInput(job, "", `3`), refusal.CodeConflict)
 	h.Replay(100)
 }
 
@@ -275,7 +278,7 @@ func TestRetryJob_TypesThatHaveChangedAreRefused(t *testing.T) {
 	}
 	h.Apply(fsmtest.Submit("a", typed("old"), `1`), fsmtest.Cancel(fsmtest.JobID("a")))
 	h.Apply(fsmtest.Submit("b", typed("new"), `1`))
-	if a := h.Apply(fsmtest.Retry(fsmtest.JobID("a"))).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeTypeMismatch {
+	if a := h.Apply(fsmtest.Retry(fsmtest.JobID("a"))).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeTypeMismatch {
 		t.Errorf("%+v", a)
 	}
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("b")))

@@ -12,13 +12,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 func TestRunAll_ARetryRunsOnlyWhatFailed(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", 8, "t", "sum"))
 	list, err := json.Marshal(slices.Collect(func(yield func(int) bool) {
 		for i := 1; i <= 30 && yield(i); i++ {
@@ -28,7 +32,7 @@ func TestRunAll_ARetryRunsOnlyWhatFailed(t *testing.T) {
 		t.Fatal(err)
 	}
 	ran, broken := map[string]int{}, true
-	do := func(g kernel.Grant, in string) *fsmpb.Command {
+	do := func(g txn.Grant, in string) *fsmpb.Command {
 		if g.Kind != "t" {
 			return fsmtest.Work(g, in)
 		}
@@ -66,7 +70,7 @@ func TestRunAll_ARetryRunsOnlyWhatFailed(t *testing.T) {
 	clear(ran)
 	broken = false
 	r := h.Apply(fsmtest.Retry(fsmtest.JobID("a")))
-	items := slices.DeleteFunc(slices.Clone(r.Grants), func(g kernel.Grant) bool { return g.Kind != "t" })
+	items := slices.DeleteFunc(slices.Clone(r.Grants), func(g txn.Grant) bool { return g.Kind != "t" })
 	if len(items) != 3 {
 		t.Errorf("%d items run at once after the retry, MaxParallel is 3", len(items))
 	}
@@ -92,9 +96,9 @@ func TestRunAll_ARetryRunsOnlyWhatFailed(t *testing.T) {
 // reaches the same state.
 func TestRunAll_AReplicaMayRestartAnywhere(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", 8, "t", "sum"))
-	do := func(g kernel.Grant, in string) *fsmpb.Command {
+	do := func(g txn.Grant, in string) *fsmpb.Command {
 		h.Reopen()
 		if g.Kind == "t" {
 			return fsmtest.Failure(g, "down", true)
@@ -115,14 +119,14 @@ func TestRunAll_TheFirstDeathEndsTheJob(t *testing.T) {
 	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
 	kernel.EntryCost = 100
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", 4, "t", "all"))
 	g := fsmtest.Build(t, "two", func(b *dag.Builder) {
 		m := b.Map("m", dag.Step{Task: "t", Input: dag.Input()})
 		all := b.Map("all", dag.Step{Task: "all", Input: dag.Input(), Options: dag.Options{RunAll: true}})
 		b.Output(dag.Object(dag.Field{Name: "m", Of: m}, dag.Field{Name: "all", Of: all}))
 	})
-	var grants []kernel.Grant
+	var grants []txn.Grant
 	grants = h.Apply(fsmtest.Submit("a", g, "[1,2]")).Grants
 	for n := 0; n < 20 && len(grants) < 4; n++ {
 		h.Now++
@@ -131,7 +135,7 @@ func TestRunAll_TheFirstDeathEndsTheJob(t *testing.T) {
 	if len(grants) != 4 {
 		t.Fatalf("%d items run\n%s", len(grants), h.M.Dump())
 	}
-	slices.SortFunc(grants, func(x, y kernel.Grant) int { return x.Task.Compare(y.Task) })
+	slices.SortFunc(grants, func(x, y txn.Grant) int { return x.Task.Compare(y.Task) })
 	h.Apply(fsmtest.Submit("other", wide(t, "other", 50, plainStep), "1"))
 	h.Apply(fsmtest.Failure(grants[2], "down", true))
 	// The cancellation uses up the entry's budget.
@@ -164,7 +168,7 @@ func TestRunAll_CancelingPassesTheDeadItemsWithinTheBudget(t *testing.T) {
 	const items = 1000
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", 20, "t"))
 	g := fsmtest.MapFold(t, 2, dag.Options{RunAll: true, MaxParallel: 10})
 	list := "[0" + strings.Repeat(",1", items) + "]"
@@ -180,7 +184,7 @@ func TestRunAll_CancelingPassesTheDeadItemsWithinTheBudget(t *testing.T) {
 		r = h.Apply(cmds...)
 	}
 	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
-	kernel.EntryCost = items / kernel.DeadPerCost
+	kernel.EntryCost = items / lease.DeadTasksPerCost
 	if r := h.Apply(fsmtest.Cancel(fsmtest.JobID("a")), fsmtest.Cancel(fsmtest.JobID("b"))); dead != 2*items ||
 		r.Answers[0].Again || !r.Answers[1].Again {
 		t.Errorf("%d items are dead; the answers are %+v", dead, r.Answers)
@@ -190,7 +194,7 @@ func TestRunAll_CancelingPassesTheDeadItemsWithinTheBudget(t *testing.T) {
 func TestRunAll_AnOldClusterRefusesIt(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	c := fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{RunAll: true}), "[1]")
-	if r := h.Apply(c).Answers[0].Refusal; r == nil || r.Code != kernel.CodeInvalid ||
+	if r := h.Apply(c).Answers[0].Refusal; r == nil || r.Code != refusal.CodeInvalid ||
 		!strings.Contains(r.Message, "cluster upgrade finish") {
 		t.Errorf("version 1 answers %+v", r)
 	}
@@ -198,11 +202,11 @@ func TestRunAll_AnOldClusterRefusesIt(t *testing.T) {
 	with := *graph
 	*graph = bytes.Replace(with, []byte(`"run_all":true`), []byte(`"run_all":false`), 1)
 	// older binaries do not know the field
-	if r := h.Apply(c).Answers[0].Refusal; r == nil || r.Code != kernel.CodeInvalid {
+	if r := h.Apply(c).Answers[0].Refusal; r == nil || r.Code != refusal.CodeInvalid {
 		t.Errorf("version 1 answers %+v to run_all:false", r)
 	}
 	*graph = with
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	if r := h.Apply(c).Answers[0].Refusal; r != nil {
 		t.Errorf("version 2 refuses: %v", r)
 	}
@@ -213,10 +217,10 @@ func TestRunAll_StopsWhenTooManyFail(t *testing.T) {
 	defer func(n uint64) { kernel.FailedItemsMax = n }(kernel.FailedItemsMax)
 	kernel.FailedItemsMax = 3
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", 2, "t", "sum"))
 	broken := true
-	do := func(g kernel.Grant, in string) *fsmpb.Command {
+	do := func(g txn.Grant, in string) *fsmpb.Command {
 		if g.Kind == "t" && broken {
 			return fsmtest.Failure(g, "down", true)
 		}

@@ -8,6 +8,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
@@ -38,13 +41,13 @@ func TestEnough_AMapEndsEarly(t *testing.T) {
 		},
 	} {
 		h := fsmtest.NewHarness(t)
-		h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 4, "t", "sum"))
+		h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 4, "t", "sum"))
 		g := fsmtest.Build(t, "early", func(b *dag.Builder) {
 			m := b.Map("m", dag.Step{Task: "t", Input: dag.Input(), Options: c.o})
 			f := b.Fold("f", dag.Step{Task: "sum", Input: m, Options: dag.Options{FanIn: 2}})
 			b.Output(dag.Object(dag.Field{Name: "m", Of: m}, dag.Field{Name: "f", Of: f}))
 		})
-		h.Run(t, h.Apply(fsmtest.Submit("a", g, c.list)), func(g kernel.Grant, in string) *fsmpb.Command {
+		h.Run(t, h.Apply(fsmtest.Submit("a", g, c.list)), func(g txn.Grant, in string) *fsmpb.Command {
 			switch {
 			case g.Kind == "sum" && c.o.Settled:
 				return fsmtest.Complete(g, "0")
@@ -72,7 +75,7 @@ func TestEnough_AMapEndsEarly(t *testing.T) {
 // results are rejected.
 func TestEnough_WhatRunsHearsWhy(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 3, "t"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 3, "t"))
 	g := fsmtest.Build(t, "early", func(b *dag.Builder) {
 		b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{Need: 1}}))
 	})
@@ -82,7 +85,7 @@ func TestEnough_WhatRunsHearsWhy(t *testing.T) {
 		r.Revokes[0].Reason != "other items were enough" || len(r.Grants) != 0 {
 		t.Errorf("%+v", r)
 	}
-	if a := h.Apply(fsmtest.Complete(grants[0], "1")).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeCanceled {
+	if a := h.Apply(fsmtest.Complete(grants[0], "1")).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeCanceled {
 		t.Errorf("a late result: %+v", a)
 	}
 	if got := h.Result(fsmtest.JobID("a")); got != "[2]" {
@@ -94,7 +97,7 @@ func TestEnough_WhatRunsHearsWhy(t *testing.T) {
 // An item that is running when its job is paused may supply the last result that its map needs.
 func TestEnough_APausedJob(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 2, "t", "sum"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 2, "t", "sum"))
 	grants := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{Need: 1}), "[1,2,3,4,5]")).Grants
 	h.Apply(fsmtest.Pause(fsmtest.JobID("a"), ""))
 	h.Apply(fsmtest.Complete(grants[0], "1"))
@@ -121,7 +124,7 @@ func TestNextResults_AFoldGetsAllThatIsThere(t *testing.T) {
 	h.Apply(fsmtest.OpenWorker("w", fsmtest.BenchBatch, "t", "sum"))
 	h.Run(t, h.Apply(fsmtest.Submit("map", fsmtest.MapFold(t, fanIn, dag.Options{Tolerate: items}),
 		"[0"+strings.Repeat(",0", items-1)+"]")),
-		func(g kernel.Grant, in string) *fsmpb.Command {
+		func(g txn.Grant, in string) *fsmpb.Command {
 			if g.Kind == "t" {
 				if i := int(g.Task.Shard); !gap(i) {
 					return fsmtest.Complete(g, result(i))
@@ -167,7 +170,7 @@ func TestStretch_ItemsThatHaveEndedAreGoneBeforeTheDiskKnows(t *testing.T) {
 		hashes := map[string]bool{}
 		for _, restart := range []bool{false, true} {
 			h := fsmtest.NewHarness(t)
-			h.Apply(kernel.FinishUpgrade(kernel.Version))
+			h.Apply(kernel.FinishUpgrade(meta.Version))
 			h.Apply(fsmtest.Prefetch(h.Apply(fsmtest.OpenWorker("w", 1, "t", "sum")).Answers[0].Session, "default", 24))
 			first := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 4, dag.Options{RunAll: true}), `[1,2,3,4,5,6,7]`)).Grants[1]
 			if h.Stretches[first.Fence] != 3 {
@@ -252,7 +255,7 @@ func TestMapFold_EveryItemOnce(t *testing.T) {
 }
 
 func TestMap_TolerateAndSettled(t *testing.T) {
-	bad := func(g kernel.Grant, in string) *fsmpb.Command {
+	bad := func(g txn.Grant, in string) *fsmpb.Command {
 		if g.Kind == "t" && (in == "2" || in == "5") {
 			return fsmtest.Failure(g, "bad "+in, true)
 		}
@@ -269,7 +272,7 @@ func TestMap_TolerateAndSettled(t *testing.T) {
 			h := fsmtest.NewHarness(t)
 			h.Apply(fsmtest.OpenWorker("w", 2, "t", "sum"))
 			h.Run(t, h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, c.o), `[1,2,3,4,5,6]`)),
-				func(g kernel.Grant, in string) *fsmpb.Command { return bad(g, in) })
+				func(g txn.Grant, in string) *fsmpb.Command { return bad(g, in) })
 			j := h.Job(fsmtest.JobID("a"))
 			if c.want == "" {
 				if j.State != record.JobFailure {

@@ -12,6 +12,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -22,10 +24,10 @@ type lockstep struct {
 	m      *naive
 	n      int
 	cmds   []*fsmpb.Command
-	effect []func(a kernel.Answer)
+	effect []func(a txn.Answer)
 }
 
-func (d *lockstep) add(c *fsmpb.Command, effect func(a kernel.Answer)) {
+func (d *lockstep) add(c *fsmpb.Command, effect func(a txn.Answer)) {
 	d.cmds, d.effect = append(d.cmds, c), append(d.effect, effect)
 }
 
@@ -36,7 +38,7 @@ func (d *lockstep) flush(t *rapid.T) {
 	r := h.Apply(d.cmds...)
 	d.m.fire()
 	for i, f := range d.effect {
-		if a := r.Answers[i]; a.Refusal == nil || a.Refusal.Code == kernel.CodeCanceled {
+		if a := r.Answers[i]; a.Refusal == nil || a.Refusal.Code == refusal.CodeCanceled {
 			f(a)
 		} else {
 			t.Fatalf("%v: %v", d.cmds[i], a.Refusal)
@@ -82,7 +84,7 @@ func TestMatch_DispatchAgreesWithTheNaiveModel(t *testing.T) {
 			})
 			d.add(&fsmpb.Command{Kind: &fsmpb.Command_SetQueue{
 				SetQueue: &fsmpb.SetQueue{Namespace: "default", Queue: name, AgeingMs: proto.Int64(1000)},
-			}}, func(kernel.Answer) {})
+			}}, func(txn.Answer) {})
 		}
 		d.flush(rt)
 		rt.Repeat(map[string]func(*rapid.T){
@@ -138,7 +140,7 @@ func (d *lockstep) submit(t *rapid.T) {
 		}
 		c := fsmtest.Submit(name, fsmtest.Build(d.s.H.T, "one", func(b *dag.Builder) { b.Output(b.Task("s", step)) }), input)
 		c.GetSubmitJob().Options, _ = proto.Marshal(o)
-		d.add(c, func(kernel.Answer) {
+		d.add(c, func(txn.Answer) {
 			d.m.tasks = append(d.m.tasks, task)
 			d.m.wait(task, false)
 		})
@@ -174,7 +176,7 @@ func (d *lockstep) open(t *rapid.T) {
 		s.prefetch = append(s.prefetch, 0)
 		o.Queues = append(o.Queues, &fsmpb.QueueSlots{Queue: q, Slots: uint32(n)})
 	}
-	d.add(c, func(a kernel.Answer) {
+	d.add(c, func(a txn.Answer) {
 		s.id = a.Session
 		d.m.sessions = append(d.m.sessions, s)
 	})
@@ -191,7 +193,7 @@ func (d *lockstep) close(t *rapid.T) {
 		t.Skip()
 	}
 	s := rapid.SampledFrom(d.m.sessions).Draw(t, "session")
-	d.add(fsmtest.CloseWorker(s.id, rapid.Bool().Draw(t, "lost")), func(kernel.Answer) {
+	d.add(fsmtest.CloseWorker(s.id, rapid.Bool().Draw(t, "lost")), func(txn.Answer) {
 		leases := slices.Clone(s.leases)
 		slices.SortFunc(leases, func(x, y *naiveLease) int { return x.g.Fence.Compare(y.g.Fence) })
 		for _, l := range leases {
@@ -213,7 +215,7 @@ func (d *lockstep) drain(t *rapid.T) {
 	s := rapid.SampledFrom(d.m.sessions).Draw(t, "session")
 	d.add(&fsmpb.Command{
 		Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: s.id}},
-	}, func(kernel.Answer) { s.draining = true })
+	}, func(txn.Answer) { s.draining = true })
 	d.flush(t)
 }
 
@@ -224,7 +226,7 @@ func (d *lockstep) away(t *rapid.T) {
 	d.flush(t)
 	s := rapid.SampledFrom(d.m.sessions).Draw(t, "session")
 	is := rapid.Bool().Draw(t, "connected")
-	d.add(fsmtest.Connected(s.id, is), func(kernel.Answer) { s.away = !is })
+	d.add(fsmtest.Connected(s.id, is), func(txn.Answer) { s.away = !is })
 	d.flush(t)
 }
 
@@ -239,7 +241,7 @@ func (d *lockstep) prefetch(t *rapid.T) {
 	}
 	i := rapid.IntRange(0, len(s.queues)-1).Draw(t, "queue")
 	n := rapid.IntRange(0, 3).Draw(t, "tasks")
-	d.add(fsmtest.Prefetch(s.id, s.queues[i], n), func(a kernel.Answer) {
+	d.add(fsmtest.Prefetch(s.id, s.queues[i], n), func(a txn.Answer) {
 		if a.Refusal == nil {
 			s.prefetch[i] = uint64(n)
 		}
@@ -290,7 +292,7 @@ func (d *lockstep) report(t *rapid.T) {
 			c = fsmtest.Complete(g, `1`)
 			after = func() { d.m.tasks = slices.DeleteFunc(d.m.tasks, func(o *naiveTask) bool { return o == task }) }
 		}
-		d.add(c, func(kernel.Answer) {
+		d.add(c, func(txn.Answer) {
 			d.drop(x.s, x.l)
 			if !x.l.revoked {
 				after()
@@ -306,7 +308,7 @@ func (d *lockstep) cancel(t *rapid.T) {
 		t.Skip()
 	}
 	task := rapid.SampledFrom(d.m.tasks).Draw(t, "task")
-	d.add(fsmtest.Cancel(task.id), func(kernel.Answer) {
+	d.add(fsmtest.Cancel(task.id), func(txn.Answer) {
 		for _, s := range d.m.sessions {
 			for _, l := range s.leases {
 				l.revoked = l.revoked || l.task == task
@@ -328,7 +330,7 @@ func (d *lockstep) setQueue(t *rapid.T) {
 	if rapid.IntRange(0, 2).Draw(t, "rarely") > 0 {
 		t.Skip()
 	}
-	d.add(&fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: c}}, func(kernel.Answer) {
+	d.add(&fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: c}}, func(txn.Answer) {
 		q.weights[part] = uint64(w)
 		q.ageing = map[int64]int64{-1: 1 << 36, 0: 60_000, 100: 100, 1000: 1000}[ageing]
 	})
@@ -342,7 +344,7 @@ func (d *lockstep) pause(t *rapid.T) {
 	if !paused {
 		c = &fsmpb.Command{Kind: &fsmpb.Command_ResumeQueue{ResumeQueue: &fsmpb.ResumeQueue{Namespace: "default", Queue: q.name}}}
 	}
-	d.add(c, func(kernel.Answer) { q.paused = paused })
+	d.add(c, func(txn.Answer) { q.paused = paused })
 	d.maybeFlush(t)
 }
 
@@ -370,7 +372,7 @@ func (d *lockstep) setLimit(t *rapid.T) {
 		l.PeriodMs = rapid.SampledFrom([]int64{100, 400, 1000}).Draw(t, "period")
 		l.Burst = uint64(rapid.IntRange(1, 3).Draw(t, "burst"))
 	}
-	d.add(&fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: l}}}, func(kernel.Answer) {
+	d.add(&fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: l}}}, func(txn.Answer) {
 		if i := d.limit(l); i >= 0 {
 			d.m.limits[i].l = l
 			d.m.limits[i].bringForward(d.m.now)
@@ -393,7 +395,7 @@ func (d *lockstep) deleteLimit(t *rapid.T) {
 		t.Skip()
 	}
 	l := rapid.SampledFrom(d.m.limits).Draw(t, "limit").l
-	d.add(&fsmpb.Command{Kind: &fsmpb.Command_DeleteLimit{DeleteLimit: &fsmpb.DeleteLimit{Limit: l}}}, func(kernel.Answer) {
+	d.add(&fsmpb.Command{Kind: &fsmpb.Command_DeleteLimit{DeleteLimit: &fsmpb.DeleteLimit{Limit: l}}}, func(txn.Answer) {
 		i := d.limit(l)
 		d.m.limits = slices.Delete(d.m.limits, i, i+1)
 	})

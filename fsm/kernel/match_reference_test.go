@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -47,7 +47,7 @@ type naiveTask struct {
 
 type naiveLease struct {
 	task    *naiveTask
-	g       kernel.Grant
+	g       txn.Grant
 	revoked bool
 }
 

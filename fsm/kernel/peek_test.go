@@ -9,6 +9,8 @@ import (
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -17,7 +19,7 @@ import (
 // now and then.
 func TestPeek_AgreesWithAViewAndCommitsNothing(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{})
+	m, err := fsm.Open(vfs.NewMem(), "state", txn.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +29,7 @@ func TestPeek_AgreesWithAViewAndCommitsNothing(t *testing.T) {
 		ids[i] = fsmtest.JobID(fmt.Sprint(i))
 	}
 	r := rand.New(rand.NewPCG(1, 2))
-	held := h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 100, "t")).Grants
+	held := h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 100, "t")).Grants
 	results := 0
 	for round := range 400 {
 		switch i := r.IntN(len(ids)); r.IntN(8) {

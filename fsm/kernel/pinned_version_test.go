@@ -10,6 +10,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -32,7 +34,7 @@ func submitTo(t *testing.T, name, version string, g *dag.Graph) *fsmpb.Command {
 
 func TestBindJob_OnlyWorkersOfTheVersionGetTasks(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), workerOf("plain", ""), workerOf("new", "v2"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), workerOf("plain", ""), workerOf("new", "v2"))
 	chain, list, job := fsmtest.Chain(t, 2), fsmtest.MapFold(t, 2, dag.Options{}), fsmtest.JobID("chain")
 	r := h.Apply(submitTo(t, "chain", "v1", chain), submitTo(t, "list", "v1", list), submitTo(t, "free", "", chain))
 	if got := granted(r); got != "chain/a0" && got != "chain/"+chain.Steps[0].Name {
@@ -57,14 +59,14 @@ func TestBindJob_OnlyWorkersOfTheVersionGetTasks(t *testing.T) {
 	if j := h.Job(job); j.Version != "v2" || j.State != record.JobRunning {
 		t.Errorf("%+v", j)
 	}
-	h.Refused(fsmtest.Bind(fsmtest.JobID("none"), "v1"), kernel.CodeNotFound)
+	h.Refused(fsmtest.Bind(fsmtest.JobID("none"), "v1"), refusal.CodeNotFound)
 	h.Replay(100)
 }
 
 // The record that gives a pinned version its number is deleted when no job is pinned to it.
 func TestBindJob_NumbersAreGivenAgain(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	g := fsmtest.Chain(t, 1)
 	for i := range 5 {
 		name, version := fmt.Sprint("j", i), fmt.Sprint("v", i)
@@ -87,7 +89,7 @@ func TestBindJob_NumbersAreGivenAgain(t *testing.T) {
 // matches.
 func TestView_BoundToStopsInTime(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	chain := fsmtest.Chain(t, 1)
 	h.Apply(submitTo(t, "job 0", "v1", chain))
 	h.M.Opts.CheckInvariants = false // too slow for so many jobs; checked once below

@@ -16,6 +16,11 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/quarantine"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -45,13 +50,13 @@ type buggy struct {
 func newBuggy(t *testing.T, bugs ...bug) *buggy {
 	b := &buggy{Harness: fsmtest.NewHarness(t), bugs: bugs}
 	b.plant(b.M, &b.incidents)
-	b.Apply(kernel.FinishUpgrade(kernel.Version))
+	b.Apply(kernel.FinishUpgrade(meta.Version))
 	return b
 }
 
 func (b *buggy) plant(m *fsm.Machine, incidents *[]string) {
 	m.Opts.Logger = slog.New(slog.DiscardHandler)
-	m.Opts.OnIncident = func(i kernel.Incident) {
+	m.Opts.OnIncident = func(i txn.Incident) {
 		*incidents = append(*incidents, strings.TrimSpace(fmt.Sprintf("%s: %s %s", i.Operation, i.Action, i.Subject)))
 	}
 	m.Opts.AfterOperation = func(operation string, job record.JobID, _ string) {
@@ -114,7 +119,7 @@ func (b *buggy) wantState(job string, want record.JobState) {
 func (b *buggy) wantQuarantined(job string) {
 	b.T.Helper()
 	b.wantState(job, record.JobFailure)
-	if e := b.Job(fsmtest.JobID(job)).Error; e == nil || e.Err.GetType() != kernel.ErrorInternal ||
+	if e := b.Job(fsmtest.JobID(job)).Error; e == nil || e.Err.GetType() != quarantine.ErrorInternal ||
 		!strings.HasPrefix(e.Err.GetMessage(), "internal error: the job was quarantined") {
 		b.T.Errorf("job %s has the error %v", job, e)
 	}
@@ -125,16 +130,16 @@ func incidentFor(operation, action, job string) string {
 	return fmt.Sprintf("%s: %s job %s", operation, action, fsmtest.JobID(job))
 }
 
-func grantFor(t *testing.T, r *kernel.Result, job string) kernel.Grant {
+func grantFor(t *testing.T, r *txn.Result, job string) txn.Grant {
 	t.Helper()
-	i := slices.IndexFunc(r.Grants, func(g kernel.Grant) bool { return g.Task.Job == fsmtest.JobID(job) })
+	i := slices.IndexFunc(r.Grants, func(g txn.Grant) bool { return g.Task.Job == fsmtest.JobID(job) })
 	if i < 0 {
 		t.Fatalf("job %s has no grant among %v", job, r.Grants)
 	}
 	return r.Grants[i]
 }
 
-func wantRefusal(t *testing.T, a kernel.Answer, want kernel.Code) {
+func wantRefusal(t *testing.T, a txn.Answer, want refusal.Code) {
 	t.Helper()
 	if a.Refusal == nil || a.Refusal.Code != want {
 		t.Errorf("the answer is %+v (%v), want %s", a, a.Refusal, want)
@@ -158,7 +163,7 @@ func TestQuarantine_APanicInACommandFailsOnlyItsJob(t *testing.T) {
 		fsmtest.Complete(grantFor(t, r, "bad"), `2`),
 		fsmtest.Complete(grantFor(t, r, "after"), `2`),
 	)
-	wantRefusal(t, r.Answers[1], kernel.CodeCanceled)
+	wantRefusal(t, r.Answers[1], refusal.CodeCanceled)
 	if len(r.Grants) != 3 {
 		t.Errorf("%d slots were filled again, want all 3", len(r.Grants))
 	}
@@ -169,7 +174,7 @@ func TestQuarantine_APanicInACommandFailsOnlyItsJob(t *testing.T) {
 	}
 	v := b.M.View()
 	all, err := v.Incidents()
-	if err := errors.Join(err, v.Close()); err != nil || all.Total[kernel.ActionQuarantined] != 1 ||
+	if err := errors.Join(err, v.Close()); err != nil || all.Total[txn.ActionQuarantined] != 1 ||
 		len(all.Recent) != 1 || all.Recent[0].Index != r.Index {
 		t.Errorf("the stored incidents are %+v (%v)", all, err)
 	}
@@ -225,12 +230,12 @@ func TestQuarantine_AMapWithPrefetchedItems(t *testing.T) {
 	r := b.Apply(fsmtest.Submit("bad", fsmtest.MapFold(t, 4, dag.Options{}), "["+strings.Repeat("1,", 99)+"1]"))
 	granted := r.Grants
 	r = b.Apply(fsmtest.Together(granted[1], `1`, `1`, `1`, `1`))
-	wantRefusal(t, r.Answers[0], kernel.CodeConflict)
+	wantRefusal(t, r.Answers[0], refusal.CodeConflict)
 	if len(r.Revokes) != len(granted) {
 		t.Errorf("%d of %d leases were revoked", len(r.Revokes), len(granted))
 	}
 	for _, g := range granted {
-		wantRefusal(t, b.Apply(fsmtest.Complete(g, `1`)).Answers[0], kernel.CodeCanceled)
+		wantRefusal(t, b.Apply(fsmtest.Complete(g, `1`)).Answers[0], refusal.CodeCanceled)
 	}
 	b.wantQuarantined("bad")
 	b.finish(incidentFor("CompleteItems", "quarantined", "bad"))
@@ -240,8 +245,8 @@ func TestQuarantine_ACommandOfNoJobIsRejected(t *testing.T) {
 	b := newBuggy(t, panicsIn("SubmitJob", "bad"), panicsIn("PauseQueue"))
 	pause := &fsmpb.Command{Kind: &fsmpb.Command_PauseQueue{PauseQueue: &fsmpb.PauseQueue{Namespace: "default", Queue: "default"}}}
 	r := b.Apply(append(submitChains(t, 1, "good", "bad"), pause, fsmtest.OpenWorker("w", 2, "t"))...)
-	wantRefusal(t, r.Answers[1], kernel.CodeInternal)
-	wantRefusal(t, r.Answers[2], kernel.CodeInternal)
+	wantRefusal(t, r.Answers[1], refusal.CodeInternal)
+	wantRefusal(t, r.Answers[2], refusal.CodeInternal)
 	if len(r.Grants) != 1 || r.Grants[0].Task.Job != fsmtest.JobID("good") {
 		t.Errorf("the grants are %v", r.Grants)
 	}
@@ -289,7 +294,7 @@ func TestQuarantine_AFinishedJobKeepsItsOutcome(t *testing.T) {
 
 // damages returns a bug that changes the first step of the named jobs whenever a LogTask is
 // applied.
-func damages(change func(*kernel.Step), jobs ...string) bug {
+func damages(change func(*job.Step), jobs ...string) bug {
 	return func(m *kernel.Machine, op string, _ record.JobID) {
 		for _, name := range jobs {
 			if op == "LogTask" {
@@ -307,7 +312,7 @@ var damageNow = &fsmpb.Command{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogT
 // The session must close, and only the jobs with damaged records may fail.
 func TestQuarantine_ASessionWithDamagedJobsCloses(t *testing.T) {
 	bad := []string{"bad1", "bad2", "bad3", "bad4", "bad5"}
-	b := newBuggy(t, damages(func(s *kernel.Step) { s.State = record.TaskSuccess }, bad...))
+	b := newBuggy(t, damages(func(s *job.Step) { s.State = record.TaskSuccess }, bad...))
 	b.M.Opts.CheckInvariants = false
 	w := b.Apply(fsmtest.OpenWorker("w", 10, "t")).Answers[0].Session
 	b.Apply(submitChains(t, 1, "a", "bad1", "bad2", "m", "bad3", "bad4", "bad5", "z")...)
@@ -339,7 +344,7 @@ func TestQuarantine_DamagedRecordsAreTornDown(t *testing.T) {
 				continue
 			}
 			t.Run(fmt.Sprintf("%s claims %s", really, claimed), func(t *testing.T) {
-				b := newBuggy(t, damages(func(s *kernel.Step) { s.State = claimed }, "bad"), panicsIn("CancelJob", "bad"))
+				b := newBuggy(t, damages(func(s *job.Step) { s.State = claimed }, "bad"), panicsIn("CancelJob", "bad"))
 				b.M.Opts.CheckInvariants = false
 				r := b.Apply(submitChains(t, 2, "bad", "good")...)
 				if really != record.TaskPending {
@@ -349,7 +354,7 @@ func TestQuarantine_DamagedRecordsAreTornDown(t *testing.T) {
 					r = b.Apply(fsmtest.Failure(r.Grants[0], "once", false))
 				}
 				b.Apply(damageNow)
-				wantRefusal(t, b.Apply(fsmtest.Cancel(fsmtest.JobID("bad"))).Answers[0], kernel.CodeInternal)
+				wantRefusal(t, b.Apply(fsmtest.Cancel(fsmtest.JobID("bad"))).Answers[0], refusal.CodeInternal)
 				b.Now += 3_600_000
 				b.Run(t, r, fsmtest.Work)
 				b.Run(t, b.Apply(fsmtest.OpenWorker("second", 2, "t")), fsmtest.Work)
@@ -358,7 +363,7 @@ func TestQuarantine_DamagedRecordsAreTornDown(t *testing.T) {
 				if err := b.M.Check(); err != nil {
 					t.Error(err)
 				}
-				wantRefusal(t, b.Apply(fsmtest.Retry(fsmtest.JobID("bad"))).Answers[0], kernel.CodeConflict)
+				wantRefusal(t, b.Apply(fsmtest.Retry(fsmtest.JobID("bad"))).Answers[0], refusal.CodeConflict)
 				v := b.M.View()
 				_, err := v.Fork(fsmtest.JobID("bad"), "s1", nil, nil)
 				if err := errors.Join(err, v.Close()); err == nil || !strings.Contains(err.Error(), "damaged records") {
@@ -399,7 +404,7 @@ func TestQuarantine_APartThatPanicsIsOmitted(t *testing.T) {
 			b.Apply(fsmtest.OpenWorker("w", 2, "charge", "ship", "refund"))
 			var child record.JobID
 			refunds := 0
-			work := func(g kernel.Grant, in string) *fsmpb.Command {
+			work := func(g txn.Grant, in string) *fsmpb.Command {
 				switch g.Kind {
 				case "ship":
 					child = g.Task.Job
@@ -478,7 +483,7 @@ func TestQuarantine_AFaultStillStopsTheMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.M.Apply([]kernel.LogEntry{{Index: b.Index + 1, Term: 1, Data: data}}); !errors.Is(err, disk) ||
+	if _, err := b.M.Apply([]txn.LogEntry{{Index: b.Index + 1, Term: 1, Data: data}}); !errors.Is(err, disk) ||
 		len(b.incidents) > 0 {
 		t.Errorf("Apply returns %v, with the incidents %q", err, b.incidents)
 	}

@@ -6,6 +6,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -49,9 +51,9 @@ func TestRace_GoesOnWithEnough(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := fsmtest.NewHarness(t)
-			h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))
+			h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t"))
 			r := h.Apply(fsmtest.Submit("a", race(t, c.o), `1`))
-			grants := map[string]kernel.Grant{}
+			grants := map[string]txn.Grant{}
 			for _, name := range strings.Fields(c.reports) {
 				for _, g := range r.Grants {
 					grants[g.Step] = g
@@ -89,7 +91,7 @@ func TestRace_GoesOnWithEnough(t *testing.T) {
 
 func TestRace_ACanceledTaskHearsWhy(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 9, "t"))
 	r := h.Apply(fsmtest.Submit("a", race(t, dag.Options{}), `1`))
 	r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
 	r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
@@ -114,8 +116,8 @@ func TestRace_DoesNotDependOnTheOrderOfSkippedBranches(t *testing.T) {
 	for taken, want := range map[string]record.JobState{"false": record.JobSuccess, "true": record.JobFailure} {
 		for _, order := range [][]string{{"gx", "gy"}, {"gy", "gx"}} {
 			h := fsmtest.NewHarness(t)
-			h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 2, "t"))
-			grants := map[string]kernel.Grant{}
+			h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 2, "t"))
+			grants := map[string]txn.Grant{}
 			for _, g := range h.Apply(fsmtest.Submit("a", g, `1`)).Grants {
 				grants[g.Step] = g
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/reclaim"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
@@ -41,7 +42,7 @@ func newStoredJobs(t *testing.T, inputBytes int) *storedJobs {
 	s.Fs = reportedDisk{s.Fs, &s.free}
 	s.Reopen()
 	s.M.Opts.CheckInvariants = false
-	s.Apply(kernel.FinishUpgrade(kernel.Version))
+	s.Apply(kernel.FinishUpgrade(meta.Version))
 	random, raw, g := rand.NewChaCha8([32]byte{}), make([]byte, inputBytes*3/4), fsmtest.Chain(t, 1)
 	for i := range s.jobs {
 		_, _ = random.Read(raw)
@@ -132,7 +133,7 @@ func TestReclaim_BoundsTheScansOfContinueAsNewWithAMap(t *testing.T) {
 	const items, runs = 50, 600
 	w := &workload{Harness: fsmtest.NewHarness(t)}
 	w.M.Opts.CheckInvariants = false
-	w.Apply(kernel.FinishUpgrade(kernel.Version))
+	w.Apply(kernel.FinishUpgrade(meta.Version))
 	w.submit("j", fsmtest.Build(t, "loop", func(b *dag.Builder) {
 		b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()}))
 		b.Again(dag.Again{Input: dag.Input()})

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -108,7 +109,7 @@ func TestScopedDefaults_ProtectWorkersThatConnectedBeforeTheUpgrade(t *testing.T
 	v := &visitor{Harness: fsmtest.NewHarness(t)}
 	v.Apply(kernel.FinishUpgrade(5))
 	session := v.Apply(fsmtest.OpenWorker("old", 1, "t")).Answers[0].Session
-	v.Apply(kernel.FinishUpgrade(kernel.Version))
+	v.Apply(kernel.FinishUpgrade(meta.Version))
 	v.disconnect(session)
 	v.visit("mail", `{"queue":"mail"}`, "mail")
 	if got := v.outcome(""); got != "default 0" {
@@ -190,7 +191,7 @@ func TestNames_OneNamespaceLeavesRoomForTheOthers(t *testing.T) {
 		}
 	}
 	got := []int{fill("eu"), fill("us")}
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Reopen()
 	got = append(got, fill("eu"), fill("us"), fill("asia"))
 	if want := []int{99, 0, 0, 15, 8}; !slices.Equal(got, want) {

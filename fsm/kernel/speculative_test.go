@@ -7,16 +7,19 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // slowItem starts a map of four items and completes three. It returns both leases of the slow
 // fourth item: the original and the speculative copy.
-func slowItem(t *testing.T, o dag.Options) (h *fsmtest.Harness, first, second kernel.Grant) {
+func slowItem(t *testing.T, o dag.Options) (h *fsmtest.Harness, first, second txn.Grant) {
 	t.Helper()
 	h = fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w1", 4, "t"))
 	o.CopySlow = true
 	g := fsmtest.Build(t, "items", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input(), Options: o})) })
@@ -50,7 +53,7 @@ func TestCopySlow_TheFirstResultCounts(t *testing.T) {
 		if len(r.Revokes) != 1 || r.Revokes[0].Fence != late.Fence || r.Revokes[0].Session != late.Session {
 			t.Fatalf("the revokes are %+v", r.Revokes)
 		}
-		if a := h.Apply(fsmtest.Complete(late, "40")).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeCanceled {
+		if a := h.Apply(fsmtest.Complete(late, "40")).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeCanceled {
 			t.Errorf("the second result: %+v", a)
 		}
 		if a := h.Apply(fsmtest.Complete(fast, "4")).Answers[0]; !a.Duplicate {
@@ -69,21 +72,21 @@ func TestCopySlow_TheFirstResultCounts(t *testing.T) {
 }
 
 func TestCopySlow_AnItemGoesOnWithItsOtherAttempt(t *testing.T) {
-	lost := func(g kernel.Grant) *fsmpb.Command { return fsmtest.CloseWorker(g.Session, true) }
+	lost := func(g txn.Grant) *fsmpb.Command { return fsmtest.CloseWorker(g.Session, true) }
 	quick := dag.Retry{MaxAttempts: 1, CrashLimit: 2}
 	for name, c := range map[string]struct {
-		end  func(g kernel.Grant) *fsmpb.Command
+		end  func(g txn.Grant) *fsmpb.Command
 		stop bool // whether the other attempt is revoked
 		job  record.JobState
 	}{
-		"fails":        {end: func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "no", false) }},
+		"fails":        {end: func(g txn.Grant) *fsmpb.Command { return fsmtest.Failure(g, "no", false) }},
 		"is released":  {end: fsmtest.Release},
-		"is too early": {end: func(g kernel.Grant) *fsmpb.Command { return fsmtest.RateLimited(g, 100) }},
+		"is too early": {end: func(g txn.Grant) *fsmpb.Command { return fsmtest.RateLimited(g, 100) }},
 		"loses worker": {end: lost},
-		"fails forever": {end: func(g kernel.Grant) *fsmpb.Command {
+		"fails forever": {end: func(g txn.Grant) *fsmpb.Command {
 			return fsmtest.Failure(g, "no", true)
 		}, stop: true, job: record.JobFailure},
-		"saves": {end: func(g kernel.Grant) *fsmpb.Command {
+		"saves": {end: func(g txn.Grant) *fsmpb.Command {
 			return fsmtest.Save(g, 0, "", 1, `1`)
 		}, stop: true, job: record.JobRunning},
 	} {
@@ -93,7 +96,7 @@ func TestCopySlow_AnItemGoesOnWithItsOtherAttempt(t *testing.T) {
 				ends, stays = stays, ends
 			}
 			r := h.Apply(c.end(ends))
-			stopped := slices.ContainsFunc(r.Revokes, func(v kernel.Revoke) bool { return v.Fence == stays.Fence })
+			stopped := slices.ContainsFunc(r.Revokes, func(v txn.Revoke) bool { return v.Fence == stays.Fence })
 			if stopped != c.stop || r.Answers[0].Refusal != nil {
 				t.Fatalf("%s, the copy %v: the other one is stopped: %v; %+v", name, copyEnds, stopped, r.Answers[0])
 			}

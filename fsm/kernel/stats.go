@@ -73,7 +73,7 @@ func (m *Machine) Full() float64 {
 
 // ThrottleOf returns the limit that holds back the tasks of a route and partition. Of several
 // limits, it returns the one that lasts longest.
-func (m *Machine) ThrottleOf(r meter.Route, partition string) Throttle {
+func (m *Machine) ThrottleOf(r meter.Route, partition string) dispatch.Throttle {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	return m.Dispatcher.ThrottleOf(r, partition)

@@ -12,6 +12,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -49,7 +52,7 @@ func TestSubmitJob_AnotherBlobUnderTheSameIdIsAConflict(t *testing.T) {
 	_, other := fsmtest.Upload("two", []byte(`[1]`)) // not uploaded
 	d := fsmtest.Submit("a", fsmtest.Chain(t, 1), "")
 	d.GetSubmitJob().Input = other
-	if a := h.Apply(d).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeConflict {
+	if a := h.Apply(d).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeConflict {
 		t.Errorf("another blob: %+v", a)
 	}
 }
@@ -61,7 +64,7 @@ func TestNames_AreBounded(t *testing.T) {
 	h.M = h.Open(h.Fs, "state")
 	defer h.M.Close()
 	if a := h.Apply(fsmtest.OpenWorker("w", 1, "t", "u", "v", "w")).Answers[0]; a.Refusal == nil ||
-		a.Refusal.Code != kernel.CodeTooLarge {
+		a.Refusal.Code != refusal.CodeTooLarge {
 		t.Errorf("%+v", a)
 	}
 	if a := h.Apply(fsmtest.OpenWorker("w", 1, "t")).Answers[0]; a.Refusal != nil {
@@ -127,15 +130,15 @@ func TestGraphError_KeepsItsTextBelowVersion5(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false // checking them would close the transaction
 	const advice = " bytes, the limit is 1048576: pass large constants as the job's input"
-	h.Apply(kernel.FinishUpgrade(kernel.Version4))
-	if _, err := h.M.Current().Graph(kernel.GraphHashOf(large), large); err.Error() != "dag: the encoded graph has 1048578"+advice {
+	h.Apply(kernel.FinishUpgrade(meta.Version4))
+	if _, err := h.M.Current().Graph(job.GraphHashOf(large), large); err.Error() != "dag: the encoded graph has 1048578"+advice {
 		t.Errorf("decoding at version 4: %v", err)
 	}
 	if got := h.M.Current().GraphError(building).Error(); !strings.HasPrefix(got, "dag: the graph takes 1048") ||
 		!strings.HasSuffix(got, advice) {
 		t.Errorf("building at version 4: %s", got)
 	}
-	h.Apply(kernel.FinishUpgrade(kernel.Version5))
+	h.Apply(kernel.FinishUpgrade(meta.Version5))
 	for _, err := range []error{decoding, building} {
 		if got := h.M.Current().GraphError(err).Error(); !strings.Contains(got, "(1 MiB): replace long runs of steps") {
 			t.Errorf("at version 5: %s", got)
@@ -150,7 +153,7 @@ func TestSubmitJob_IsIdempotent(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	for _, c := range []*fsmpb.Command{fsmtest.Submit("a", fsmtest.Chain(t, 2), `2`), fsmtest.Submit("a", fsmtest.Chain(t, 3), `1`)} {
-		if a := h.Apply(c).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeConflict {
+		if a := h.Apply(c).Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeConflict {
 			t.Fatalf("%+v", a)
 		}
 	}
@@ -168,7 +171,7 @@ func TestTypes_MismatchIsRefusedAtVersion1(t *testing.T) {
 	o := fsmtest.OpenWorker("w", 1, "t")
 	o.GetOpenSession().Kinds[0].Types = "string->int"
 	r := h.Apply(o)
-	if a := r.Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeTypeMismatch {
+	if a := r.Answers[0]; a.Refusal == nil || a.Refusal.Code != refusal.CodeTypeMismatch {
 		t.Fatalf("%+v", a)
 	}
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")))
@@ -187,7 +190,7 @@ func TestTypes_AreNoRefusalFromVersion2(t *testing.T) {
 		})
 	}
 	h.Apply(fsmtest.Submit("old", typed("old"), `1`), fsmtest.Cancel(fsmtest.JobID("old")))
-	h.Apply(kernel.FinishUpgrade(kernel.Version2), fsmtest.Submit("a", typed("a"), `1`))
+	h.Apply(kernel.FinishUpgrade(meta.Version2), fsmtest.Submit("a", typed("a"), `1`))
 	o := fsmtest.OpenWorker("w", 3, "t")
 	o.GetOpenSession().Kinds[0].Types = "b"
 	for i, c := range []*fsmpb.Command{o, fsmtest.Submit("c", typed("c"), `1`), fsmtest.Retry(fsmtest.JobID("old"))} {
@@ -206,16 +209,16 @@ func TestSubmitJob_RepeatSurvivesADeploy(t *testing.T) {
 		c.GetSubmitJob().Key = "k"
 		return c
 	}
-	for _, storedAt := range []uint32{kernel.Version4, kernel.Version} {
+	for _, storedAt := range []uint32{meta.Version4, meta.Version} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(kernel.FinishUpgrade(storedAt))
 		h.Apply(keyed("a", before, `1`))
-		h.Apply(kernel.FinishUpgrade(kernel.Version))
+		h.Apply(kernel.FinishUpgrade(meta.Version))
 		check := func(what string, c *fsmpb.Command, same bool) {
 			t.Helper()
 			a := h.Apply(c).Answers[0]
 			if same && (!a.Existing || a.Job != fsmtest.JobID("a")) ||
-				!same && (a.Refusal == nil || a.Refusal.Code != kernel.CodeConflict) {
+				!same && (a.Refusal == nil || a.Refusal.Code != refusal.CodeConflict) {
 				t.Errorf("stored at version %d, %s: %+v", storedAt, what, a)
 			}
 		}
@@ -227,7 +230,7 @@ func TestSubmitJob_RepeatSurvivesADeploy(t *testing.T) {
 		check("key, other workflow", keyed("b", oneTask(t, "u", dag.Options{}), `1`), false)
 		h.Apply(fsmtest.Cancel(fsmtest.JobID("a")), fsmtest.Purge(fsmtest.JobID("a")))
 		check("key of a purged job", keyed("b", before, `1`), true)
-		check("key of a purged job, after the deploy", keyed("b", after, `1`), storedAt == kernel.Version)
+		check("key of a purged job, after the deploy", keyed("b", after, `1`), storedAt == meta.Version)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -52,7 +53,7 @@ func TestDefaults_FollowTheLatestAnnouncement(t *testing.T) {
 
 func TestDefaults_WaitForTheUpgrade(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version4))
+	h.Apply(kernel.FinishUpgrade(meta.Version4))
 	open := declaring("w", "default", `{"retry":{"max_attempts":1}}`, false)
 	late := open.GetOpenSession().Announce
 	late.Session = h.Apply(open).Answers[0].Session
@@ -63,7 +64,7 @@ func TestDefaults_WaitForTheUpgrade(t *testing.T) {
 	if dies("before") {
 		t.Error("defaults apply at version 4")
 	}
-	h.Apply(kernel.FinishUpgrade(kernel.Version), &fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: late}})
+	h.Apply(kernel.FinishUpgrade(meta.Version), &fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: late}})
 	if !dies("after") {
 		t.Error("the task was retried, although it declares one attempt")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -39,10 +40,10 @@ const lastClosedVersion = meta.Version6
 // Each file of an archive is a sequence of entries: index, term, length and data, then the length
 // of the state hash after the entry (0 if it was not recorded) and the hash. Numbers are varints.
 func TestVersion_OldLogsLeadToTheSameState(t *testing.T) {
-	if kernel.Version > lastClosedVersion+1 {
+	if meta.Version > lastClosedVersion+1 {
 		t.Errorf("record the archive of version %d, and raise lastClosedVersion", lastClosedVersion+1)
 	}
-	for version := kernel.Version1; version <= lastClosedVersion; version++ {
+	for version := meta.Version1; version <= lastClosedVersion; version++ {
 		t.Run(fmt.Sprint(version), func(t *testing.T) { replayOld(t, fmt.Sprintf("testdata/logs/version%d.zip", version)) })
 	}
 }
@@ -64,7 +65,7 @@ func replayOld(t *testing.T, archive string) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{CacheBytes: 32 << 20})
+			m, err := fsm.Open(vfs.NewMem(), "state", txn.Options{CacheBytes: 32 << 20})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -75,10 +76,10 @@ func replayOld(t *testing.T, archive string) {
 				return v
 			}
 			for len(b) > 0 {
-				e := kernel.LogEntry{Index: number(), Term: number()}
+				e := txn.LogEntry{Index: number(), Term: number()}
 				n := number()
 				e.Data, b = b[:n], b[n:]
-				if _, err := m.Apply([]kernel.LogEntry{e}); err != nil {
+				if _, err := m.Apply([]txn.LogEntry{e}); err != nil {
 					t.Fatalf("entry %d: %v", e.Index, err)
 				}
 				if e.Index%7 == 0 { // the outcome must not depend on caches either
@@ -107,13 +108,13 @@ func replayOld(t *testing.T, archive string) {
 func TestFinishUpgrade_TheVersionIsInTheState(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply()
-	if v := h.M.Version(); v != kernel.Version1 {
+	if v := h.M.Version(); v != meta.Version1 {
 		t.Fatalf("a state without a version is at %d", v)
 	}
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
-	h.Apply(kernel.FinishUpgrade(kernel.Version1)) // a late duplicate must not lower the version
+	h.Apply(kernel.FinishUpgrade(meta.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version1)) // a late duplicate must not lower the version
 	h.Reopen()
-	if v := h.M.Version(); v != kernel.Version {
+	if v := h.M.Version(); v != meta.Version {
 		t.Fatalf("after the upgrade and a restart it is at %d", v)
 	}
 	h.Replay(1)
@@ -123,11 +124,11 @@ func TestFinishUpgrade_TheVersionIsInTheState(t *testing.T) {
 func TestFinishUpgrade_ANewerVersionStopsTheProgram(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply()
-	data, err := entry.EncodeEntry(h.Now, []*fsmpb.Command{kernel.FinishUpgrade(kernel.Version + 1)})
+	data, err := entry.EncodeEntry(h.Now, []*fsmpb.Command{kernel.FinishUpgrade(meta.Version + 1)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.M.Apply([]kernel.LogEntry{{Index: h.Index + 1, Term: 1, Data: data}}); !errors.Is(err, record.ErrFormat) {
+	if _, err := h.M.Apply([]txn.LogEntry{{Index: h.Index + 1, Term: 1, Data: data}}); !errors.Is(err, record.ErrFormat) {
 		t.Errorf("an entry of a later version gives %v", err)
 	}
 	err = kernel.ReadNewer()

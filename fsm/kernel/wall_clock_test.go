@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -24,7 +25,7 @@ const hourMS = 3_600_000
 func newTwoClockHarness(t testing.TB) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
 	h.Now = 1_000 * hourMS
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	return h
 }
 
@@ -115,7 +116,7 @@ func TestWall_TimersOfVersion1GoOn(t *testing.T) {
 		return timed(t, job, func(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) { c.NotBeforeMs, o.StartByMs = h.Now+5000, h.Now+9000 })
 	}
 	h.Apply(fsmtest.OpenWorker("w", 10, "t"), cron("s"), cron("paused"), at("a"), at("canceled"))
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Ahead = -10_000
 	h.Apply(fsmtest.PauseOf("paused", false), fsmtest.Cancel(fsmtest.JobID("canceled")))
 	h.Now += 5000
@@ -164,7 +165,7 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 		h := s.H
 		defer func() { s.H.M.Close() }()
 		h.Now = 1000 * hourMS
-		h.Apply(kernel.FinishUpgrade(kernel.Version))
+		h.Apply(kernel.FinishUpgrade(meta.Version))
 		h.Apply(fsmtest.Every(t, "s", 0, func(c *fsmpb.SetSchedule) {
 			c.Cron = "* * * * *"
 			c.Overlap = fsmpb.Overlap_OVERLAP_ALLOW

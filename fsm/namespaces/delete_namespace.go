@@ -8,8 +8,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -52,8 +58,8 @@ type deletion struct {
 	found   bool     // the current round has found something to delete
 }
 
-func (n *namespace) beingDeleted() *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeConflict,
+func (n *namespace) beingDeleted() *refusal.Refusal {
+	return refusal.New(refusal.CodeConflict,
 		"namespace %s is being deleted: use another one, or wait until `fanfold namespace list` does not show it any more",
 		n.name)
 }
@@ -64,33 +70,33 @@ func (n *namespace) beingDeleted() *kernel.Refusal {
 // tasks. Repeating the command during the deletion returns Existing.
 //
 // Refusals: INVALID.
-func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
+func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) txn.Answer {
 	switch {
-	case !t.Since(kernel.VersionNamespaces):
-		return kernel.No(kernel.CodeInvalid,
+	case !t.Since(meta.VersionNamespaces):
+		return txn.Reject(refusal.CodeInvalid,
 			"deleting a namespace needs cluster version %d: run `fanfold cluster upgrade finish`",
-			kernel.VersionNamespaces)
-	case !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
+			meta.VersionNamespaces)
+	case !refusal.ValidName(c.Name):
+		return txn.Reject(refusal.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	}
 	n := t.all()[c.Name]
 	if n == nil {
 		n = t.add(c.Name)
 	}
 	if n.stage != 0 {
-		if t.Since(kernel.VersionNamespaceIDs) { // an internal error may have disabled its timer
+		if t.Since(meta.VersionNamespaceIDs) { // an internal error may have disabled its timer
 			t.resume(n)
 		}
-		return kernel.Answer{Existing: true}
+		return txn.Answer{Existing: true}
 	}
 	n.deletion = deletion{stage: stageProducers}
-	if s := t.M.FindSpace(n.name); s != nil && t.Since(kernel.VersionQueueRules) {
+	if s := t.M.FindSpace(n.name); s != nil && t.Since(meta.VersionQueueRules) {
 		for _, id := range s.Queues { // no more tasks start; finishDeletion resumes the queues
 			queues.In(t.Tx).PauseQueue(&fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.QueueByID(id).Name})
 		}
 	}
 	t.continueLater(n)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // continueLater stores a namespace and sets the timer that continues its deletion in the next
@@ -106,7 +112,7 @@ func (n *namespace) timer() record.TaskRef { return record.TaskRef{Shard: n.id} 
 // FireNamespace continues the deletion of each namespace with the given ID.
 func (t Tx) FireNamespace(id uint64) {
 	all := t.where(func(n *namespace) bool { return n.id == id })
-	if len(all) == 1 && !t.Since(kernel.VersionNamespaceIDs) {
+	if len(all) == 1 && !t.Since(meta.VersionNamespaceIDs) {
 		t.deleteSome(all[0])
 		return
 	}
@@ -182,14 +188,17 @@ func (t Tx) deleteSome(n *namespace) {
 		case !next.IsZero():
 		case n.found:
 			n.deletion = deletion{stage: stageProducers, removed: n.removed}
-		case t.Since(kernel.VersionQueueRules):
+		case t.Since(meta.VersionQueueRules):
 			n.stage = stageUserKeys
 		default:
 			t.finishDeletion(n)
 			return
 		}
 	}
-	if n.stage == stageUserKeys && t.removeKeys(n, record.TagUserKey, t.DropUserKeyIn) {
+	dropKey := func(namespace string, h record.KeyHash, stored []byte) {
+		submit.DropKeyIn(t.Core(), namespace, h, stored)
+	}
+	if n.stage == stageUserKeys && t.removeKeys(n, record.TagUserKey, dropKey) {
 		n.stage = stageUniqueKeys
 	}
 	if n.stage == stageUniqueKeys && t.removeKeys(n, record.TagUnique, unique.In(t.Tx).DropKeyIn) {
@@ -225,7 +234,7 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 				return false
 			}
 			n.cursor = j.ID
-			t.Spend(kernel.KeyCost)
+			t.Spend(txn.KeyCost)
 			if j.Namespace != n.name {
 				continue
 			}
@@ -235,12 +244,12 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 			}
 			if !j.State.Ended() {
 				j.Reason = "its namespace is deleted"
-				t.CancelLive(j, "JOB_CANCELED")
-				t.End(j, record.JobCanceled)
+				workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
+				workflow.End(t.Core(), j, record.JobCanceled)
 			}
 			t.dropKeysOf(j)
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-			t.Purge(j)
+			manage.Purge(t.Core(), j)
 			n.removed++
 			n.found = true
 		}
@@ -269,10 +278,10 @@ func (t Tx) jobCount(name string) (all uint64) {
 // finishDeletion removes a namespace's limits and queue settings, and then its record.
 func (t Tx) finishDeletion(n *namespace) {
 	queues.In(t.Tx).DropLimits(n.name)
-	if t.Since(kernel.VersionQueueRules) {
-		t.DropPauses(n.name)
+	if t.Since(meta.VersionQueueRules) {
+		t.M.DropPauses(n.name)
 	}
-	t.ForgetDefaults(n.name)
+	worker.ForgetDefaults(t.Core(), n.name)
 	if s := t.M.FindSpace(n.name); s != nil {
 		for _, id := range s.Queues {
 			queues.In(t.Tx).Reset(t.M.QueueByID(id))
@@ -295,7 +304,7 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 		if i > 0 && t.Spent() {
 			return false
 		}
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 		drop(n.name, h, records[i])
 		n.cursor = h
 	}
@@ -308,12 +317,12 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 
 // dropKeysOf deletes a job's idempotency key and unique key. removeKeys would miss them if an
 // earlier release stored them, because those records do not contain their namespace.
-func (t Tx) dropKeysOf(j *kernel.Job) {
-	if !t.Since(kernel.VersionQueueRules) {
+func (t Tx) dropKeysOf(j *job.Job) {
+	if !t.Since(meta.VersionQueueRules) {
 		return
 	}
 	if j.Key != "" {
-		t.DropUserKeyOf(j)
+		submit.DropKeyOf(t.Core(), j)
 	}
 	if j.Opts.Unique != nil {
 		unique.In(t.Tx).DropKeyOf(j)

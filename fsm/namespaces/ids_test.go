@@ -8,13 +8,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Up to version 4 these namespaces share an ID, and keep it after the upgrade.
 func TestDelete_NamespacesCreatedByOneEntry(t *testing.T) {
-	for _, versions := range [][2]uint32{{kernel.Version4, kernel.Version4}, {kernel.Version4, kernel.Version5}, {kernel.Version5, kernel.Version5}} {
+	for _, versions := range [][2]uint32{{meta.Version4, meta.Version4}, {meta.Version4, meta.Version5}, {meta.Version5, meta.Version5}} {
 		t.Run(fmt.Sprintf("created at %d, deleted at %d", versions[0], versions[1]), func(t *testing.T) {
 			h := fsmtest.NewHarness(t)
 			h.Apply(kernel.FinishUpgrade(versions[0]))
@@ -36,7 +39,7 @@ func TestDelete_NamespacesCreatedByOneEntry(t *testing.T) {
 					}
 				}
 			}
-			h.Refused(submit(t, "ns0", "over its quota", "q"), kernel.CodeOverBudget)
+			h.Refused(submit(t, "ns0", "over its quota", "q"), refusal.CodeOverBudget)
 			for i := 1; i < 8; i++ { // the job, the quota and the deletion are gone
 				name := fmt.Sprint("ns", i)
 				h.Created(submit(t, name, name, "q"))
@@ -50,7 +53,7 @@ func TestDelete_NamespacesCreatedByOneEntry(t *testing.T) {
 // Release 0.2 could leave a deletion without its timer.
 func TestDelete_AStuckDeletionResumesWithTheUpgrade(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version4), submit(t, "old", "job", "q"))
+	h.Apply(kernel.FinishUpgrade(meta.Version4), submit(t, "old", "job", "q"))
 	h.Apply(remove("old"))
 	h.M.Opts.CheckInvariants = false
 	timer := record.KeyTimer(h.Now+1, record.DutyNamespace, record.TaskRef{Shard: h.Index})
@@ -60,7 +63,7 @@ func TestDelete_AStuckDeletionResumesWithTheUpgrade(t *testing.T) {
 	}
 	h.Index++
 	if err == nil {
-		_, err = h.M.Apply([]kernel.LogEntry{{Index: h.Index, Term: 1, Data: data}})
+		_, err = h.M.Apply([]txn.LogEntry{{Index: h.Index, Term: 1, Data: data}})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +72,7 @@ func TestDelete_AStuckDeletionResumesWithTheUpgrade(t *testing.T) {
 		t.Fatalf("the deletion is not stuck: a timer is due at %d", r.NextDueMS)
 	}
 	h.M.Opts.CheckInvariants = true
-	for r := h.Apply(kernel.FinishUpgrade(kernel.Version5)); r.NextDueMS != 0; r = h.Apply() {
+	for r := h.Apply(kernel.FinishUpgrade(meta.Version5)); r.NextDueMS != 0; r = h.Apply() {
 		h.Now = r.NextDueMS
 	}
 	h.Created(submit(t, "old", "job", "q"))

@@ -9,6 +9,7 @@ package namespaces
 import (
 	"bytes"
 
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -46,10 +47,10 @@ func Load(m *kernel.Machine) {
 		mem.all[n.name] = n
 		return true
 	})
-	m.SetFeatureMemory(kernel.MemoryNamespaces, mem)
+	m.SetFeatureMemory(txn.MemoryNamespaces, mem)
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryNamespaces).(*memory) }
+func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(txn.MemoryNamespaces).(*memory) }
 
 func (t Tx) all() map[string]*namespace { return memoryOf(t.M).all }
 

@@ -8,6 +8,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -37,8 +40,8 @@ func worker(ns, queue string, slots uint32) *fsmpb.Command {
 
 func upgraded(t *testing.T) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
-	h.Refused(set("eu", func(c *fsmpb.SetNamespace) { c.Jobs = number(1) }), kernel.CodeInvalid)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Refused(set("eu", func(c *fsmpb.SetNamespace) { c.Jobs = number(1) }), refusal.CodeInvalid)
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	return h
 }
 
@@ -47,14 +50,14 @@ func TestAdmit_BoundsOneNamespaceAlone(t *testing.T) {
 	h.Accepted(h.Apply(set("eu", func(c *fsmpb.SetNamespace) { c.Jobs, c.Bytes = number(2), number(1000) })))
 	h.Accepted(h.Apply(submit(t, "eu", "a", "x"), submit(t, "eu", "b", "y")))
 	h.Reopen()
-	h.Refused(submit(t, "eu", "c", "z"), kernel.CodeOverBudget)
+	h.Refused(submit(t, "eu", "c", "z"), refusal.CodeOverBudget)
 	if r := h.Apply(submit(t, "eu", "a", "x")).Answers[0]; !r.Existing {
 		t.Errorf("the same submission again: %+v", r)
 	}
 	h.Accepted(h.Apply(submit(t, "us", "d", "x")))
 	r := h.Apply(worker("eu", "x", 1))
 	h.Apply(fsmtest.Complete(r.Grants[0], `"`+strings.Repeat("x", 1000)+`"`))
-	h.Refused(submit(t, "eu", "e", "x"), kernel.CodeOverBudget) // the result's bytes count until the job is purged
+	h.Refused(submit(t, "eu", "e", "x"), refusal.CodeOverBudget) // the result's bytes count until the job is purged
 	h.Apply(fsmtest.Purge(fsmtest.JobID("a")))
 	h.Accepted(h.Apply(submit(t, "eu", "e", "x")))
 	h.Accepted(h.Apply(set("eu", func(c *fsmpb.SetNamespace) { c.Jobs, c.Bytes = number(0), number(0) }), submit(t, "eu", "f", "x")))
@@ -76,7 +79,7 @@ func TestAdmit_ARateSaysWhenToComeAgain(t *testing.T) {
 				continue
 			}
 			retry = a.Refusal.RetryAfterMS
-			if a.Refusal.Code != kernel.CodeOverloaded {
+			if a.Refusal.Code != refusal.CodeOverloaded {
 				t.Fatalf("%v", a.Refusal)
 			}
 		}
@@ -108,8 +111,8 @@ func TestSlots_AreOfAllQueuesTogether(t *testing.T) {
 		cmds = append(cmds, submit(t, "eu", fmt.Sprint("eu", i), queue), submit(t, "us", fmt.Sprint("us", i), "x"))
 	}
 	running := map[string]int{}
-	var grants []kernel.Grant
-	note := func(r *kernel.Result) {
+	var grants []txn.Grant
+	note := func(r *txn.Result) {
 		for _, g := range r.Grants {
 			for i := range 6 {
 				if g.Task.Job == fsmtest.JobID(fmt.Sprint("eu", i)) {
@@ -163,8 +166,8 @@ func TestDeleteNamespace_TakesAllThatIsThereAndNothingElse(t *testing.T) {
 		OnComplete: &fsmpb.BatchCallback{Graph: graph, Data: []byte("1")}}}}, set("eu", func(c *fsmpb.SetNamespace) { c.Slots = number(9) })))
 
 	h.Accepted(h.Apply(remove("eu")))
-	h.Refused(submit(t, "eu", "late", "x"), kernel.CodeConflict)
-	h.Refused(set("eu", func(c *fsmpb.SetNamespace) { c.Jobs = number(1) }), kernel.CodeConflict)
+	h.Refused(submit(t, "eu", "late", "x"), refusal.CodeConflict)
+	h.Refused(set("eu", func(c *fsmpb.SetNamespace) { c.Jobs = number(1) }), refusal.CodeConflict)
 	h.Reopen()
 	for entries := 0; ; entries++ {
 		h.Now++

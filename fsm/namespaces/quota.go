@@ -2,7 +2,10 @@ package namespaces
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -77,23 +80,23 @@ const (
 //
 // Refusals: INVALID, TOO_LARGE (too many namespaces have quotas), CONFLICT (the namespace is being
 // deleted).
-func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
+func (t Tx) SetNamespace(c *fsmpb.SetNamespace) txn.Answer {
 	n := t.all()[c.Name]
 	switch {
-	case !t.Since(kernel.VersionNamespaces):
-		return kernel.No(kernel.CodeInvalid,
-			"namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
-	case !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
+	case !t.Since(meta.VersionNamespaces):
+		return txn.Reject(refusal.CodeInvalid,
+			"namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionNamespaces)
+	case !refusal.ValidName(c.Name):
+		return txn.Reject(refusal.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	case c.GetJobs() > quotaMax || c.GetBytes() > quotaMax || c.GetSlots() > queues.LimitNMax:
-		return kernel.No(kernel.CodeInvalid,
+		return txn.Reject(refusal.CodeInvalid,
 			"a namespace quota can be at most 2^60 jobs or bytes, and %d slots; 0 means no quota", queues.LimitNMax)
 	case c.Rate != nil && (c.Rate.N > rateMax || c.Rate.N > 0 && (c.Rate.PeriodMs <= 0 || c.Rate.PeriodMs > periodMax)):
-		return kernel.No(kernel.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
+		return txn.Reject(refusal.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
 	case n != nil && n.stage != 0:
-		return kernel.Answer{Refusal: n.beingDeleted()}
+		return txn.Answer{Refusal: n.beingDeleted()}
 	case n == nil && len(t.all()) >= namespacesMax:
-		return kernel.No(kernel.CodeTooLarge,
+		return txn.Reject(refusal.CodeTooLarge,
 			"%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`",
 			namespacesMax)
 	}
@@ -120,15 +123,15 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 	}
 	if n.Quota == (Quota{}) {
 		t.deleteRecord(n)
-		return kernel.Answer{}
+		return txn.Answer{}
 	}
 	t.Set(keyNamespace(n.name), n.encode())
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 func (t Tx) add(name string) *namespace {
 	n := &namespace{name: name, id: t.Index}
-	if t.Since(kernel.VersionNamespaceIDs) { // the log index is not unique: one entry can create several
+	if t.Since(meta.VersionNamespaceIDs) { // the log index is not unique: one entry can create several
 		n.id = t.NextSeq()
 	}
 	t.all()[name] = n
@@ -147,7 +150,7 @@ const retryMS = 1000
 // Admit applies a namespace's quotas to a new job. Jobs that the cluster has already committed to,
 // such as batch callbacks, are exempt. Jobs from webhooks and schedules are exempt from the rate
 // limit.
-func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *kernel.Refusal {
+func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) *refusal.Refusal {
 	if len(t.all()) == 0 {
 		return nil
 	}
@@ -157,37 +160,37 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 		return nil
 	case n.stage != 0:
 		return n.beingDeleted()
-	case from == kernel.OfCluster:
+	case from == txn.FromCluster:
 		return nil
 	}
-	var used kernel.Tally
+	var used dispatch.Usage
 	if s := t.M.FindSpace(n.name); s != nil {
 		used = s.Total
 	}
-	if b := (kernel.FsmBudget{Jobs: n.Jobs, Bytes: n.Bytes}); !queues.Spares(&b, used, from) {
+	if b := (dispatch.Quota{Jobs: n.Jobs, Bytes: n.Bytes}); !queues.Spares(&b, used, from) {
 		if r := n.checkQuota(t, used); r != nil {
 			return r
 		}
 	}
-	if n.Rate == 0 || from != kernel.OfCaller || len(o.GetScheduleId()) > 0 {
+	if n.Rate == 0 || from != txn.FromCaller || len(o.GetScheduleId()) > 0 {
 		return nil
 	}
 	return t.checkRate(n)
 }
 
 // checkQuota rejects a submission if the namespace is at its quota of jobs or bytes.
-func (n *namespace) checkQuota(t Tx, used kernel.Tally) *kernel.Refusal {
-	var r *kernel.Refusal
+func (n *namespace) checkQuota(t Tx, used dispatch.Usage) *refusal.Refusal {
+	var r *refusal.Refusal
 	switch {
 	case n.Jobs > 0 && used.Jobs >= n.Jobs:
-		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+		r = refusal.New(refusal.CodeOverBudget, t.StoredText(
 			"namespace %s has %d unfinished jobs, and its quota is %d: "+
 				"submit again when some have finished, add workers, or raise the quota with `fanfold namespace set %s --jobs N`",
 			"namespace %s has %d unfinished jobs, and may have %d: "+
 				"submit again when some have ended, add workers, or raise the bound by `fanfold namespace set %s --jobs N`"),
 			n.name, used.Jobs, n.Jobs, n.name)
 	case n.Bytes > 0 && used.Bytes >= n.Bytes:
-		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+		r = refusal.New(refusal.CodeOverBudget, t.StoredText(
 			"namespace %s holds %d bytes of inputs and results, and its quota is %d: "+
 				"submit again when jobs were purged, shorten retention, or raise the quota with `fanfold namespace set %s --bytes SIZE`",
 			"namespace %s holds %d bytes of inputs and results, and may hold %d: "+
@@ -202,11 +205,11 @@ func (n *namespace) checkQuota(t Tx, used kernel.Tally) *kernel.Refusal {
 
 // checkRate counts a submission against the rate limit, or rejects it with the delay after which it
 // would be accepted.
-func (t Tx) checkRate(n *namespace) *kernel.Refusal {
+func (t Tx) checkRate(n *namespace) *refusal.Refusal {
 	now := uint64(max(t.Now, 0)) * n.Rate
 	at := max(n.arrival, now)
 	if slack := (n.Rate - 1) * uint64(n.PeriodMS); at-now > slack {
-		r := kernel.Refuse(kernel.CodeOverloaded, t.StoredText(
+		r := refusal.New(refusal.CodeOverloaded, t.StoredText(
 			"namespace %s has reached its rate limit of %d jobs in %d ms: "+
 				"submit more slowly, or raise it with `fanfold namespace set %s --rate N/PERIOD`",
 			"namespace %s may submit %d jobs in %d ms, and has: "+
@@ -233,8 +236,8 @@ func (t Tx) AtQuota(name string) bool {
 }
 
 // Deleting rejects a command that would start work in a namespace that is being deleted.
-func (t Tx) Deleting(name string) *kernel.Refusal {
-	if n := t.all()[name]; n != nil && n.stage != 0 && t.Since(kernel.VersionQueueRules) {
+func (t Tx) Deleting(name string) *refusal.Refusal {
+	if n := t.all()[name]; n != nil && n.stage != 0 && t.Since(meta.VersionQueueRules) {
 		return n.beingDeleted()
 	}
 	return nil

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -14,9 +14,9 @@ import (
 type NamespaceView struct {
 	Name      string
 	Quota     Quota
-	Used      kernel.Tally // unfinished jobs, and the bytes of all jobs
-	Ended     uint64       // jobs that have ended
-	Running   uint64       // tasks that are running
+	Used      dispatch.Usage // unfinished jobs, and the bytes of all jobs
+	Ended     uint64         // jobs that have ended
+	Running   uint64         // tasks that are running
 	Waiting   uint64
 	Workers   uint64
 	Schedules uint64 // this and the next two are set only by View.Namespace

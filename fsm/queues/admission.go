@@ -5,7 +5,11 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -28,7 +32,7 @@ const (
 // A job counts toward the quota of its first step's queue, but a drained queue rejects every graph
 // that uses it. The byte quota is checked only on admission, so results may take the usage beyond
 // it.
-func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
+func (t Tx) OverBudget(c *fsmpb.SubmitJob, from txn.Origin) *refusal.Refusal {
 	total := *t.M.ClusterUsage()
 	if b := t.M.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
 		if r := t.checkQuota(&b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
@@ -43,13 +47,13 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 	if err != nil {
 		return nil // an invalid graph was rejected earlier
 	}
-	for i, name := range append(kernel.QueuesOf(graph), t.childQueues(graph)...) {
+	for i, name := range append(job.QueuesOf(graph), t.childQueues(graph)...) {
 		q := t.M.FindQueue(c.Namespace, name)
 		if q == nil || q.Control == nil {
 			continue
 		}
-		if q.Control.Draining && !(from == kernel.OfMessage && q.Live.Jobs < SpareJobs && q.Live.Bytes < SpareBytes) {
-			return kernel.Refuse(kernel.CodeQueueDraining,
+		if q.Control.Draining && !(from == txn.FromWebhook && q.Live.Jobs < SpareJobs && q.Live.Bytes < SpareBytes) {
+			return refusal.New(refusal.CodeQueueDraining,
 				"queue %q is drained and takes no new jobs: use another queue, or `fanfold queue undrain %s`",
 				name, name)
 		}
@@ -65,13 +69,13 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 
 // childQueues lists the queues that a graph's child workflows use, at any depth.
 func (t Tx) childQueues(g *dag.Graph) (names []string) {
-	if !g.Parental() || !t.Since(kernel.VersionQueueRules) {
+	if !g.Parental() || !t.Since(meta.VersionQueueRules) {
 		return nil
 	}
 	for i := range g.Steps {
 		if encoded := g.Steps[i].Graph; len(encoded) > 0 {
-			if child, err := t.Graph(kernel.GraphHashOf([]byte(encoded)), []byte(encoded)); err == nil {
-				names = append(append(names, kernel.QueuesOf(child)...), t.childQueues(child)...)
+			if child, err := t.Graph(job.GraphHashOf([]byte(encoded)), []byte(encoded)); err == nil {
+				names = append(append(names, job.QueuesOf(child)...), t.childQueues(child)...)
 			}
 		}
 	}
@@ -85,23 +89,23 @@ func (t Tx) ClusterAtQuota() bool {
 }
 
 // Closed reports whether the queue of a job's first step is drained or has reached its job quota.
-func (t Tx) Closed(j *kernel.Job) bool {
+func (t Tx) Closed(j *job.Job) bool {
 	q := t.Home(j)
 	return q.Control != nil && (q.Control.Draining || q.Control.Budget.Jobs > 0 && q.Live.Jobs >= q.Control.Budget.Jobs)
 }
 
 // checkQuota rejects a submission if usage n has reached quota b. The error message names who as
 // the owner of the quota, and suggests the command in the argument how for raising it.
-func (t Tx) checkQuota(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {
-	var r *kernel.Refusal
+func (t Tx) checkQuota(b *dispatch.Quota, n dispatch.Usage, who, how string) *refusal.Refusal {
+	var r *refusal.Refusal
 	switch {
 	case b.Jobs > 0 && n.Jobs >= b.Jobs:
-		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+		r = refusal.New(refusal.CodeOverBudget, t.StoredText(
 			"%s has %d unfinished jobs, and its quota is %d: submit again when some have finished, add workers, or raise the quota with %s",
 			"%s has %d unfinished jobs, and its budget is %d: submit again when some have ended, add workers, or raise the budget by %s"),
 			who, n.Jobs, b.Jobs, how)
 	case b.Bytes > 0 && n.Bytes >= b.Bytes:
-		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+		r = refusal.New(refusal.CodeOverBudget, t.StoredText(
 			"%s holds %d bytes of inputs and results, and its quota is %d: "+
 				"submit again when jobs have finished or were purged, or raise the quota with %s",
 			"%s holds %d bytes of inputs and results, and its budget is %d: "+
@@ -117,35 +121,35 @@ func (t Tx) checkQuota(b *kernel.FsmBudget, n kernel.Tally, who, how string) *ke
 // SetBudget sets the quota of the whole cluster, for Client.SetBudget. It is idempotent.
 //
 // Refusals: INVALID.
-func (t Tx) SetBudget(c *fsmpb.SetBudget) kernel.Answer {
+func (t Tx) SetBudget(c *fsmpb.SetBudget) txn.Answer {
 	b, r := budgetOf(c.Budget)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	t.SetClusterQuota(b)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // quotaMax limits a quota of jobs or bytes, so that sums of quotas cannot overflow.
 const quotaMax = 1 << 60
 
-func budgetOf(b *fsmpb.Budget) (kernel.FsmBudget, *kernel.Refusal) {
+func budgetOf(b *fsmpb.Budget) (dispatch.Quota, *refusal.Refusal) {
 	if b.GetJobs() > quotaMax || b.GetBytes() > quotaMax {
-		return kernel.FsmBudget{}, kernel.Refuse(kernel.CodeInvalid, "a quota can be at most 2^60 jobs or bytes; 0 means no quota")
+		return dispatch.Quota{}, refusal.New(refusal.CodeInvalid, "a quota can be at most 2^60 jobs or bytes; 0 means no quota")
 	}
-	return kernel.FsmBudget{Jobs: b.GetJobs(), Bytes: b.GetBytes()}, nil
+	return dispatch.Quota{Jobs: b.GetJobs(), Bytes: b.GetBytes()}, nil
 }
 
-func retentionOf(r *fsmpb.Retention) (kernel.Keep, *kernel.Refusal) {
+func retentionOf(r *fsmpb.Retention) (dispatch.Retention, *refusal.Refusal) {
 	if r.GetAgeMs() < 0 || r.GetAgeMs() > dag.MaxDurationMS || r.GetCount() > quotaMax || r.GetBytes() > quotaMax {
-		return kernel.Keep{}, kernel.Refuse(kernel.CodeInvalid,
+		return dispatch.Retention{}, refusal.New(refusal.CodeInvalid,
 			"retention can be at most ten years, and 2^60 jobs or bytes; 0 means the default age and no limit")
 	}
-	return kernel.Keep{AgeMS: r.GetAgeMs(), Count: r.GetCount(), Bytes: r.GetBytes()}, nil
+	return dispatch.Retention{AgeMS: r.GetAgeMs(), Count: r.GetCount(), Bytes: r.GetBytes()}, nil
 }
 
 // checkQuotaAndRetention validates the quota and the retention limits in a SetQueue command.
-func checkQuotaAndRetention(c *fsmpb.SetQueue) *kernel.Refusal {
+func checkQuotaAndRetention(c *fsmpb.SetQueue) *refusal.Refusal {
 	for _, p := range []*fsmpb.Retention{c.Success, c.Failure, c.Canceled} {
 		if _, r := retentionOf(p); r != nil {
 			return r
@@ -156,7 +160,7 @@ func checkQuotaAndRetention(c *fsmpb.SetQueue) *kernel.Refusal {
 }
 
 // setQuotaAndRetention applies the quota and the retention limits that a SetQueue command contains.
-func (t Tx) setQuotaAndRetention(q *kernel.Queue, c *fsmpb.SetQueue) {
+func (t Tx) setQuotaAndRetention(q *dispatch.Queue, c *fsmpb.SetQueue) {
 	if c.Success == nil && c.Failure == nil && c.Canceled == nil && c.Budget == nil {
 		return
 	}
@@ -164,7 +168,7 @@ func (t Tx) setQuotaAndRetention(q *kernel.Queue, c *fsmpb.SetQueue) {
 	for i, p := range []*fsmpb.Retention{c.Success, c.Failure, c.Canceled} {
 		if p != nil {
 			to, _ := retentionOf(p)
-			t.setRetention(q, kernel.EndedStates[i], to)
+			t.setRetention(q, dispatch.EndedStates[i], to)
 		}
 	}
 	if c.Budget != nil {
@@ -175,6 +179,6 @@ func (t Tx) setQuotaAndRetention(q *kernel.Queue, c *fsmpb.SetQueue) {
 
 // Spares reports whether a submission is a webhook message that fits within quota b plus the
 // headroom for messages, given usage n.
-func Spares(b *kernel.FsmBudget, n kernel.Tally, from kernel.Origin) bool {
-	return from == kernel.OfMessage && (b.Jobs == 0 || n.Jobs < b.Jobs+SpareJobs) && (b.Bytes == 0 || n.Bytes < b.Bytes+SpareBytes)
+func Spares(b *dispatch.Quota, n dispatch.Usage, from txn.Origin) bool {
+	return from == txn.FromWebhook && (b.Jobs == 0 || n.Jobs < b.Jobs+SpareJobs) && (b.Bytes == 0 || n.Bytes < b.Bytes+SpareBytes)
 }

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -22,17 +24,17 @@ const (
 // existing leases too; a window or rate limit counts only the grants since its creation.
 //
 // Refusals: INVALID, TOO_LARGE (too many limits or names).
-func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
+func (t Tx) SetLimit(c *fsmpb.SetLimit) txn.Answer {
 	p, r := checkLimit(c.Limit)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
-	if i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(p) }); i >= 0 {
+	if i := slices.IndexFunc(t.AllLimits(), func(l *dispatch.Limit) bool { return l.Same(p) }); i >= 0 {
 		t.changeLimit(t.AllLimits()[i], p)
-		return kernel.Answer{}
+		return txn.Answer{}
 	}
 	if len(t.AllLimits()) >= limitsMax {
-		return kernel.No(kernel.CodeTooLarge,
+		return txn.Reject(refusal.CodeTooLarge,
 			"the cluster has %d limits, the maximum: use one per-partition limit instead of one limit for each key",
 			limitsMax)
 	}
@@ -41,14 +43,14 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
 		queues, kinds = kinds, queues
 	}
 	if r := t.M.CheckNames(p.Namespace, queues, kinds); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	t.createLimit(p)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 func (t Tx) createLimit(p *fsmpb.Limit) {
-	l := &kernel.Limit{
+	l := &dispatch.Limit{
 		ID: 1, Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, Per: p.PerPartition, Kind: p.Kind, N: p.N,
 		Burst: p.Burst, Period: p.PeriodMs,
 	}
@@ -69,7 +71,7 @@ func (t Tx) SetSlots(namespace string, n uint64) {
 		Namespace: namespace, Scope: fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE, Name: namespace,
 		Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: n,
 	}
-	i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(p) })
+	i := slices.IndexFunc(t.AllLimits(), func(l *dispatch.Limit) bool { return l.Same(p) })
 	switch {
 	case i >= 0 && n == 0:
 		t.dropLimit(t.AllLimits()[i])
@@ -93,26 +95,26 @@ func (t Tx) DropLimits(namespace string) {
 // dispatched in the same entry.
 //
 // Refusals: NOT_FOUND, INVALID.
-func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) kernel.Answer {
+func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) txn.Answer {
 	if c.Limit == nil {
-		return kernel.No(kernel.CodeInvalid, "name the limit: its namespace, scope, name, kind, and whether it is per partition")
+		return txn.Reject(refusal.CodeInvalid, "name the limit: its namespace, scope, name, kind, and whether it is per partition")
 	}
 	if c.Limit.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
-		return kernel.No(kernel.CodeInvalid,
+		return txn.Reject(refusal.CodeInvalid,
 			"remove a namespace's slot quota with `fanfold namespace set %s --slots none`",
-			kernel.Truncate(c.Limit.Namespace, 255))
+			refusal.Truncate(c.Limit.Namespace, 255))
 	}
-	i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(c.Limit) })
+	i := slices.IndexFunc(t.AllLimits(), func(l *dispatch.Limit) bool { return l.Same(c.Limit) })
 	if i < 0 {
-		return kernel.No(kernel.CodeNotFound,
+		return txn.Reject(refusal.CodeNotFound,
 			"there is no such limit on %q (a global limit and a per-partition limit are separate): `fanfold limit list` lists them",
 			c.Limit.Name)
 	}
 	t.dropLimit(t.AllLimits()[i])
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
-func (t Tx) dropLimit(l *kernel.Limit) {
+func (t Tx) dropLimit(l *dispatch.Limit) {
 	t.M.RemoveLimit(l)
 	t.LimitChanged(l)
 	for _, s := range l.States { // Order-independent: deletes from a sorted set.
@@ -124,7 +126,7 @@ func (t Tx) dropLimit(l *kernel.Limit) {
 }
 
 // changeLimit updates the count, burst and period of a limit.
-func (t Tx) changeLimit(l *kernel.Limit, p *fsmpb.Limit) {
+func (t Tx) changeLimit(l *dispatch.Limit, p *fsmpb.Limit) {
 	l.N = p.N
 	l.Burst = p.Burst
 	l.Period = p.PeriodMs
@@ -141,40 +143,40 @@ func (t Tx) changeLimit(l *kernel.Limit, p *fsmpb.Limit) {
 }
 
 // checkLimit validates a limit and returns a copy with the defaults filled in.
-func checkLimit(p *fsmpb.Limit) (*fsmpb.Limit, *kernel.Refusal) {
+func checkLimit(p *fsmpb.Limit) (*fsmpb.Limit, *refusal.Refusal) {
 	if p == nil {
-		return nil, kernel.Refuse(kernel.CodeInvalid, "the command names no limit")
+		return nil, refusal.New(refusal.CodeInvalid, "the command names no limit")
 	}
 	l := &fsmpb.Limit{Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, PerPartition: p.PerPartition, Kind: p.Kind, N: p.N}
 	switch {
-	case !kernel.ValidName(p.Namespace) || !kernel.ValidName(p.Name):
-		return nil, kernel.Refuse(kernel.CodeInvalid,
+	case !refusal.ValidName(p.Namespace) || !refusal.ValidName(p.Name):
+		return nil, refusal.New(refusal.CodeInvalid,
 			"a limit needs the name of a queue or task, 1 to 255 bytes without control characters")
 	case p.Scope != fsmpb.LimitScope_LIMIT_SCOPE_QUEUE && p.Scope != fsmpb.LimitScope_LIMIT_SCOPE_TASK:
-		return nil, kernel.Refuse(kernel.CodeInvalid,
+		return nil, refusal.New(refusal.CodeInvalid,
 			"a limit's scope must be QUEUE or TASK; use `fanfold namespace set --slots` for a namespace")
 	case p.N == 0 || p.N > LimitNMax:
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit must allow 1 to %d; to allow none, pause the queue", LimitNMax)
+		return nil, refusal.New(refusal.CodeInvalid, "a limit must allow 1 to %d; to allow none, pause the queue", LimitNMax)
 	}
 	switch p.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
 		return l, nil
 	case fsmpb.LimitKind_LIMIT_KIND_WINDOW:
 		if p.N > LimitWindowMax {
-			return nil, kernel.Refuse(kernel.CodeInvalid,
+			return nil, refusal.New(refusal.CodeInvalid,
 				"a window stores each attempt, so it allows at most %d: use a rate", LimitWindowMax)
 		}
 	case fsmpb.LimitKind_LIMIT_KIND_RATE:
 		l.Burst = cmp.Or(p.Burst, 1)
 		if l.Burst > LimitNMax {
-			return nil, kernel.Refuse(kernel.CodeInvalid, "a burst must be from 1 to %d", LimitNMax)
+			return nil, refusal.New(refusal.CodeInvalid, "a burst must be from 1 to %d", LimitNMax)
 		}
 	default:
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's kind is RATE, WINDOW or CONCURRENCY")
+		return nil, refusal.New(refusal.CodeInvalid, "a limit's kind is RATE, WINDOW or CONCURRENCY")
 	}
 	l.PeriodMs = p.PeriodMs
 	if l.PeriodMs <= 0 || l.PeriodMs > LimitPeriodMax {
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's period must be from 1 ms to %d ms (30 days)", int64(LimitPeriodMax))
+		return nil, refusal.New(refusal.CodeInvalid, "a limit's period must be from 1 ms to %d ms (30 days)", int64(LimitPeriodMax))
 	}
 	return l, nil
 }

@@ -4,7 +4,11 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -21,10 +25,10 @@ const (
 // the command extends it to the jobs that were queued in the meantime.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) kernel.Answer {
+func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) txn.Answer {
 	q, r := t.knownQueue(c.Namespace, c.Queue)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	k := t.Control(q)
 	if k.PurgeSeq == 0 {
@@ -34,16 +38,16 @@ func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) kernel.Answer {
 	}
 	k.PurgeSeq, k.PurgeCursor = t.LastSeq(), nil
 	t.continuePurge(q)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
-func purgeTimer(q *kernel.Queue) record.TaskRef { return record.TaskRef{Step: q.ID} }
+func purgeTimer(q *dispatch.Queue) record.TaskRef { return record.TaskRef{Step: q.ID} }
 
 // FirePurgeQueue handles the timer that continues a purge.
-func (t Tx) FirePurgeQueue(q *kernel.Queue) { t.continuePurge(q) }
+func (t Tx) FirePurgeQueue(q *dispatch.Queue) { t.continuePurge(q) }
 
 // continuePurge does one entry's share of a purge, and schedules the rest.
-func (t Tx) continuePurge(q *kernel.Queue) {
+func (t Tx) continuePurge(q *dispatch.Queue) {
 	k := q.Control
 	prefix := record.BigEndian.AppendUint32([]byte{record.TagRunnable}, q.ID)
 	low := prefix
@@ -84,7 +88,7 @@ func (t Tx) continuePurge(q *kernel.Queue) {
 
 // purgeWaiting cancels a job if its task ref was queued before the purge started, and the job is
 // doing nothing but waiting in q.
-func (t Tx) purgeWaiting(q *kernel.Queue, j *kernel.Job, ref record.TaskRef) {
+func (t Tx) purgeWaiting(q *dispatch.Queue, j *job.Job, ref record.TaskRef) {
 	seq := j.Steps[ref.Step].Seq
 	if g := t.GroupOf(j, ref); g != nil {
 		seq = g.Seq
@@ -92,14 +96,14 @@ func (t Tx) purgeWaiting(q *kernel.Queue, j *kernel.Job, ref record.TaskRef) {
 	if seq > q.Control.PurgeSeq || !t.onlyWaits(j, q) || t.exemptFromPurge(j) {
 		return
 	}
-	j.Reason = kernel.CausePurged
-	t.CancelLive(j, kernel.CausePurged)
-	t.End(j, record.JobCanceled)
+	j.Reason = job.CausePurged
+	workflow.CancelUnfinished(t.Core(), j, job.CausePurged)
+	workflow.End(t.Core(), j, record.JobCanceled)
 	q.Control.Purged++
 }
 
 // onlyWaits reports whether a job has no running task and no runnable task outside q.
-func (t Tx) onlyWaits(j *kernel.Job, q *kernel.Queue) bool {
+func (t Tx) onlyWaits(j *job.Job, q *dispatch.Queue) bool {
 	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
 		s, sp := &j.Steps[i], &j.Plan.Steps[i]
@@ -126,8 +130,8 @@ func (t Tx) onlyWaits(j *kernel.Job, q *kernel.Queue) bool {
 // exemptFromPurge reports whether a purge skips a job although none of its own tasks is running.
 // That is the case if it compensates another job, or if one of its steps waits for a child job, a
 // delay or a retry.
-func (t Tx) exemptFromPurge(j *kernel.Job) bool {
-	if !t.Since(kernel.VersionQueueRules) {
+func (t Tx) exemptFromPurge(j *job.Job) bool {
+	if !t.Since(meta.VersionQueueRules) {
 		return false
 	}
 	for i := range j.Steps {

@@ -2,12 +2,13 @@
 // (settings.go), purging (purge_queue.go), rate and concurrency limits (limits.go), quotas
 // (admission.go), and the retention of ended jobs by count and size (retention.go).
 //
-// The records, kernel.Queue and kernel.Limit, belong to the kernel, which dispatches tasks by them.
+// The records, dispatch.Queue and dispatch.Limit, belong to the kernel, which dispatches by them.
 // This package validates and applies the commands that change them. A job counts toward the queue
 // of its first step. Work that grows with the size of a queue is spread over entries by timers.
 package queues
 
 import (
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -27,13 +28,13 @@ func For(c *kernel.Checker) Checker { return Checker{c} }
 // Check compares the usage counters of queues, namespaces and the cluster with the stored jobs, and
 // verifies the timers of retention and purges.
 func (c Checker) Check() {
-	var total kernel.Tally
+	var total dispatch.Usage
 	controlled := 0
-	spaces := make(map[string]kernel.Tally)
+	spaces := make(map[string]dispatch.Usage)
 	for _, q := range c.M.AllQueues()[1:] {
 		want := c.Tallies[q.ID]
 		if want == nil {
-			want = new(kernel.Queue)
+			want = new(dispatch.Queue)
 		}
 		if q.Live != want.Live || q.Ended != want.Ended {
 			c.Bad("queue %s has jobs %v, ended %v, and says %v, %v", q.Name, want.Live, want.Ended, q.Live, q.Ended)
@@ -41,7 +42,7 @@ func (c Checker) Check() {
 		total.Jobs += q.Live.Jobs
 		total.Bytes += q.Stored()
 		sum := spaces[q.Namespace]
-		spaces[q.Namespace] = kernel.Tally{Jobs: sum.Jobs + q.Live.Jobs, Bytes: sum.Bytes + q.Stored()}
+		spaces[q.Namespace] = dispatch.Usage{Jobs: sum.Jobs + q.Live.Jobs, Bytes: sum.Bytes + q.Stored()}
 		if q.Control != nil {
 			controlled++
 			c.checkControl(q)
@@ -57,9 +58,9 @@ func (c Checker) Check() {
 	}
 }
 
-func (c Checker) checkControl(q *kernel.Queue) {
+func (c Checker) checkControl(q *dispatch.Queue) {
 	for i := range q.Control.Keep {
-		k, s := &q.Control.Keep[i], kernel.EndedStates[i]
+		k, s := &q.Control.Keep[i], dispatch.EndedStates[i]
 		c.checkAside(q, s)
 		if k.Due != 0 {
 			c.Timers[string(record.KeyTimer(k.Due, record.DutyRetain, retainTimer(q, s)))] = true

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -14,9 +17,9 @@ import (
 // only by age.
 //
 // A client may ask for a result only after the job has ended, for example when it reconnects. So a
-// job is kept for a grace period (kernel.GraceMS) regardless of the limits. That could let a fast
+// job is kept for a grace period (dispatch.GraceMS) regardless of the limits. That could let a fast
 // queue pile up jobs without bound, so the grace period is ignored once a limit is exceeded by too
-// much (kernel.Keep.Overfull).
+// much (dispatch.Retention.Overfull).
 //
 // When a limit is set on a queue that already has ended jobs, the index is first built by a scan of
 // all jobs, retireMax per entry. Nothing is purged until then, because the oldest job is not known.
@@ -29,9 +32,9 @@ const retireMax = 1000
 const indexPage = 50
 
 // JobEnded updates the usage counters for a job that has ended, and adds it to the retention index.
-func (t Tx) JobEnded(j *kernel.Job) {
+func (t Tx) JobEnded(j *job.Job) {
 	q := t.Home(j)
-	if q.Live.Jobs == 0 && t.Since(kernel.VersionEndOnce) {
+	if q.Live.Jobs == 0 && t.Since(meta.VersionEndOnce) {
 		t.RepairSoon()
 	}
 	q.Live.Sub(j.Bytes)
@@ -47,7 +50,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 
 // EndUndone removes an ended job from the usage counters and the retention index, because it is
 // being purged or retried.
-func (t Tx) EndUndone(j *kernel.Job) {
+func (t Tx) EndUndone(j *job.Job) {
 	q := t.Home(j)
 	t.TallyOut(j)
 	if q.Keep(j.State).Bounded() {
@@ -56,13 +59,13 @@ func (t Tx) EndUndone(j *kernel.Job) {
 	}
 }
 
-func retainTimer(q *kernel.Queue, s record.JobState) record.TaskRef {
+func retainTimer(q *dispatch.Queue, s record.JobState) record.TaskRef {
 	return record.TaskRef{Step: q.ID, Shard: uint64(s)}
 }
 
 // checkRetention sets the retention timer for the next entry if the limit is exceeded. The timer's
 // handler checks the grace period.
-func (t Tx) checkRetention(q *kernel.Queue, s record.JobState) {
+func (t Tx) checkRetention(q *dispatch.Queue, s record.JobState) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	if k.Due > t.Now+1 && k.Overfull(q.EndedTally(s)) { // the timer waits for a grace period that no longer applies
 		t.ClearTimer(k.Due, record.DutyRetain, retainTimer(q, s))
@@ -73,7 +76,7 @@ func (t Tx) checkRetention(q *kernel.Queue, s record.JobState) {
 	}
 }
 
-func (t Tx) armRetention(q *kernel.Queue, s record.JobState, k *kernel.Keep, due int64) {
+func (t Tx) armRetention(q *dispatch.Queue, s record.JobState, k *dispatch.Retention, due int64) {
 	k.Due = due
 	t.SetTimer(k.Due, record.DutyRetain, retainTimer(q, s))
 	t.SaveControl(q)
@@ -81,7 +84,7 @@ func (t Tx) armRetention(q *kernel.Queue, s record.JobState, k *kernel.Keep, due
 
 // setRetention changes a queue's retention limits for one job state. The caller must call
 // SaveControl.
-func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
+func (t Tx) setRetention(q *dispatch.Queue, s record.JobState, to dispatch.Retention) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	was := k.Bounded()
 	k.AgeMS = to.AgeMS
@@ -102,7 +105,7 @@ func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
 		k.Due = 0
 		k.Listed = false
 		k.Cursor = record.JobID{}
-		k.Aside = kernel.Tally{}
+		k.Aside = dispatch.Usage{}
 	case was:
 		t.checkRetention(q, s)
 	}
@@ -110,7 +113,7 @@ func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
 
 // FireRetain handles the retention timer: it continues to build the index, or else purges the
 // oldest jobs.
-func (t Tx) FireRetain(q *kernel.Queue, s record.JobState) {
+func (t Tx) FireRetain(q *dispatch.Queue, s record.JobState) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	k.Due = 0
 	due := t.Now + 1
@@ -120,7 +123,7 @@ func (t Tx) FireRetain(q *kernel.Queue, s record.JobState) {
 		due = max(due, t.purgeOldest(q, s, k))
 	}
 	// Purging a job can end another job of the queue, which may already have set the timer.
-	armed := k.Due != 0 && t.Since(kernel.VersionEndOnce)
+	armed := k.Due != 0 && t.Since(meta.VersionEndOnce)
 	if !armed && (!k.Listed || k.Exceeded(q.EndedTally(s))) {
 		t.armRetention(q, s, k, due)
 	}
@@ -135,7 +138,7 @@ type retained struct {
 
 // purgeOldest purges the oldest jobs while the limit is exceeded. If it stops at a job in its grace
 // period, it returns the end of that period, and otherwise 0.
-func (t Tx) purgeOldest(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
+func (t Tx) purgeOldest(q *dispatch.Queue, s record.JobState, k *dispatch.Retention) int64 {
 	for k.Exceeded(q.EndedTally(s)) && t.Retired < retireMax && !t.Spent() {
 		low := record.BigEndian.AppendUint64(record.KeyRetainedAll(q.ID, s), uint64(k.From))
 		var page []retained
@@ -144,7 +147,7 @@ func (t Tx) purgeOldest(q *kernel.Queue, s record.JobState, k *kernel.Keep) int6
 			page = append(page, retained{endedMS, id})
 		})
 		if len(page) == 0 { // the counters or the index are wrong
-			t.Repair()
+			manage.Repair(t.Core())
 			if k.Exceeded(q.EndedTally(s)) {
 				k.Listed = false
 				k.Cursor = record.JobID{}
@@ -156,23 +159,23 @@ func (t Tx) purgeOldest(q *kernel.Queue, s record.JobState, k *kernel.Keep) int6
 			if !k.Exceeded(q.EndedTally(s)) || t.Spent() {
 				return 0
 			}
-			if grace := r.endedMS + kernel.GraceMS; grace > t.Now && t.Since(kernel.VersionRetentionGrace) && !k.Overfull(q.EndedTally(s)) {
+			if grace := r.endedMS + dispatch.GraceMS; grace > t.Now && t.Since(meta.VersionRetentionGrace) && !k.Overfull(q.EndedTally(s)) {
 				return grace
 			}
 			j := t.Job(r.id)
 			k.From = r.endedMS
-			if j == nil || t.Since(kernel.VersionEndOnce) && (j.State != s || j.FinishedMS != r.endedMS) {
+			if j == nil || t.Since(meta.VersionEndOnce) && (j.State != s || j.FinishedMS != r.endedMS) {
 				t.Del(record.KeyRetained(q.ID, s, r.endedMS, r.id)) // a stale entry, left by a job that ended twice
 				t.Retired++
 				continue
 			}
 			t.Retired++
-			if t.Needed(j) {
+			if manage.StillNeeded(t.Core(), j) {
 				t.setAside(q, k, j)
 				continue
 			}
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: r.id})
-			t.Purge(j)
+			manage.Purge(t.Core(), j)
 		}
 	}
 	return 0
@@ -180,10 +183,10 @@ func (t Tx) purgeOldest(q *kernel.Queue, s record.JobState, k *kernel.Keep) int6
 
 // buildIndex continues the scan that indexes a queue's jobs in state s. Jobs that end during the
 // scan are indexed by JobEnded.
-func (t Tx) buildIndex(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
+func (t Tx) buildIndex(q *dispatch.Queue, s record.JobState, k *dispatch.Retention) {
 	for t.Retired < retireMax && !k.Listed && !t.Spent() {
 		n := retireMax - t.Retired
-		if t.Since(kernel.VersionEntryCost) {
+		if t.Since(meta.VersionEntryCost) {
 			n = min(n, indexPage)
 		}
 		page := t.JobsAfter(k.Cursor, n)
@@ -207,8 +210,8 @@ func (t Tx) buildIndex(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
 // JobsAfter returns the first n jobs with IDs greater than id, in order. It includes the changes
 // that are not committed yet, such as new jobs, because the result must not depend on how entries
 // are grouped into calls of Apply.
-func (t Tx) JobsAfter(id record.JobID, n int) []*kernel.Job {
-	var page []*kernel.Job
+func (t Tx) JobsAfter(id record.JobID, n int) []*job.Job {
+	var page []*job.Job
 	low := record.KeyJob(id)
 	if !id.IsZero() {
 		low = append(low, 0)
@@ -216,7 +219,7 @@ func (t Tx) JobsAfter(id record.JobID, n int) []*kernel.Job {
 	t.Ascend(low, []byte{record.TagJob + 1}, n, func(key, v []byte) {
 		j := record.ParseJobKey(key)
 		if t.CachedJob(j) == nil {
-			page = append(page, kernel.DecodeJob(j, bytes.Clone(v)))
+			page = append(page, job.DecodeJob(j, bytes.Clone(v)))
 			t.CountSteps(len(page[len(page)-1].Steps))
 		} else if !t.CachedJob(j).Listed {
 			page = append(page, t.CachedJob(j))
@@ -227,25 +230,25 @@ func (t Tx) JobsAfter(id record.JobID, n int) []*kernel.Job {
 			page = append(page, j)
 		}
 	}
-	slices.SortFunc(page, func(a, b *kernel.Job) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	slices.SortFunc(page, func(a, b *job.Job) int { return bytes.Compare(a.ID[:], b.ID[:]) })
 	return page[:min(n, len(page))]
 }
 
-// Retention by count and size must skip a job that is still needed (kernel.Tx.Needed). If such a
+// Retention by count and size must skip a job that is still needed (manage.StillNeeded). If such a
 // job kept counting toward the limit, the children of a failed job would push out their own parent.
 // So the job is set aside: it leaves the retention index and the count, and a timer puts it back
 // once it is no longer needed.
 
 // setAside exempts an ended job from its queue's retention limit. The caller must call SaveControl.
-func (t Tx) setAside(q *kernel.Queue, k *kernel.Keep, j *kernel.Job) {
+func (t Tx) setAside(q *dispatch.Queue, k *dispatch.Retention, j *job.Job) {
 	t.SpendJob(j)
 	t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
 	k.Aside.Add(j.Bytes)
 	t.recheckLater(q, j, j.Bytes)
 }
 
-func (t Tx) recheckLater(q *kernel.Queue, j *kernel.Job, bytes uint64) {
-	due := t.RecheckAt(j)
+func (t Tx) recheckLater(q *dispatch.Queue, j *job.Job, bytes uint64) {
+	due := manage.RecheckAt(t.Core(), j)
 	e := record.NewEncoder(16)
 	e.Uint(bytes)
 	e.Int(due)
@@ -261,7 +264,7 @@ func decodeAside(b []byte) (bytes uint64, due int64) {
 }
 
 // asideRecord returns the record of a job that is set aside, or nil.
-func (t Tx) asideRecord(q *kernel.Queue, j *kernel.Job) []byte {
+func (t Tx) asideRecord(q *dispatch.Queue, j *job.Job) []byte {
 	if q.Keep(j.State).Aside.Jobs == 0 {
 		return nil
 	}
@@ -269,7 +272,7 @@ func (t Tx) asideRecord(q *kernel.Queue, j *kernel.Job) []byte {
 }
 
 // dropAside removes the exemption of a job, if it has one.
-func (t Tx) dropAside(q *kernel.Queue, j *kernel.Job) {
+func (t Tx) dropAside(q *dispatch.Queue, j *job.Job) {
 	b := t.asideRecord(q, j)
 	if b == nil {
 		return
@@ -296,7 +299,7 @@ func (t Tx) FireNeeded(id record.JobID) {
 	}
 	switch bytes, due := decodeAside(b); {
 	case due > t.Now:
-	case t.Needed(j):
+	case manage.StillNeeded(t.Core(), j):
 		t.recheckLater(q, j, bytes)
 	default:
 		t.dropAside(q, j)
@@ -307,8 +310,8 @@ func (t Tx) FireNeeded(id record.JobID) {
 }
 
 // checkAside compares a queue's count of the jobs that are set aside with their records.
-func (c Checker) checkAside(q *kernel.Queue, s record.JobState) {
-	var want kernel.Tally
+func (c Checker) checkAside(q *dispatch.Queue, s record.JobState) {
+	var want dispatch.Usage
 	c.M.Stored().Scan(record.KeySetAside(q.ID, s, record.JobID{}), record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), func(k, b []byte) bool {
 		_, id := record.ParseRetained(k)
 		bytes, due := decodeAside(b)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -27,7 +28,7 @@ func retaining(t *testing.T, n int) *fsmtest.Load {
 // grace period keeps the job until then.
 func TestRetention_WhoAsksAMomentLaterHasTheEnd(t *testing.T) {
 	l := retaining(t, 200)
-	l.Wait(kernel.GraceMS - 1)
+	l.Wait(dispatch.GraceMS - 1)
 	if n := l.Ended(); n != 200 {
 		t.Errorf("within the grace the queue has %d of 200 jobs", n)
 	}
@@ -35,7 +36,7 @@ func TestRetention_WhoAsksAMomentLaterHasTheEnd(t *testing.T) {
 	if n := l.Ended(); n != 1 {
 		t.Errorf("after it there are %d, and the bound is 1", n)
 	}
-	l.Wait(kernel.GraceMS)
+	l.Wait(dispatch.GraceMS)
 	l.Do(fsmtest.Submit("late", fsmtest.Chain(t, 1), "1"))
 	l.Do(fsmtest.Cancel(fsmtest.JobID("late")))
 	l.Wait(1)
@@ -54,7 +55,7 @@ func TestRetention_TheGraceIsBounded(t *testing.T) {
 	if n := l.Ended(); n != 21 {
 		t.Errorf("there are %d jobs; the bound is 1, and 20 are spared", n)
 	}
-	l.Wait(kernel.GraceMS)
+	l.Wait(dispatch.GraceMS)
 	if n := l.Ended(); n != 1 {
 		t.Errorf("after the grace there are %d", n)
 	}

@@ -5,25 +5,27 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // SetQueue changes the settings of a queue, for Client.SetQueue, and creates the queue if
 // necessary. Settings that the command omits keep their values.
 //
 // Refusals: INVALID, TOO_LARGE (too many queues or weights).
-func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
-	if !kernel.ValidName(c.Namespace) || !kernel.ValidName(c.Queue) {
-		return kernel.No(kernel.CodeInvalid, "namespace and queue names must be 1 to 255 bytes, without control characters")
+func (t Tx) SetQueue(c *fsmpb.SetQueue) txn.Answer {
+	if !refusal.ValidName(c.Namespace) || !refusal.ValidName(c.Queue) {
+		return txn.Reject(refusal.CodeInvalid, "namespace and queue names must be 1 to 255 bytes, without control characters")
 	}
 	if r := t.M.CheckNames(c.Namespace, []string{c.Queue}, nil); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
-	if a := c.GetAgeingMs(); a < -1 || a >= kernel.AgeingOff {
-		return kernel.No(kernel.CodeInvalid,
+	if a := c.GetAgeingMs(); a < -1 || a >= dispatch.AgeingOff {
+		return txn.Reject(refusal.CodeInvalid,
 			"ageing is how many milliseconds of waiting raise a task by one priority level: "+
 				"give a positive number, 0 for the default (%d), or -1 to disable it",
-			kernel.DefaultAgeingMS)
+			dispatch.DefaultAgeingMS)
 	}
 	var old map[string]uint32
 	if q := t.M.FindQueue(c.Namespace, c.Queue); q != nil {
@@ -31,10 +33,10 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 	}
 	weights, r := mergeWeights(old, c.Weights)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	if r := checkQuotaAndRetention(c); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	q := t.EnsureQueue(c.Namespace, c.Queue)
 	t.setQuotaAndRetention(q, c)
@@ -43,21 +45,21 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 	}
 	q.Weights = weights
 	t.TouchQueue(q)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // mergeWeights applies changes to a queue's partition weights. It returns a new map, so that a
 // refusal leaves the old one untouched.
-func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Refusal) {
+func mergeWeights(old, change map[string]uint32) (map[string]uint32, *refusal.Refusal) {
 	merged := maps.Clone(old)
 	for _, name := range slices.Sorted(maps.Keys(change)) {
 		w := change[name]
 		switch {
-		case !kernel.ValidPartition(name):
-			return nil, kernel.Refuse(kernel.CodeInvalid, "a partition is at most 255 bytes without control characters")
-		case w > kernel.WeightMax:
-			return nil, kernel.Refuse(kernel.CodeInvalid,
-				"partition %q: a weight must be from 1 to %d, or 0 to remove it", name, kernel.WeightMax)
+		case !refusal.ValidPartition(name):
+			return nil, refusal.New(refusal.CodeInvalid, "a partition is at most 255 bytes without control characters")
+		case w > dispatch.MaxWeight:
+			return nil, refusal.New(refusal.CodeInvalid,
+				"partition %q: a weight must be from 1 to %d, or 0 to remove it", name, dispatch.MaxWeight)
 		case w == 0:
 			delete(merged, name)
 			continue
@@ -67,10 +69,10 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 		}
 		merged[name] = w
 	}
-	if len(merged) > kernel.WeightsMax {
-		return nil, kernel.Refuse(kernel.CodeTooLarge,
+	if len(merged) > dispatch.MaxWeights {
+		return nil, refusal.New(refusal.CodeTooLarge,
 			"a queue can have weights for at most %d partitions: set only those that differ from the default of 1",
-			kernel.WeightsMax)
+			dispatch.MaxWeights)
 	}
 	if len(merged) == 0 {
 		return nil, nil
@@ -79,7 +81,7 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 }
 
 // setPaused stops or resumes the dispatch of a queue's tasks.
-func (t Tx) setPaused(q *kernel.Queue, paused bool) {
+func (t Tx) setPaused(q *dispatch.Queue, paused bool) {
 	q.Paused = paused
 	t.TouchQueue(q)
 	t.M.Look(q)
@@ -87,21 +89,21 @@ func (t Tx) setPaused(q *kernel.Queue, paused bool) {
 
 // knownQueue returns the queue that an operator's command names. It rejects an unknown name instead
 // of creating the queue, because such a name is usually a typo.
-func (t Tx) knownQueue(namespace, name string) (*kernel.Queue, *kernel.Refusal) {
+func (t Tx) knownQueue(namespace, name string) (*dispatch.Queue, *refusal.Refusal) {
 	if q := t.M.FindQueue(namespace, name); q != nil {
 		return q, nil
 	}
-	return nil, kernel.Refuse(kernel.CodeNotFound,
+	return nil, refusal.New(refusal.CodeNotFound,
 		"there is no queue %q in namespace %q: "+
 			"no job or worker has used it yet; `fanfold queue list` lists the queues, and `fanfold queue set` creates one",
-		kernel.Truncate(name, 64), kernel.Truncate(namespace, 64))
+		refusal.Truncate(name, 64), refusal.Truncate(namespace, 64))
 }
 
 // PauseQueue stops the dispatch of a queue's tasks, for Client.PauseQueue. Running tasks continue,
 // and queued tasks keep their positions. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) PauseQueue(c *fsmpb.PauseQueue) kernel.Answer {
+func (t Tx) PauseQueue(c *fsmpb.PauseQueue) txn.Answer {
 	return t.pauseOrResume(c.Namespace, c.Queue, true)
 }
 
@@ -109,50 +111,50 @@ func (t Tx) PauseQueue(c *fsmpb.PauseQueue) kernel.Answer {
 // the same entry. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) ResumeQueue(c *fsmpb.ResumeQueue) kernel.Answer {
+func (t Tx) ResumeQueue(c *fsmpb.ResumeQueue) txn.Answer {
 	return t.pauseOrResume(c.Namespace, c.Queue, false)
 }
 
-func (t Tx) pauseOrResume(namespace, name string, paused bool) kernel.Answer {
+func (t Tx) pauseOrResume(namespace, name string, paused bool) txn.Answer {
 	q, r := t.knownQueue(namespace, name)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	if q.Paused != paused {
 		t.setPaused(q, paused)
 	}
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // DrainQueue makes a queue reject new jobs with QUEUE_DRAINING, for Client.DrainQueue. The tasks
 // that are queued, and those that running jobs add later, still run. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) DrainQueue(c *fsmpb.DrainQueue) kernel.Answer {
+func (t Tx) DrainQueue(c *fsmpb.DrainQueue) txn.Answer {
 	return t.setDraining(c.Namespace, c.Queue, true)
 }
 
 // UndrainQueue makes a queue accept new jobs again, for Client.UndrainQueue. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) UndrainQueue(c *fsmpb.UndrainQueue) kernel.Answer {
+func (t Tx) UndrainQueue(c *fsmpb.UndrainQueue) txn.Answer {
 	return t.setDraining(c.Namespace, c.Queue, false)
 }
 
-func (t Tx) setDraining(namespace, name string, draining bool) kernel.Answer {
+func (t Tx) setDraining(namespace, name string, draining bool) txn.Answer {
 	q, r := t.knownQueue(namespace, name)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	if was := q.Control != nil && q.Control.Draining; was != draining {
 		t.Control(q).Draining = draining
 		t.SaveControl(q)
 	}
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // Reset restores the default settings of a queue.
-func (t Tx) Reset(q *kernel.Queue) {
+func (t Tx) Reset(q *dispatch.Queue) {
 	if q.Paused {
 		t.setPaused(q, false)
 	}
@@ -161,9 +163,9 @@ func (t Tx) Reset(q *kernel.Queue) {
 	if q.Control == nil {
 		return
 	}
-	q.Control.Draining, q.Control.Budget = false, kernel.FsmBudget{}
-	for _, s := range kernel.EndedStates {
-		t.setRetention(q, s, kernel.Keep{})
+	q.Control.Draining, q.Control.Budget = false, dispatch.Quota{}
+	for _, s := range dispatch.EndedStates {
+		t.setRetention(q, s, dispatch.Retention{})
 	}
 	t.SaveControl(q)
 }

@@ -4,27 +4,28 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // CheckJob records a job that its schedule must count as running.
-func (c Checker) CheckJob(j *kernel.Job) {
+func (c Checker) CheckJob(j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 || !j.Active(c.M.Stored()) {
 		return
 	}
-	if c.Memory[kernel.MemorySchedules] == nil {
-		c.Memory[kernel.MemorySchedules] = make(map[string]bool)
+	if c.Memory[txn.MemorySchedules] == nil {
+		c.Memory[txn.MemorySchedules] = make(map[string]bool)
 	}
-	c.Memory[kernel.MemorySchedules].(map[string]bool)[string(keyRunning(ScheduleID(id), j.ID))] = true
+	c.Memory[txn.MemorySchedules].(map[string]bool)[string(keyRunning(ScheduleID(id), j.ID))] = true
 }
 
 // Check verifies the timers and counters of all schedules, and their index of running jobs.
 func (c Checker) Check() {
 	m := c.M
 	running := make(map[ScheduleID]uint64)
-	jobs, _ := c.Memory[kernel.MemorySchedules].(map[string]bool)
+	jobs, _ := c.Memory[txn.MemorySchedules].(map[string]bool)
 	for k := range jobs {
 		id, _ := parseRunning([]byte(k))
 		running[id]++

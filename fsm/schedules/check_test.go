@@ -10,6 +10,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -36,18 +38,18 @@ func cancelBoth(t *testing.T, version uint32) (h *fsmtest.Harness, second record
 		return c
 	}
 	h.Accepted(h.Apply(fsmtest.OpenWorker("w", 1, "t"), set(`[1]`), trigger(first)))
-	if version >= kernel.VersionQueueRules { // otherwise the second job would wait for the worker to stop the first
+	if version >= meta.VersionQueueRules { // otherwise the second job would wait for the worker to stop the first
 		h.Apply(fsmtest.CloseWorker(h.Last.Answers[0].Session, false))
 	}
 	h.Accepted(h.Apply(set(`[]`), trigger(second)))
-	h.M.Opts.CheckInvariants = version >= kernel.VersionEndOnce
+	h.M.Opts.CheckInvariants = version >= meta.VersionEndOnce
 	h.Now += 60_000
 	h.Apply()
 	return h, second
 }
 
 func TestCancelOld_EndsNoJobTwice(t *testing.T) {
-	h, second := cancelBoth(t, kernel.Version)
+	h, second := cancelBoth(t, meta.Version)
 	if s := h.Schedule("s"); h.Job(second).State != record.JobSuccess || s.Running != 0 || s.Fired != 1 {
 		t.Errorf("the second job is %s, the schedule has %d running and %d fired", h.Job(second).State, s.Running, s.Fired)
 	}
@@ -56,7 +58,7 @@ func TestCancelOld_EndsNoJobTwice(t *testing.T) {
 // At cluster version 4 the job ends twice, and later releases must replay that. Every code path
 // that encounters the wrong counters repairs them.
 func TestCancelOld_WrongCountersAreRepaired(t *testing.T) {
-	upgrade := kernel.FinishUpgrade(kernel.Version)
+	upgrade := kernel.FinishUpgrade(meta.Version)
 	for name, meet := range map[string]func(*testing.T, *fsmtest.Harness){
 		"by the upgrade": func(_ *testing.T, h *fsmtest.Harness) { h.Apply(upgrade) },
 		"by retention, which looped for ever": func(_ *testing.T, h *fsmtest.Harness) {
@@ -74,13 +76,13 @@ func TestCancelOld_WrongCountersAreRepaired(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, _ := cancelBoth(t, kernel.Version4)
+			h, _ := cancelBoth(t, meta.Version4)
 			if running := h.Schedule("s").Running; running != 1<<64-1 {
 				t.Fatalf("version 4 has changed: the schedule has %d running jobs", running)
 			}
-			var actions []kernel.Action
+			var actions []txn.Action
 			h.M.Opts.Logger = slog.New(slog.DiscardHandler)
-			h.M.Opts.OnIncident = func(i kernel.Incident) { actions = append(actions, i.Action) }
+			h.M.Opts.OnIncident = func(i txn.Incident) { actions = append(actions, i.Action) }
 			meet(t, h)
 			h.Now += 25 * 3_600_000 // past the stale purge timer from the job's first end
 			h.Apply()

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -29,7 +30,7 @@ const (
 
 // usesWallClock reports whether a schedule follows the wall clock, which can be set back.
 func (t Tx) usesWallClock(s *schedule) bool {
-	return s.everyMS == 0 && t.Since(kernel.VersionTwoClocks)
+	return s.everyMS == 0 && t.Since(meta.VersionTwoClocks)
 }
 
 // startPass closes the current pass and starts a new one at the given time.
@@ -81,7 +82,7 @@ func (t Tx) FireSetBack(after ScheduleID) {
 	t.Ascend(append(keyProgress(after), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {
 		ids = append(ids, ScheduleID(k[1:17]))
 	})
-	t.Spend(kernel.KeyCost * len(ids))
+	t.Spend(txn.KeyCost * len(ids))
 	for _, id := range ids {
 		if a := t.progress(id); a != nil && a.last > t.Wall && !a.paused {
 			t.rewind(t.schedule(a.namespace, a.name), a)

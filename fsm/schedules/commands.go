@@ -6,7 +6,11 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -19,18 +23,18 @@ import (
 // Repeating the command changes only the update time.
 //
 // Refusals: INVALID, TOO_LARGE (graph, input or number of schedules), TYPE_MISMATCH.
-func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
+func (t Tx) SetSchedule(c *fsmpb.SetSchedule) txn.Answer {
 	s, r := newSchedule(c)
 	if r == nil {
 		r = t.checkScheduledJob(s, c)
 	}
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	s.createdMS, s.updatedMS = t.Now, t.Now
 	old := t.schedule(s.namespace, s.name)
 	if n := t.Counters().SchedulesCreated - t.Counters().SchedulesDeleted; old == nil && n >= SchedulesMax {
-		return kernel.No(kernel.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)
+		return txn.Reject(refusal.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)
 	}
 	t.chooseRules(s, old, c.ZoneRelease)
 	if old != nil {
@@ -62,7 +66,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 		a := t.track(&progress{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})
 		t.Counters().SchedulesCreated++
 		t.restart(s, a)
-		return kernel.Answer{}
+		return txn.Answer{}
 	}
 	a := t.progress(s.id)
 	if s.overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && s.overlap != old.overlap && a.waiting != 0 {
@@ -71,7 +75,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	if !s.sameTimes(old) {
 		t.restart(s, a)
 	}
-	return kernel.Answer{Existing: true}
+	return txn.Answer{Existing: true}
 }
 
 // restart starts a schedule's sequence of runs from the current time.
@@ -95,7 +99,7 @@ func (s *schedule) sameTimes(o *schedule) bool {
 }
 
 // newSchedule builds a definition from a command, and makes the checks that need no state.
-func newSchedule(c *fsmpb.SetSchedule) (*schedule, *kernel.Refusal) {
+func newSchedule(c *fsmpb.SetSchedule) (*schedule, *refusal.Refusal) {
 	s := &schedule{
 		namespace: c.Namespace, name: c.Name, cron: c.Cron, everyMS: c.EveryMs, zone: c.Zone, zoneData: c.ZoneData,
 		graph: c.Graph, input: c.Input.GetInline(), retainMS: c.RetainMs, options: c.Options,
@@ -109,8 +113,8 @@ func newSchedule(c *fsmpb.SetSchedule) (*schedule, *kernel.Refusal) {
 		ok      bool
 		message string
 	}{
-		{kernel.ValidName(c.Namespace), "the namespace is 1 to 255 bytes without control characters"},
-		{kernel.ValidName(c.Name), "the schedule's name is 1 to 255 bytes without control characters"},
+		{refusal.ValidName(c.Namespace), "the namespace is 1 to 255 bytes without control characters"},
+		{refusal.ValidName(c.Name), "the schedule's name is 1 to 255 bytes without control characters"},
 		{(c.Cron == "") != (c.EveryMs == 0), "a schedule has either cron or every: give one of them"},
 		{c.EveryMs == 0 || c.EveryMs >= everyMinMS && c.EveryMs <= dag.MaxDurationMS, "every is at least one second"},
 		{len(c.Cron) <= 1024 && len(c.Zone) <= 255 && len(c.ZoneData) <= zoneDataMax, "the cron expression, or the zone, is too long"},
@@ -125,41 +129,41 @@ func newSchedule(c *fsmpb.SetSchedule) (*schedule, *kernel.Refusal) {
 		{c.RetainMs >= 0, "the retention is not negative"},
 	} {
 		if !check.ok {
-			return nil, kernel.Refuse(kernel.CodeInvalid, "%s", check.message)
+			return nil, refusal.New(refusal.CodeInvalid, "%s", check.message)
 		}
 	}
 	if err := s.derive(); err != nil {
-		return nil, kernel.Refuse(kernel.CodeInvalid, "%v", err)
+		return nil, refusal.New(refusal.CodeInvalid, "%v", err)
 	}
 	return s, nil
 }
 
 // checkScheduledJob rejects a schedule whose jobs would all be rejected.
-func (t Tx) checkScheduledJob(s *schedule, c *fsmpb.SetSchedule) *kernel.Refusal {
+func (t Tx) checkScheduledJob(s *schedule, c *fsmpb.SetSchedule) *refusal.Refusal {
 	switch {
-	case c.Input.GetBlob() != nil || len(s.input) > kernel.InlineMax:
-		return kernel.Refuse(kernel.CodeTooLarge,
+	case c.Input.GetBlob() != nil || len(s.input) > job.MaxInline:
+		return refusal.New(refusal.CodeTooLarge,
 			"a schedule's input is limited to %d bytes, because every run copies it: have a step load the rest",
-			kernel.InlineMax)
+			job.MaxInline)
 	case len(s.input) == 0:
-		return kernel.Refuse(kernel.CodeInvalid, "the input is empty: send a JSON document, or null")
+		return refusal.New(refusal.CodeInvalid, "the input is empty: send a JSON document, or null")
 	case len(s.graph) > scheduleGraphMax:
-		return kernel.Refuse(kernel.CodeTooLarge,
+		return refusal.New(refusal.CodeTooLarge,
 			"a schedule's graph is limited to %d bytes, and this one has %d", scheduleGraphMax, len(s.graph))
 	}
-	if o, err := kernel.ParseOptions(s.options); err != nil || o.Schedule != "" || o.TickMs != 0 || len(o.ScheduleId) > 0 {
-		return kernel.Refuse(kernel.CodeInvalid, "the options cannot be read (%v), or name a schedule", err)
+	if o, err := job.ParseOptions(s.options); err != nil || o.Schedule != "" || o.TickMs != 0 || len(o.ScheduleId) > 0 {
+		return refusal.New(refusal.CodeInvalid, "the options cannot be read (%v), or name a schedule", err)
 	}
 	sum := sha256.Sum256(s.graph)
 	graph, err := t.Graph(record.GraphHash(sum[:16]), s.graph)
 	if err != nil {
-		return kernel.Refuse(kernel.CodeInvalid, "the graph cannot be used: %v", err)
+		return refusal.New(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}
 	s.workflow = graph.Name
-	if r := t.CheckKinds(graph, s.namespace); r != nil {
+	if r := submit.CheckTaskTypes(t.Core(), graph, s.namespace); r != nil {
 		return r
 	}
-	return t.M.CheckNames(s.namespace, kernel.QueuesOf(graph), kernel.KindsOf(graph))
+	return t.M.CheckNames(s.namespace, job.QueuesOf(graph), job.KindsOf(graph))
 }
 
 // nowToleranceMS is how far a start time may be from the present and still be taken to mean "now".
@@ -171,7 +175,7 @@ const nowToleranceMS = 60_000
 // often than the interval would never get a run.
 func (t Tx) keepStart(s, old *schedule) {
 	near := s.startMS > t.Wall-nowToleranceMS && s.startMS < t.Wall+nowToleranceMS
-	if t.Since(kernel.VersionScheduleEdits) && near && old.startMS <= t.Wall && s.everyMS == old.everyMS && s.cron == old.cron {
+	if t.Since(meta.VersionScheduleEdits) && near && old.startMS <= t.Wall && s.everyMS == old.everyMS && s.cron == old.cron {
 		s.startMS = old.startMS
 	}
 }
@@ -179,7 +183,7 @@ func (t Tx) keepStart(s, old *schedule) {
 // fireJittered fires a run whose time has come but that is still delayed by jitter, before the
 // schedule's times are changed.
 func (t Tx) fireJittered(old *schedule, a *progress) {
-	if t.Since(kernel.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) && a.due != held {
+	if t.Since(meta.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) && a.due != held {
 		t.disarm(a)
 		t.FireTick(a.id)
 	}
@@ -191,7 +195,7 @@ func (t Tx) fireJittered(old *schedule, a *progress) {
 // changes nothing.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) kernel.Answer {
+func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) txn.Answer {
 	s := t.schedule(c.Namespace, c.Name)
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
@@ -200,7 +204,7 @@ func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) kernel.Answer {
 	switch {
 	case !c.Resume:
 		a.paused = true
-		a.note = kernel.Truncate(c.Note, noteMax)
+		a.note = refusal.Truncate(c.Note, noteMax)
 		a.next = 0
 		a.catchUpUntil = 0
 		a.dirty = true
@@ -210,13 +214,13 @@ func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) kernel.Answer {
 		a.paused, a.note = false, ""
 		t.restart(s, a)
 	}
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // DeleteSchedule deletes a schedule, for Client.DeleteSchedule. Its running jobs continue.
 //
 // Refusals: NOT_FOUND.
-func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
+func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) txn.Answer {
 	s := t.schedule(c.Namespace, c.Name)
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
@@ -229,13 +233,13 @@ func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
 	t.Del(keySchedule(s.namespace, s.name))
 	t.memory().decoded.Delete([2]string{s.namespace, s.name})
 	t.Counters().SchedulesDeleted++
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
-func unknownSchedule(namespace, name string) kernel.Answer {
-	return kernel.No(kernel.CodeNotFound,
+func unknownSchedule(namespace, name string) txn.Answer {
+	return txn.Reject(refusal.CodeNotFound,
 		"there is no schedule %q in namespace %q: `fanfold schedule list` lists them",
-		kernel.Truncate(name, 255), kernel.Truncate(namespace, 255))
+		refusal.Truncate(name, 255), refusal.Truncate(namespace, 255))
 }
 
 // RemoveSome deletes at most the given number of a namespace's schedules, and returns how many it
@@ -245,7 +249,7 @@ func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
 	low := keySchedule(namespace, "")
 	t.Ascend(low, record.PrefixEnd(low), limit, func(k, _ []byte) { names = append(names, string(k[len(low):])) })
 	for _, name := range names {
-		t.Spend(4 * kernel.KeyCost)
+		t.Spend(4 * txn.KeyCost)
 		t.DeleteSchedule(&fsmpb.DeleteSchedule{Namespace: namespace, Name: name})
 	}
 	return len(names)
@@ -258,7 +262,7 @@ func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
 //
 // Refusals: NOT_FOUND, INVALID, CONFLICT (the ID belongs to an unrelated job), and those of
 // SubmitJob.
-func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) kernel.Answer {
+func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) txn.Answer {
 	s := t.schedule(c.Namespace, c.Name)
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
@@ -266,15 +270,15 @@ func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) kernel.Answer {
 	id, ok := record.JobIDOf(c.Job)
 	switch {
 	case !ok:
-		return kernel.No(kernel.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
+		return txn.Reject(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
 	case c.TickMs < 0 || c.TickMs > timeMaxMS:
-		return kernel.No(kernel.CodeInvalid, "the run time must be in Unix milliseconds, up to the year 9999")
+		return txn.Reject(refusal.CodeInvalid, "the run time must be in Unix milliseconds, up to the year 9999")
 	}
 	if j := t.Job(id); j != nil {
 		if j.Namespace != s.namespace || j.Opts.GetSchedule() != s.name {
-			return kernel.No(kernel.CodeConflict, "job %s already exists and does not belong to this schedule: choose a new id", id)
+			return txn.Reject(refusal.CodeConflict, "job %s already exists and does not belong to this schedule: choose a new id", id)
 		}
-		return kernel.Answer{Job: id, Existing: true, State: j.State}
+		return txn.Answer{Job: id, Existing: true, State: j.State}
 	}
 	at := s.fromWall(t.Clock(), c.TickMs)
 	if at == 0 {
@@ -297,17 +301,17 @@ const (
 // whose job is rejected. Answer.NextMS is then the time at which to continue.
 //
 // Refusals: NOT_FOUND, INVALID, and those of SubmitJob if the job of the first run is rejected.
-func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
+func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) txn.Answer {
 	s := t.schedule(c.Namespace, c.Name)
 	switch {
 	case s == nil:
 		return unknownSchedule(c.Namespace, c.Name)
 	case c.FromMs <= 0 || c.ToMs <= c.FromMs:
-		return kernel.No(kernel.CodeInvalid, "a backfill needs a start and a later end, in Unix milliseconds")
+		return txn.Reject(refusal.CodeInvalid, "a backfill needs a start and a later end, in Unix milliseconds")
 	case c.ToMs > t.Wall:
-		return kernel.No(kernel.CodeInvalid, "a backfill cannot end in the future: the time now is %d", t.Wall)
+		return txn.Reject(refusal.CodeInvalid, "a backfill cannot end in the future: the time now is %d", t.Wall)
 	}
-	a, ans := t.progress(s.id), kernel.Answer{}
+	a, ans := t.progress(s.id), txn.Answer{}
 	steps := 0
 	from, to := s.fromWall(t.Clock(), c.FromMs), s.fromWall(t.Clock(), c.ToMs)
 	for at := s.after(from - 1); at != 0 && at < to; at = s.after(at) {

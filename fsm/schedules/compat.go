@@ -1,7 +1,7 @@
 package schedules
 
-import "github.com/fanfold/fanfold/fsm/kernel"
+import "github.com/fanfold/fanfold/fsm/internal/meta"
 
 // VersionZones is the cluster version from which SetZones and SetSchedule.zone_release may be
 // proposed.
-const VersionZones = kernel.VersionZones
+const VersionZones = meta.VersionZones

@@ -9,7 +9,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/cron"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -252,7 +252,7 @@ func (s *schedule) derive() (err error) {
 }
 
 // toWall converts a time on the schedule's own clock to the wall time that users see.
-func (s *schedule) toWall(now *kernel.State, at int64) int64 {
+func (s *schedule) toWall(now *meta.State, at int64) int64 {
 	if s.everyMS > 0 {
 		return now.Shown(at)
 	}
@@ -260,7 +260,7 @@ func (s *schedule) toWall(now *kernel.State, at int64) int64 {
 }
 
 // fromWall is the inverse of toWall.
-func (s *schedule) fromWall(now *kernel.State, ms int64) int64 {
+func (s *schedule) fromWall(now *meta.State, ms int64) int64 {
 	if s.everyMS > 0 {
 		return now.Elapsed(ms)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/zones"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/schedules"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -205,11 +205,11 @@ func TestSchedule_ManyDueAtOnceAreBoundedPerEntry(t *testing.T) {
 	h.Now += 3_600_000
 	for entries, left := 1, uint64(n); left > 0; entries++ {
 		r := h.Apply(fsmtest.Submit(fmt.Sprint("other", entries), fsmtest.Chain(t, 1), `1`))
-		if r.Answers[0].Refusal != nil || entries > n/kernel.FireMax {
+		if r.Answers[0].Refusal != nil || entries > n/txn.MaxTimersPerEntry {
 			t.Fatalf("entry %d: %v, %d ticks left", entries, r.Answers[0].Refusal, left)
 		}
 		fired := h.M.State.TicksFired
-		if n-fired < left-kernel.FireMax || r.More != (fired < n) {
+		if n-fired < left-txn.MaxTimersPerEntry || r.More != (fired < n) {
 			t.Fatalf("entry %d: %d of %d fired, more %v", entries, fired, n, r.More)
 		}
 		left = n - fired

@@ -8,23 +8,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // JobEnded stops counting a job as running. From VersionSettled it leaves that to JobSettled,
 // because the job may need compensation first.
-func (t Tx) JobEnded(j *kernel.Job) {
-	if !t.Since(kernel.VersionSettled) {
+func (t Tx) JobEnded(j *job.Job) {
+	if !t.Since(meta.VersionSettled) {
 		t.jobOver(j)
 	}
 }
 
 // JobSettled stops counting an ended job as running once its family is idle.
-func (t Tx) JobSettled(j *kernel.Job) {
+func (t Tx) JobSettled(j *job.Job) {
 	id := j.Opts.GetScheduleId()
-	if len(id) == 16 && t.Since(kernel.VersionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
+	if len(id) == 16 && t.Since(meta.VersionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
 		t.jobOver(j)
 	}
 }
@@ -59,7 +60,7 @@ func (t Tx) cancelRunning(s *schedule, a *progress) bool {
 	t.Head(prefix, cancelMax, add)
 	for canceled := 0; ; {
 		for _, id := range page {
-			t.Spend(kernel.KeyCost)
+			t.Spend(txn.KeyCost)
 			if spared[id] {
 				continue
 			}
@@ -88,19 +89,19 @@ func (t Tx) cancelRunning(s *schedule, a *progress) bool {
 
 // markBackfill marks the job of a backfill, which CANCEL_OLD waits for instead of canceling it.
 func (t Tx) markBackfill(a *progress, id record.JobID) {
-	if key := keyRunning(a.id, id); t.Since(kernel.VersionQueueRules) && t.Get(key) != nil {
+	if key := keyRunning(a.id, id); t.Since(meta.VersionQueueRules) && t.Get(key) != nil {
 		t.Set(key, []byte{1})
 	}
 }
 
-func (t Tx) cancelForNext(s *schedule, j *kernel.Job) {
+func (t Tx) cancelForNext(s *schedule, j *job.Job) {
 	reason := fmt.Sprintf("the next tick of schedule %s is due", s.name)
 	if !j.State.Ended() || !t.Since(meta.VersionFamilyRetry) {
 		j.Reason = reason
-		t.CancelLive(j, "JOB_CANCELED")
-		t.End(j, record.JobCanceled)
+		workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
+		workflow.End(t.Core(), j, record.JobCanceled)
 	}
-	manage.CancelRetriedChildren(&t.Tx.Tx, j, reason)
+	manage.CancelRetriedChildren(t.Core(), j, reason)
 }
 
 func (t Tx) overlaps(a *progress) bool { return t.busy(a) || a.waiting != 0 }
@@ -150,7 +151,7 @@ func (t Tx) FireRelease(id ScheduleID) {
 
 // JobRuns counts a job of a schedule as running, when it is created, or when it or a member of its
 // family is retried.
-func (t Tx) JobRuns(j *kernel.Job) {
+func (t Tx) JobRuns(j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 || j.HasRetriedMembers(t) { // in the second case it is counted already
 		return
@@ -164,7 +165,7 @@ func (t Tx) JobRuns(j *kernel.Job) {
 
 // jobOver stops counting a job as running. A run that waited for it is started by a timer, because
 // the caller is in the middle of ending a job.
-func (t Tx) jobOver(j *kernel.Job) {
+func (t Tx) jobOver(j *job.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 {
 		return
@@ -217,17 +218,17 @@ const stopRecheckMS = 50
 
 // noteStopping records a job that has ended and needs no more compensation, but that a worker is
 // still running.
-func (t Tx) noteStopping(a *progress, j *kernel.Job) {
-	if j.State == record.JobSuccess || !t.Since(kernel.VersionQueueRules) {
+func (t Tx) noteStopping(a *progress, j *job.Job) {
+	if j.State == record.JobSuccess || !t.Since(meta.VersionQueueRules) {
 		return
 	}
-	a.stopping = append(a.stopping, manage.StoppingJobs(&t.Tx.Tx, j.ID)...)
+	a.stopping = append(a.stopping, manage.StoppingJobs(t.Core(), j.ID)...)
 	a.stopping = a.stopping[max(0, len(a.stopping)-cancelMax):]
 }
 
 // busy reports whether a job of the schedule is unfinished, being compensated or still stopping.
 func (t Tx) busy(a *progress) bool {
-	for len(a.stopping) > 0 && !t.Draining(a.stopping[0]) {
+	for len(a.stopping) > 0 && !workflow.HasRevokedAttempts(t.Core(), a.stopping[0]) {
 		a.stopping, a.dirty = slices.Delete(a.stopping, 0, 1), true
 	}
 	return a.running > 0 || len(a.stopping) > 0
@@ -263,11 +264,11 @@ func (t Tx) skipReason(a *progress) string {
 	if a.running == 0 && len(a.stopping) > 0 {
 		return "a worker was still running job " + a.stopping[0].String()
 	}
-	if !t.Since(kernel.VersionScheduleBlocker) || a.running == 0 {
+	if !t.Since(meta.VersionScheduleBlocker) || a.running == 0 {
 		return ""
 	}
 	id := t.runningJob(a.id)
-	if t.Since(kernel.VersionSettled) && t.Job(id).State.Ended() {
+	if t.Since(meta.VersionSettled) && t.Job(id).State.Ended() {
 		if t.Job(id).HasRetriedMembers(t) {
 			return "a retried child or compensation of job " + id.String() + " was unfinished"
 		}
@@ -287,7 +288,7 @@ func (v View) blockingJob(s *schedule, a *progress) *HoldingJob {
 		_, h.Job = parseRunning(k)
 		return false
 	})
-	j := kernel.ReadJob(v.Disk, h.Job)
+	j := job.ReadJob(v.Disk, h.Job)
 	if j == nil {
 		return nil
 	}

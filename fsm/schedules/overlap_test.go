@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -15,7 +16,7 @@ import (
 // A failing job blocks its schedule while it has attempts left, which may be for days.
 func TestSchedule_NamesTheJobThatHoldsItBack(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version2), fsmtest.OpenWorker("w", 1, "t"), fsmtest.Every(t, "s", 2000, nil))
+	h.Apply(kernel.FinishUpgrade(meta.Version2), fsmtest.OpenWorker("w", 1, "t"), fsmtest.Every(t, "s", 2000, nil))
 	if s := h.Schedule("s"); s.Holding != nil {
 		t.Errorf("before the first tick %+v holds it back", s.Holding)
 	}
@@ -46,7 +47,7 @@ func TestSchedule_HeldBackByAJobThatIsAboutToBegin(t *testing.T) {
 	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
 	kernel.EntryCost = 10
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version2))
+	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	h.Apply(fsmtest.Every(t, "s", 2000, func(c *fsmpb.SetSchedule) {
 		c.Graph, c.Input = dag.Encode(fsmtest.MapFold(t, 2, dag.Options{})), fsmtest.Inline("[1]")
 	}))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/lru"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -202,11 +203,11 @@ type memory struct {
 	loaded   []*progress                      // the same records, in the order of loading
 }
 
-func (t Tx) memory() *memory { return t.M.FeatureMemory(kernel.MemorySchedules).(*memory) }
+func (t Tx) memory() *memory { return t.M.FeatureMemory(txn.MemorySchedules).(*memory) }
 
 // Load initializes the in-memory state.
 func Load(m *kernel.Machine) {
-	m.SetFeatureMemory(kernel.MemorySchedules, &memory{
+	m.SetFeatureMemory(txn.MemorySchedules, &memory{
 		decoded:  lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)),
 		progress: make(map[ScheduleID]*progress),
 	})

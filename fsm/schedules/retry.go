@@ -4,9 +4,10 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -14,7 +15,7 @@ import (
 // MayOverlap rejects running the family of top again while another job of its schedule counts as
 // running, unless the overlap policy allows that. It never cancels that job, even under CANCEL_OLD,
 // where the newer run wins.
-func (t Tx) MayOverlap(f manage.Ancestry, top *kernel.Job) *kernel.Refusal {
+func (t Tx) MayOverlap(f manage.Ancestry, top *job.Job) *refusal.Refusal {
 	id := top.FamilySchedule()
 	if len(id) != 16 || !f.Since(meta.VersionFamilyRetry) {
 		return nil
@@ -28,12 +29,12 @@ func (t Tx) MayOverlap(f manage.Ancestry, top *kernel.Job) *kernel.Refusal {
 		_, j := parseRunning(k)
 		running = append(running, j)
 	})
-	revoked := func() []record.JobID { return manage.JobsWithRevokedLeases(&t.Tx.Tx) }
+	revoked := func() []record.JobID { return manage.JobsWithRevokedLeases(t.Core()) }
 	return mayOverlap(f, top.ID, t.schedule(a.namespace, a.name), a, running, revoked)
 }
 
 // MayOverlap is Tx.MayOverlap for the dry run of a retry.
-func (v View) MayOverlap(f manage.Ancestry, top *kernel.Job) *kernel.Refusal {
+func (v View) MayOverlap(f manage.Ancestry, top *job.Job) *refusal.Refusal {
 	id := top.FamilySchedule()
 	if len(id) != 16 || !f.Since(meta.VersionFamilyRetry) {
 		return nil
@@ -62,13 +63,13 @@ func (v View) MayOverlap(f manage.Ancestry, top *kernel.Job) *kernel.Refusal {
 
 // mayOverlap decides for both. running holds the schedule's first two running jobs, and revoked
 // lists all jobs with a revoked lease.
-func mayOverlap(f manage.Ancestry, top record.JobID, s *schedule, a *progress, running []record.JobID, revoked func() []record.JobID) *kernel.Refusal {
+func mayOverlap(f manage.Ancestry, top record.JobID, s *schedule, a *progress, running []record.JobID, revoked func() []record.JobID) *refusal.Refusal {
 	if s.overlap == fsmpb.Overlap_OVERLAP_ALLOW {
 		return nil
 	}
 	for _, id := range running {
 		if id != top {
-			return kernel.Refuse(kernel.CodeConflict,
+			return refusal.New(refusal.CodeConflict,
 				"job %s of schedule %s is unfinished, and runs must not overlap: wait for it or cancel it, then retry", id, s.name)
 		}
 	}
@@ -77,7 +78,7 @@ func mayOverlap(f manage.Ancestry, top record.JobID, s *schedule, a *progress, r
 	}
 	for _, id := range revoked() {
 		if slices.Contains(a.stopping, id) && !manage.InFamily(f, id, top) {
-			return kernel.Refuse(kernel.CodeConflict,
+			return refusal.New(refusal.CodeConflict,
 				"a worker is still stopping job %s of schedule %s, and runs must not overlap: retry when it has stopped", id, s.name)
 		}
 	}

@@ -5,7 +5,10 @@ import (
 	"math"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -96,9 +99,9 @@ func (t Tx) FireTick(id ScheduleID) {
 		t.missedTicks(a, at, 1)
 	case !t.overlaps(a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
 		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
-	case at <= a.catchUpUntil && a.waiting == 0 && t.Since(kernel.VersionQueueRules):
+	case at <= a.catchUpUntil && a.waiting == 0 && t.Since(meta.VersionQueueRules):
 		t.wait(a, at)
-	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(kernel.VersionSettled):
+	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(meta.VersionSettled):
 		if !t.replaceRunning(s, a, at) {
 			t.armAt(s, a, now+1)
 			return
@@ -155,22 +158,22 @@ func (t Tx) catchUp(s *schedule, a *progress) int64 {
 
 // submitRun submits the job of a run, unless it already exists. A rejection is recorded in the
 // schedule's history if the timer started the run, and is only returned if a user did.
-func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outcome Outcome) kernel.Answer {
-	answer := kernel.Answer{Job: id, Existing: true}
+func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outcome Outcome) txn.Answer {
+	answer := txn.Answer{Job: id, Existing: true}
 	if j := t.Job(id); j != nil {
 		answer.State = j.State
 	} else {
-		answer = kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
+		answer = submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{
 			Job: id[:], Namespace: s.namespace, Graph: s.graph, Input: &fsmpb.Value{Inline: s.input},
 			RetainMs: s.retainMS, Options: s.jobOptions(s.toWall(t.Clock(), at)),
-		}, kernel.OfCaller) // quotas and drained queues apply to scheduled jobs too
+		}, txn.FromCaller) // quotas and drained queues apply to scheduled jobs too
 	}
 	k := tick{tick: at, at: t.Now, outcome: outcome, job: answer.Job}
 	switch {
 	case answer.Refusal != nil && outcome != TickFired:
 		return answer
 	case answer.Refusal != nil:
-		k.outcome, k.reason = TickRefused, kernel.Truncate(string(answer.Refusal.Code)+": "+answer.Refusal.Message, 512)
+		k.outcome, k.reason = TickRefused, refusal.Truncate(string(answer.Refusal.Code)+": "+answer.Refusal.Message, 512)
 		a.refused++
 		t.Counters().TicksRefused++
 	case answer.Existing:
@@ -219,7 +222,7 @@ const catchUpRecheckMS = 60_000
 
 // catchUpWaits reports whether the next run must wait until the waiting run has started.
 func (t Tx) catchUpWaits(s *schedule, a *progress) bool {
-	if a.waiting == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || !t.Since(kernel.VersionQueueRules) {
+	if a.waiting == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || !t.Since(meta.VersionQueueRules) {
 		return false
 	}
 	return a.waiting <= a.catchUpUntil || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(t.clock(s)) > a.next
@@ -228,7 +231,7 @@ func (t Tx) catchUpWaits(s *schedule, a *progress) bool {
 // continueCatchUp resumes the run timer after the waiting run has started. The argument at is that
 // run's scheduled time.
 func (t Tx) continueCatchUp(s *schedule, a *progress, at int64) {
-	if a.next == 0 || !t.Since(kernel.VersionQueueRules) {
+	if a.next == 0 || !t.Since(meta.VersionQueueRules) {
 		return
 	}
 	if at == a.catchUpUntil && s.newest(t.clock(s)) == a.next {

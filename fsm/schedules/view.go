@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -43,7 +44,7 @@ func (v View) Schedule(namespace, name string) (s *ScheduleView, err error) {
 	defer record.Catch(&err)
 	s = v.schedule(namespace, name)
 	if s == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return s, nil
 }
@@ -114,7 +115,7 @@ func (v View) PreviewSchedule(namespace, name string, afterMS int64, n int) (tic
 	defer record.Catch(&err)
 	s := v.storedSchedule(namespace, name)
 	if s == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	ticks = s.preview(s.fromWall(&v.State, afterMS), n)
 	for i := range ticks {
@@ -126,7 +127,7 @@ func (v View) PreviewSchedule(namespace, name string, afterMS int64, n int) (tic
 }
 
 // PreviewSchedule returns the first n runs after a time for a schedule that is not stored. It
-// validates the times but not the job. The error is a *kernel.Refusal.
+// validates the times but not the job. The error is a *refusal.Refusal.
 func PreviewSchedule(c *fsmpb.SetSchedule, afterMS int64, n int) ([]TickView, error) {
 	s, r := newSchedule(c)
 	if r != nil {
@@ -134,7 +135,7 @@ func PreviewSchedule(c *fsmpb.SetSchedule, afterMS int64, n int) ([]TickView, er
 	}
 	s.createdMS = afterMS
 	if s.derive() != nil {
-		return nil, kernel.Refuse(kernel.CodeInvalid, "the schedule cannot be read")
+		return nil, refusal.New(refusal.CodeInvalid, "the schedule cannot be read")
 	}
 	return s.preview(afterMS, n), nil
 }

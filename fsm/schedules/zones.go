@@ -7,7 +7,10 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/cron"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -60,15 +63,15 @@ func (t Tx) zone(name string) *zoneRules {
 // repeats the scan.
 //
 // Refusals: INVALID.
-func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
-	if !t.Since(kernel.VersionZones) || len(c.Zones) > zonesMax {
-		return kernel.No(kernel.CodeInvalid,
-			"at most %d time zones can be set, and only from cluster version %d", zonesMax, kernel.VersionZones)
+func (t Tx) SetZones(c *fsmpb.SetZones) txn.Answer {
+	if !t.Since(meta.VersionZones) || len(c.Zones) > zonesMax {
+		return txn.Reject(refusal.CodeInvalid,
+			"at most %d time zones can be set, and only from cluster version %d", zonesMax, meta.VersionZones)
 	}
 	for _, z := range c.Zones {
 		if _, err := time.LoadLocationFromTZData(z.Name, z.Data); err != nil || z.Name == "" || len(z.Name) > 255 ||
 			len(z.Data) > zoneDataMax || z.Release == "" {
-			return kernel.No(kernel.CodeInvalid, "the rules of time zone %.64q cannot be read: %v", z.Name, err)
+			return txn.Reject(refusal.CodeInvalid, "the rules of time zone %.64q cannot be read: %v", z.Name, err)
 		}
 	}
 	rescan := false
@@ -82,14 +85,14 @@ func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 	if rescan {
 		t.SetTimer(t.Now, record.DutyZones, record.TaskRef{})
 	}
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // chooseRules gives a schedule that is being set the replicated rules of its zone, or stores the
 // schedule's rules if there are none. An existing schedule keeps its own rules until FireZones
 // updates them, because a change here would restart its sequence of runs.
 func (t Tx) chooseRules(s, old *schedule, release string) {
-	if s.zone == "" || !t.Since(kernel.VersionZones) {
+	if s.zone == "" || !t.Since(meta.VersionZones) {
 		return
 	}
 	z := t.zone(s.zone)
@@ -126,13 +129,13 @@ func (t Tx) FireZones(id ScheduleID, alone bool) {
 
 // updateRules switches a schedule to the replicated rules of its zone.
 func (t Tx) updateRules(id ScheduleID) {
-	t.Spend(2 * kernel.KeyCost)
+	t.Spend(2 * txn.KeyCost)
 	a := t.progress(id)
 	if a == nil {
 		return
 	}
 	b := t.Get(keySchedule(a.namespace, a.name))
-	t.Spend(len(b) / kernel.WritePerCost)
+	t.Spend(len(b) / txn.WriteBytesPerCost)
 	name, data := storedZone(b)
 	if name == "" {
 		return
@@ -212,7 +215,7 @@ func (v View) ZoneRules(name string) (release string, data []byte, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(keyZone(name))
 	if b == nil {
-		return "", nil, kernel.ErrNotFound
+		return "", nil, job.ErrNotFound
 	}
 	z := decodeZone(bytes.Clone(b))
 	return z.release, z.data, nil

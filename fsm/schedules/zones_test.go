@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -38,7 +39,7 @@ func TestSetZones_EachDateHasItsTicks(t *testing.T) {
 			h := fsmtest.NewHarness(t)
 			h.M.Opts.CheckInvariants = false // too many entries; checked once at the end
 			h.Now = begin - half
-			h.Apply(kernel.FinishUpgrade(kernel.Version2))
+			h.Apply(kernel.FinishUpgrade(meta.Version2))
 			for hour := range 24 { // one schedule at each distance from the rule change
 				h.Apply(zoned(t, fmt.Sprint("s", hour), fmt.Sprint("0,30 ", hour, " * * *"), fsmtest.RulesOf(t, "Europe/Berlin"), func(s *fsmpb.SetSchedule) {
 					s.JitterMs, s.Missed = c.jitter, fsmpb.Missed_MISSED_FIRE_ALL
@@ -90,7 +91,7 @@ func TestSetSchedule_OneTooManyStoresNothing(t *testing.T) {
 	defer func(n uint64) { schedules.SchedulesMax = n }(schedules.SchedulesMax)
 	schedules.SchedulesMax = 0
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version2))
+	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	r := h.Apply(zoned(t, "s", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), nil))
 	v := h.M.View()
 	defer v.Close()
@@ -103,7 +104,7 @@ func TestSetSchedule_OneTooManyStoresNothing(t *testing.T) {
 func TestSetZones_WhatWaitsForItsJitterKeepsItsTime(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Now = time.Date(2026, 7, 6, 3, 30, 0, 0, time.UTC).UnixMilli()
-	h.Apply(kernel.FinishUpgrade(kernel.Version2),
+	h.Apply(kernel.FinishUpgrade(meta.Version2),
 		zoned(t, "s", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"),
 			func(c *fsmpb.SetSchedule) { c.JitterMs = 6 * 3_600_000 }))
 	s := h.Schedule("s")
@@ -131,7 +132,7 @@ func TestSetZones_WhatWaitsForItsJitterKeepsItsTime(t *testing.T) {
 // rules change nothing.
 func TestSetZones_ANewScheduleGoesByTheLog(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version2), zoned(t, "a", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), nil))
+	h.Apply(kernel.FinishUpgrade(meta.Version2), zoned(t, "a", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), nil))
 	h.Apply(fsmtest.SetZone("Land/City", "2026b", fsmtest.RulesOf(t, "Europe/London")), fsmtest.SetZone("Land/City", "2025z", fsmtest.RulesOf(t, "Asia/Tokyo")))
 	h.Apply(zoned(t, "b", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), nil))
 	a, b := h.Schedule("a"), h.Schedule("b")
@@ -161,7 +162,7 @@ func TestSetZones_SchedulesOfBeforeFollow(t *testing.T) {
 	if r := h.Apply(fsmtest.SetZone("Land/City", "2026b", fsmtest.RulesOf(t, "Europe/London"))); r.Answers[0].Refusal == nil {
 		t.Error("the rules can be set before version 2, where an older program does not know the command")
 	}
-	h.Apply(kernel.FinishUpgrade(kernel.Version2))
+	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	stale := func() map[string]bool {
 		v := h.M.View()
 		defer v.Close()
@@ -192,7 +193,7 @@ func TestSetZones_AScheduleOfBeforeVersion2(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Now = time.Date(2026, 7, 6, 3, 30, 0, 0, time.UTC).UnixMilli()
 	h.Apply(zoned(t, "s", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), nil))
-	h.Apply(kernel.FinishUpgrade(kernel.Version2))
+	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	h.Ahead = 3_600_000
 	h.Apply(fsmtest.SetZone("Land/City", "2026b", fsmtest.RulesOf(t, "Europe/London")))
 	for n := 0; n < 5 && (n == 0 || h.Last.More); n++ {

@@ -4,7 +4,8 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -19,11 +20,11 @@ type expected struct {
 }
 
 func (c Checker) expected() *expected {
-	if e, ok := c.Memory[kernel.MemorySignals].(*expected); ok {
+	if e, ok := c.Memory[txn.MemorySignals].(*expected); ok {
 		return e
 	}
 	e := &expected{waits: map[string]bool{}, due: map[record.JobID]bool{}, requests: map[record.KeyHash]int{}}
-	c.Memory[kernel.MemorySignals] = e
+	c.Memory[txn.MemorySignals] = e
 	c.M.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
 		if _, d, ref := record.ParseTimer(k); d == record.DutySignals || d == record.DutySubject {
 			c.Timers[string(k)], e.due[ref.Job] = true, true
@@ -35,7 +36,7 @@ func (c Checker) expected() *expected {
 
 // CheckJob verifies a job's inbox, records the subjects that its steps wait for, and reports
 // signals that should already have been delivered.
-func (c Checker) CheckJob(j *kernel.Job) {
+func (c Checker) CheckJob(j *job.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
 	}
@@ -75,7 +76,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 }
 
 // checkInbox verifies a job's inbox and returns the names of its buffered signals.
-func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
+func (c Checker) checkInbox(j *job.Job) map[string]bool {
 	names := make(map[string]bool)
 	low := record.KeyData(j.ID, record.PartSignal)
 	c.M.Stored().Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -27,14 +27,14 @@ func TestAgain_TakesAQueuedSignalInTheEntryThatEndsTheRun(t *testing.T) {
 			race("first", "", "@go", "@stop"), task("put", winner("first")))},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScenario(t, kernel.Version)
+			s := newScenario(t, meta.Version)
 			s.M.Opts.CheckInvariants = false
 			cmds := []*fsmpb.Command{fsmtest.Submit("a", c.graph, `[7]`)}
 			for i := range queued {
 				if c.subject {
 					cmds = append(cmds, sendAbout("7", "go", i))
 				} else {
-					cmds = append(cmds, send(job, "go", i))
+					cmds = append(cmds, send(jobA, "go", i))
 				}
 			}
 			s.do(cmds...)
@@ -45,7 +45,7 @@ func TestAgain_TakesAQueuedSignalInTheEntryThatEndsTheRun(t *testing.T) {
 					t.Fatalf("signal %d read %d keys", i, r.Work.KeysRead)
 				}
 			}
-			if run := s.Job(job).Run; run != queued {
+			if run := s.Job(jobA).Run; run != queued {
 				t.Errorf("%d runs, want %d", run, queued)
 			}
 			if err := s.M.Check(); err != nil {
@@ -59,11 +59,11 @@ func TestAgain_TakesAQueuedSignalInTheEntryThatEndsTheRun(t *testing.T) {
 func TestAgain_RunWithAMapStartsClean(t *testing.T) {
 	// The last list is above the limit for deleting key by key.
 	for _, items := range []int{3, 600} {
-		s := newScenario(t, kernel.Version)
+		s := newScenario(t, meta.Version)
 		s.M.Opts.CheckInvariants = items < 10
 		g := graph(t, true, "last", await("go"), step("map", "each", "t", "@go", []string{`"options":{"tolerate":1}`}), task("last", "$each"))
 		list := "[0" + strings.Repeat(",0", items-1) + "]"
-		s.do(fsmtest.Submit("a", g, `0`), send(job, "go", list), send(job, "go", "[5,6]"))
+		s.do(fsmtest.Submit("a", g, `0`), send(jobA, "go", list), send(jobA, "go", "[5,6]"))
 		for n := range items {
 			g := s.running[0]
 			s.running = s.running[1:]
@@ -78,7 +78,7 @@ func TestAgain_RunWithAMapStartsClean(t *testing.T) {
 		s.do(fsmtest.Complete(s.next("5", "6"), "7"))
 		s.handle("6", "8")
 		s.handle("[7,8]", "false")
-		s.expect(job, record.JobSuccess, 0)
+		s.expect(jobA, record.JobSuccess, 0)
 		if err := s.M.Check(); err != nil {
 			t.Error(err)
 		}
@@ -92,7 +92,7 @@ func TestAgain_LoopThatConsumesNoSignalIsRateLimited(t *testing.T) {
 		"timeout": graph(t, true, "put", await("go", `"options":{"within_ms":1}`), task("put", input, after("go"))),
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScenario(t, kernel.Version)
+			s := newScenario(t, meta.Version)
 			s.do(fsmtest.Submit("a", g, `0`))
 			for range 99 {
 				s.wait(5)
@@ -100,7 +100,7 @@ func TestAgain_LoopThatConsumesNoSignalIsRateLimited(t *testing.T) {
 					s.handle("0", "true")
 				}
 			}
-			if run := s.Job(job).Run; run != 5 {
+			if run := s.Job(jobA).Run; run != 5 {
 				t.Errorf("%d runs in half a second, want 5", run)
 			}
 		})

@@ -1,7 +1,7 @@
 package signals
 
 import (
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -13,7 +13,7 @@ func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o dedupRecord
 		return o, false
 	}
 	o = decodeDedup(b)
-	if t.Since(kernel.VersionSignalBuffers) && o.until-keptMS < sinceMS {
+	if t.Since(meta.VersionSignalBuffers) && o.until-keptMS < sinceMS {
 		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
 		t.Del(keyDedup(h))
 		return o, false

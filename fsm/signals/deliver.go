@@ -6,7 +6,9 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -16,15 +18,15 @@ import (
 // signals.
 
 // listens reports whether a step is waiting for a signal and can receive one now.
-func listens(j *kernel.Job, i uint32) bool {
+func listens(j *job.Job, i uint32) bool {
 	return j.Steps[i].State == record.TaskWaiting && j.Plan.Steps[i].Step.Kind == dag.StepSignal &&
 		!j.GuardClosed(j.Plan.Graph, i)
 }
 
 // StepWaits registers a step that starts to wait for a signal, and schedules a delivery if one is
 // buffered.
-func (t Tx) StepWaits(j *kernel.Job, i uint32) {
-	if !t.Since(kernel.VersionSignalBuffers) {
+func (t Tx) StepWaits(j *job.Job, i uint32) {
+	if !t.Since(meta.VersionSignalBuffers) {
 		t.stepWaitsV4(j, i)
 		return
 	}
@@ -44,8 +46,8 @@ func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 }
 
 // WaitOver unregisters a step that stops waiting for a signal.
-func (t Tx) WaitOver(j *kernel.Job, i uint32) {
-	if t.Since(kernel.VersionSignalBuffers) {
+func (t Tx) WaitOver(j *job.Job, i uint32) {
+	if t.Since(meta.VersionSignalBuffers) {
 		t.unlisten(j, i)
 	} else if h, ok := t.subjectOfStep(j, i); ok {
 		t.Del(keyWaits(h, j.Steps[i].Seq))
@@ -60,7 +62,7 @@ func (t Tx) FireSignals(id record.JobID) {
 }
 
 // deliverBuffered delivers signals until no listening step has one, or the budget is spent.
-func (t Tx) deliverBuffered(j *kernel.Job) {
+func (t Tx) deliverBuffered(j *job.Job) {
 	t.wakeFunctions(j)
 	for t.deliverOldest(j, false) {
 		if t.Spent() {
@@ -79,7 +81,7 @@ type match struct {
 
 // oldestMatch finds the next delivery. If several steps can receive the signal, the one that has
 // waited longest gets it.
-func (t Tx) oldestMatch(j *kernel.Job, in *inbox) (best match, ok bool) {
+func (t Tx) oldestMatch(j *job.Job, in *inbox) (best match, ok bool) {
 	consider := func(m match) {
 		older := !ok || m.seq < best.seq || m.seq == best.seq && j.Steps[m.step].Seq < j.Steps[best.step].Seq
 		if older && listens(j, m.step) {
@@ -106,7 +108,7 @@ func (t Tx) oldestMatch(j *kernel.Job, in *inbox) (best match, ok bool) {
 
 // rivalDeferred reports whether a signal step in a race is ready to start, but was deferred to the
 // next entry because the budget was spent. The oldest signal may be for that step.
-func rivalDeferred(j *kernel.Job) bool {
+func rivalDeferred(j *job.Job) bool {
 	for n := range j.Steps {
 		s, step := &j.Steps[n], j.Plan.Steps[n].Step
 		unstarted := s.State == record.TaskBlocked || s.State == record.TaskScheduled && s.Due == 0
@@ -119,7 +121,7 @@ func rivalDeferred(j *kernel.Job) bool {
 
 // deliverOldest delivers one signal to a job and reports whether it did. Unless urgent is set, it
 // postpones the delivery while rivalDeferred holds.
-func (t Tx) deliverOldest(j *kernel.Job, urgent bool) bool {
+func (t Tx) deliverOldest(j *job.Job, urgent bool) bool {
 	if j.State.Ended() {
 		return false
 	}
@@ -145,9 +147,9 @@ func (t Tx) deliverOldest(j *kernel.Job, urgent bool) bool {
 }
 
 // endWait completes a waiting step with the result doc.
-func (t Tx) endWait(j *kernel.Job, i uint32, doc []byte) {
+func (t Tx) endWait(j *job.Job, i uint32, doc []byte) {
 	t.WaitOver(j, i)
-	t.Arrived(j, i, doc)
+	workflow.CompleteWait(t.Core(), j, i, doc)
 }
 
 // FireLate handles the timeout of a signal wait. Invariant: the timer exists only while the step
@@ -155,11 +157,11 @@ func (t Tx) endWait(j *kernel.Job, i uint32, doc []byte) {
 func (t Tx) FireLate(ref record.TaskRef) {
 	j, i := t.Job(ref.Job), ref.Step
 	sp := &j.Plan.Steps[i]
-	t.LateFired(j, i)
-	if t.LateLater(j, i) {
+	workflow.WaitTimedOut(t.Core(), j, i)
+	if workflow.DeferWaitTimeout(t.Core(), j, i) {
 		return
 	}
-	if t.Since(kernel.VersionSignalBuffers) {
+	if t.Since(meta.VersionSignalBuffers) {
 		// A signal that arrived in time may still be buffered because earlier entries ran out of
 		// budget.
 		for listens(j, i) && t.deliverOldest(j, true) {
@@ -171,7 +173,8 @@ func (t Tx) FireLate(ref record.TaskRef) {
 	if sp.Opts.LateFails {
 		t.WaitOver(j, i)
 		within := time.Duration(sp.Opts.WithinMS) * time.Millisecond
-		t.GiveUp(j, i, &fsmpb.Error{Type: "fanfold.SignalTimeout", Message: fmt.Sprintf("no signal %s came within %v", sp.Step.Task, within)})
+		message := fmt.Sprintf("no signal %s came within %v", sp.Step.Task, within)
+		workflow.FailWait(t.Core(), j, i, &fsmpb.Error{Type: "fanfold.SignalTimeout", Message: message})
 		return
 	}
 	r := received{TimedOut: true}

@@ -7,7 +7,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -17,8 +21,8 @@ import (
 // same. Other jobs never get a successor, because a second "approve" must not run an order twice.
 
 // keepSubmission stores the submission from which an entity's next job would start.
-func (t Tx) keepSubmission(j *kernel.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions) {
-	input, ok := t.SubmittedInput(c)
+func (t Tx) keepSubmission(j *job.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions) {
+	input, ok := payload.SubmittedInput(t.Core(), c)
 	if !ok { // a repeated submission need not upload its input again
 		return
 	}
@@ -29,7 +33,7 @@ func (t Tx) keepSubmission(j *kernel.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOpt
 		kept.Graph = c.Graph
 	}
 	b := marshal(kept)
-	t.Spend(kernel.KeyCost + len(b)/kernel.WritePerCost)
+	t.Spend(txn.KeyCost + len(b)/txn.WriteBytesPerCost)
 	if !bytes.Equal(b, t.Get(keySubmission(j.ID))) {
 		t.Set(keySubmission(j.ID), b)
 	}
@@ -43,11 +47,11 @@ func marshal(m proto.Message) []byte {
 
 // JobEnded deletes a job's approval links. Its buffered signals stay, unless it is an entity and
 // its next job inherits them. Its other requests get their outcome.
-func (t Tx) JobEnded(j *kernel.Job) {
+func (t Tx) JobEnded(j *job.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
 	}
-	if !t.Since(kernel.VersionSignalBuffers) {
+	if !t.Since(meta.VersionSignalBuffers) {
 		t.dropAll(j, record.PartSignal, record.PartLink)
 		return
 	}
@@ -64,7 +68,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 }
 
 // dropAll deletes the records in the given parts of a job's data.
-func (t Tx) dropAll(j *kernel.Job, parts ...byte) {
+func (t Tx) dropAll(j *job.Job, parts ...byte) {
 	var keys [][]byte
 	for _, part := range parts {
 		low := record.KeyData(j.ID, part)
@@ -73,25 +77,25 @@ func (t Tx) dropAll(j *kernel.Job, parts ...byte) {
 	for _, k := range keys {
 		t.Del(k)
 	}
-	t.Spend(kernel.KeyCost * len(keys))
+	t.Spend(txn.KeyCost * len(keys))
 }
 
 // startNext submits an entity's next job and moves the buffered signals to it. If the submission is
 // rejected, the signals stay with the ended job, whose status shows them.
-func (t Tx) startNext(j *kernel.Job, in *inbox) {
+func (t Tx) startNext(j *job.Job, in *inbox) {
 	b := t.Get(keySubmission(j.ID))
 	if b == nil {
 		return
 	}
 	kept := new(fsmpb.SubmitJob)
 	record.Must(proto.Unmarshal(b, kept))
-	id := kernel.DerivedID(t.Wall, "next", string(j.ID[:]), strconv.FormatUint(t.Index, 10))
+	id := job.DerivedID(t.Wall, "next", string(j.ID[:]), strconv.FormatUint(t.Index, 10))
 	c := proto.CloneOf(kept)
 	c.Job, c.Namespace = id[:], j.Namespace
 	if len(c.Graph) == 0 {
 		c.Graph = t.MustGet(record.KeyGraph(j.Graph))
 	}
-	a := t.Resubmit(c)
+	a := submit.SubmitFromCluster(t.Core(), c)
 	if a.Refusal != nil {
 		return
 	}
@@ -105,7 +109,7 @@ func (t Tx) startNext(j *kernel.Job, in *inbox) {
 	if !a.Existing {
 		kept.Graph = nil // the new job stores the graph itself
 		t.Set(keySubmission(next.ID), marshal(kept))
-		t.Spend(len(b) / kernel.WritePerCost)
+		t.Spend(len(b) / txn.WriteBytesPerCost)
 		heir.inherited = heir.count()
 		heir.origin, heir.originMS = in.chain(j)
 	}
@@ -117,7 +121,7 @@ func (t Tx) startNext(j *kernel.Job, in *inbox) {
 
 // chain returns the ID and creation time of the first job in the chain of jobs whose signals j has
 // inherited. That is j itself if it inherited none.
-func (in *inbox) chain(j *kernel.Job) (origin record.JobID, sinceMS int64) {
+func (in *inbox) chain(j *job.Job) (origin record.JobID, sinceMS int64) {
 	if in.origin.IsZero() {
 		return j.ID, j.CreatedMS
 	}

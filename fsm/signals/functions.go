@@ -5,7 +5,6 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -13,7 +12,7 @@ import (
 // which ones it will wait for. Package journal takes them out while the function waits.
 
 // Oldest returns the arrival number of the oldest buffered signal with a name, or 0 if there is none.
-func (t Tx) Oldest(j *kernel.Job, name string) uint64 {
+func (t Tx) Oldest(j *job.Job, name string) uint64 {
 	if q := t.inbox(j).find(name); q != nil {
 		return q.first
 	}
@@ -22,7 +21,7 @@ func (t Tx) Oldest(j *kernel.Job, name string) uint64 {
 
 // Take consumes that signal, and returns its arrival number and the result of receiving it.
 // Precondition: there is one.
-func (t Tx) Take(j *kernel.Job, name string) (seq uint64, doc []byte) {
+func (t Tx) Take(j *job.Job, name string) (seq uint64, doc []byte) {
 	in := t.inbox(j)
 	q := in.find(name)
 	seq = q.first
@@ -30,7 +29,7 @@ func (t Tx) Take(j *kernel.Job, name string) (seq uint64, doc []byte) {
 }
 
 // PutBack undoes Take for a retry of the job. If the signal was a request, that has its outcome.
-func (t Tx) PutBack(j *kernel.Job, name string, seq uint64, doc []byte) {
+func (t Tx) PutBack(j *job.Job, name string, seq uint64, doc []byte) {
 	in := t.inbox(j)
 	t.buffer(in, name, seq, (&bufferedSignal{name: name, value: doc, rendered: true}).encode())
 	t.saveInbox(j, in)
@@ -42,7 +41,7 @@ func (t Tx) PutBack(j *kernel.Job, name string, seq uint64, doc []byte) {
 const maxCarriedRequests = 1000
 
 // FunctionContinued is called when a function of a job continues as new.
-func (t Tx) FunctionContinued(j *kernel.Job) {
+func (t Tx) FunctionContinued(j *job.Job) {
 	if len(j.Steps) == 1 {
 		t.abandonConsumed(j)
 	} else {
@@ -51,7 +50,7 @@ func (t Tx) FunctionContinued(j *kernel.Job) {
 }
 
 // wakeFunctions lets the suspended functions of a job look at its inbox.
-func (t Tx) wakeFunctions(j *kernel.Job) {
+func (t Tx) wakeFunctions(j *job.Job) {
 	for _, i := range j.Plan.Graph.FunctionSteps() {
 		if j.Steps[i].State == record.TaskWaiting {
 			t.SetPromptTimer(record.DutyMany, j.Ref(uint32(i)))
@@ -61,7 +60,7 @@ func (t Tx) wakeFunctions(j *kernel.Job) {
 
 // functionReceives reports whether a function of the job may still receive a signal, and whether
 // one is waiting for it now.
-func (t Tx) functionReceives(j *kernel.Job, name string) (may, waits bool) {
+func (t Tx) functionReceives(j *job.Job, name string) (may, waits bool) {
 	for _, i := range j.Plan.Graph.FunctionSteps() {
 		state := j.Steps[i].State
 		may = may || !state.Ended() || j.Plan.Graph.Again != nil

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -81,8 +83,8 @@ func (in *inbox) count() (n uint64) {
 // inbox reads a job's inbox. On first use it migrates the signals that were buffered before
 // VersionSignalBuffers. The result is a copy: a caller that changes it must call saveInbox before
 // anything else can change the job.
-func (t Tx) inbox(j *kernel.Job) *inbox {
-	t.Spend(kernel.KeyCost)
+func (t Tx) inbox(j *job.Job) *inbox {
+	t.Spend(txn.KeyCost)
 	if b := t.Get(keyInbox(j.ID)); b != nil {
 		return decodeInbox(b)
 	}
@@ -98,10 +100,10 @@ func (t Tx) inbox(j *kernel.Job) *inbox {
 	return in
 }
 
-func (t Tx) saveInbox(j *kernel.Job, in *inbox) {
+func (t Tx) saveInbox(j *job.Job, in *inbox) {
 	in.queues = slices.DeleteFunc(in.queues, func(q queue) bool { return q.count == 0 })
 	t.Set(keyInbox(j.ID), in.encode())
-	t.Saw(j)
+	t.MarkChanged(j)
 }
 
 // buffer adds an encoded signal to an inbox, ordered by its arrival number seq.
@@ -113,7 +115,7 @@ func (t Tx) buffer(in *inbox, name string, seq uint64, signal []byte) {
 	t.push(&q.fifo, q.prefix(), seq, signal)
 	if id := decodeSignal(signal).request; id != (record.KeyHash{}) {
 		t.Set(keyQueuedRequest(q.id, seq), id[:])
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 	}
 }
 
@@ -122,13 +124,13 @@ func (t Tx) unbuffer(q *queue) (seq uint64, l *bufferedSignal) {
 	seq, b := t.pop(&q.fifo, q.prefix())
 	if l = decodeSignal(b); l.request != (record.KeyHash{}) {
 		t.Del(keyQueuedRequest(q.id, seq))
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 	}
 	return seq, l
 }
 
 // take consumes the oldest signal in a queue of a job's inbox, and saves the inbox.
-func (t Tx) take(j *kernel.Job, in *inbox, q *queue) *bufferedSignal {
+func (t Tx) take(j *job.Job, in *inbox, q *queue) *bufferedSignal {
 	_, l := t.unbuffer(q)
 	t.saveInbox(j, in)
 	t.consumed(j, l)
@@ -140,8 +142,8 @@ func (t Tx) take(j *kernel.Job, in *inbox, q *queue) *bufferedSignal {
 const maxPointDeletes = 16
 
 // JobPurged deletes a job's buffered signals, stored submission and receipts.
-func (t Tx) JobPurged(j *kernel.Job) {
-	if !j.Plan.Graph.Listens() || !t.Since(kernel.VersionSignalBuffers) {
+func (t Tx) JobPurged(j *job.Job) {
+	if !j.Plan.Graph.Listens() || !t.Since(meta.VersionSignalBuffers) {
 		return
 	}
 	if b := t.Get(keyInbox(j.ID)); b != nil {

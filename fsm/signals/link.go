@@ -9,7 +9,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -88,23 +91,23 @@ func keyLink(id record.JobID, sum []byte) []byte {
 //
 // Refusals: INVALID, NOT_FOUND (the job), CONFLICT (the job has ended, or none of its steps will
 // receive the signal), TOO_LARGE.
-func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
+func (t Tx) CreateLink(c *fsmpb.CreateLink) txn.Answer {
 	if r := t.checkLink(c); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	j, r := t.targetJob(&fsmpb.SendSignal{Namespace: c.Namespace, Job: c.Job})
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	key := keyLink(j.ID, c.Sha256)
 	if t.Get(key) != nil {
-		return kernel.Answer{Job: j.ID, State: j.State, Existing: true}
+		return txn.Answer{Job: j.ID, State: j.State, Existing: true}
 	}
 	if j.State.Ended() {
-		return kernel.No(kernel.CodeConflict, "job %s has ended as %s, so it cannot have approval links", j.ID, j.State)
+		return txn.Reject(refusal.CodeConflict, "job %s has ended as %s, so it cannot have approval links", j.ID, j.State)
 	}
 	if _, _, r := t.receiver(j, c.Name); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	all, closed := 0, [][]byte(nil)
 	low := record.KeyData(j.ID, record.PartLink)
@@ -114,17 +117,17 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 			closed = append(closed, slices.Clone(k))
 		}
 	})
-	t.Spend(kernel.KeyCost * all)
+	t.Spend(txn.KeyCost * all)
 	if all >= linksMax {
 		if len(closed) == 0 {
-			return kernel.No(kernel.CodeTooLarge,
+			return txn.Reject(refusal.CodeTooLarge,
 				"job %s has %d open approval links, and the limit is reached: create fewer at a time, or let them expire sooner",
 				j.ID, all)
 		}
 		for _, k := range closed {
 			t.Del(k)
 		}
-		t.Spend(kernel.KeyCost * len(closed))
+		t.Spend(txn.KeyCost * len(closed))
 	}
 	l := &Link{
 		Signal: strings.Clone(c.Name), Person: strings.Clone(c.Person), Workflow: j.Plan.Graph.Name,
@@ -134,41 +137,41 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 		l.Answers = append(l.Answers, Offer{strings.Clone(a.Label), slices.Clone(a.Value)})
 	}
 	t.Set(key, l.encode())
-	return kernel.Answer{Job: j.ID, State: j.State}
+	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-func (t Tx) checkLink(c *fsmpb.CreateLink) *kernel.Refusal {
+func (t Tx) checkLink(c *fsmpb.CreateLink) *refusal.Refusal {
 	size, labels := len(c.Asks), map[string]bool{}
 	for _, a := range c.Answers {
 		size += len(a.Label) + len(a.Value)
-		if !kernel.ValidName(a.Label) || labels[a.Label] {
-			return kernel.Refuse(kernel.CodeInvalid,
+		if !refusal.ValidName(a.Label) || labels[a.Label] {
+			return refusal.New(refusal.CodeInvalid,
 				"the answers of a link need distinct labels of 1 to 255 bytes, without control characters")
 		}
 		labels[a.Label] = true
 		if !json.Valid(a.Value) {
-			return kernel.Refuse(kernel.CodeInvalid, "the value of the answer %q is not valid JSON", a.Label)
+			return refusal.New(refusal.CodeInvalid, "the value of the answer %q is not valid JSON", a.Label)
 		}
 	}
 	switch {
-	case !t.Since(kernel.VersionSignals):
-		return kernel.Refuse(kernel.CodeInvalid,
-			"approval links need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
+	case !t.Since(meta.VersionSignals):
+		return refusal.New(refusal.CodeInvalid,
+			"approval links need cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSignals)
 	case len(c.Sha256) != sha256.Size:
-		return kernel.Refuse(kernel.CodeInvalid, "the hash of a link's secret must have %d bytes", sha256.Size)
-	case !kernel.ValidName(c.Person) || len(c.By) > senderMax:
-		return kernel.Refuse(kernel.CodeInvalid,
+		return refusal.New(refusal.CodeInvalid, "the hash of a link's secret must have %d bytes", sha256.Size)
+	case !refusal.ValidName(c.Person) || len(c.By) > senderMax:
+		return refusal.New(refusal.CodeInvalid,
 			"the name of a link's recipient must be 1 to %d bytes, without control characters", senderMax)
 	case len(c.Answers) == 0 || len(c.Answers) > linkAnswersMax:
-		return kernel.Refuse(kernel.CodeInvalid, "a link must have 1 to %d answers, not %d", linkAnswersMax, len(c.Answers))
+		return refusal.New(refusal.CodeInvalid, "a link must have 1 to %d answers, not %d", linkAnswersMax, len(c.Answers))
 	case !utf8.ValidString(c.Asks) || strings.ContainsFunc(c.Asks, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }):
-		return kernel.Refuse(kernel.CodeInvalid, "a link's question must be text without control characters other than line breaks")
+		return refusal.New(refusal.CodeInvalid, "a link's question must be text without control characters other than line breaks")
 	case len(c.Asks) > questionMax || size > linkBytesMax:
-		return kernel.Refuse(kernel.CodeTooLarge,
+		return refusal.New(refusal.CodeTooLarge,
 			"a link's question is limited to %d bytes, and to %d with its answers; this one has %d and %d",
 			questionMax, linkBytesMax, len(c.Asks), size)
 	case c.UntilMs <= t.Wall:
-		return kernel.Refuse(kernel.CodeInvalid, "the link's expiry time is in the past")
+		return refusal.New(refusal.CodeInvalid, "the link's expiry time is in the past")
 	}
 	return nil
 }
@@ -179,25 +182,25 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *kernel.Refusal {
 //
 // Refusals: NOT_FOUND (the link does not exist), CONFLICT (the link is closed, or the job no longer
 // needs an answer), and those of SendSignal.
-func (t Tx) UseLink(c *fsmpb.UseLink) kernel.Answer {
+func (t Tx) UseLink(c *fsmpb.UseLink) txn.Answer {
 	id, _ := record.JobIDOf(c.Job)
 	b := t.Get(keyLink(id, c.Sha256))
 	if b == nil {
-		return kernel.No(kernel.CodeNotFound, "there is no such link: its job has ended, or it never existed")
+		return txn.Reject(refusal.CodeNotFound, "there is no such link: its job has ended, or it never existed")
 	}
 	l, j := decodeLink(slices.Clone(b)), t.Job(id)
 	switch {
 	case l.Chosen > 0 && l.Chosen == int(c.Answer):
-		return kernel.Answer{Job: id, State: j.State, Existing: true}
+		return txn.Answer{Job: id, State: j.State, Existing: true}
 	case l.Chosen > 0:
-		return kernel.No(kernel.CodeConflict, "%s has already answered through this link: %s", l.Person, l.Answers[l.Chosen-1].Label)
+		return txn.Reject(refusal.CodeConflict, "%s has already answered through this link: %s", l.Person, l.Answers[l.Chosen-1].Label)
 	case l.closed(t.Wall):
-		return kernel.No(kernel.CodeConflict, "the link has expired")
+		return txn.Reject(refusal.CodeConflict, "the link has expired")
 	case c.Answer == 0 || int(c.Answer) > len(l.Answers):
-		return kernel.No(kernel.CodeInvalid, "the link has the answers 1 to %d", len(l.Answers))
+		return txn.Reject(refusal.CodeInvalid, "the link has the answers 1 to %d", len(l.Answers))
 	}
 	value := l.Answers[c.Answer-1].value
-	a := t.send(&fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: value, By: l.Person}, l.By, kernel.OfCaller)
+	a := t.send(&fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: value, By: l.Person}, l.By, txn.FromCaller)
 	if a.Refusal == nil && !j.State.Ended() { // if the signal ended the job, JobEnded has deleted its links
 		l.Chosen, l.ChosenMS = int(c.Answer), t.Wall
 		t.Set(keyLink(id, c.Sha256), l.encode())
@@ -210,7 +213,7 @@ func (v View) Link(id record.JobID, sum []byte) (l *Link, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(keyLink(id, sum))
 	if b == nil || len(sum) != sha256.Size {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return decodeLink(slices.Clone(b)), nil
 }

@@ -4,7 +4,10 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -46,11 +49,11 @@ func decodeReceipt(b []byte) *receipt {
 	return r
 }
 
-func (t Tx) saveReceipt(j *kernel.Job, i uint32, r *receipt) { t.Set(keyReceipt(j.Ref(i)), r.encode()) }
+func (t Tx) saveReceipt(j *job.Job, i uint32, r *receipt) { t.Set(keyReceipt(j.Ref(i)), r.encode()) }
 
 // receiptOf returns the receipt of a signal step, or nil if the step has received no signal.
-func (t Tx) receiptOf(j *kernel.Job, i uint32) *receipt {
-	t.Spend(kernel.KeyCost)
+func (t Tx) receiptOf(j *job.Job, i uint32) *receipt {
+	t.Spend(txn.KeyCost)
 	if b := t.Get(keyReceipt(j.Ref(i))); b != nil {
 		return decodeReceipt(b)
 	}
@@ -62,11 +65,11 @@ func (t Tx) receiptOf(j *kernel.Job, i uint32) *receipt {
 	// number from the log index of the delivery. That sorts before all real sequence numbers, which
 	// are times in units of 1/4096 ms.
 	const stepBits = 14
-	return &receipt{seq: kernel.DecodeResult(b).Fence.Index<<stepBits | uint64(i)}
+	return &receipt{seq: job.DecodeResult(b).Fence.Index<<stepBits | uint64(i)}
 }
 
-func (t Tx) resultOf(j *kernel.Job, i uint32) []byte {
-	doc, err := t.ResultDoc(j, j.Ref(i))
+func (t Tx) resultOf(j *job.Job, i uint32) []byte {
+	doc, err := payload.ResultDoc(t.Core(), j, j.Ref(i))
 	record.Must(err)
 	return doc
 }
@@ -76,25 +79,25 @@ func (t Tx) resultOf(j *kernel.Job, i uint32) []byte {
 func isTimeout(doc []byte) bool { return bytes.HasSuffix(doc, []byte(`"timed_out":true}`)) }
 
 // eachReceipt calls f for the stored receipts of a job.
-func (t Tx) eachReceipt(j *kernel.Job, f func(i uint32, r *receipt)) {
+func (t Tx) eachReceipt(j *job.Job, f func(i uint32, r *receipt)) {
 	for n := range j.Steps {
 		if j.Plan.Steps[n].Step.Kind != dag.StepSignal {
 			continue
 		}
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 		if b := t.Get(keyReceipt(j.Ref(uint32(n)))); b != nil {
 			f(uint32(n), decodeReceipt(b))
 		}
 	}
 }
 
-func (t Tx) dropReceipts(j *kernel.Job) {
+func (t Tx) dropReceipts(j *job.Job) {
 	t.eachReceipt(j, func(i uint32, _ *receipt) { t.Del(keyReceipt(j.Ref(i))) })
 }
 
 // putBack returns a step's signal to its buffer. Buffer limits do not apply, because the sender was
 // already told that the signal was accepted.
-func (t Tx) putBack(j *kernel.Job, i uint32, r *receipt) {
+func (t Tx) putBack(j *job.Job, i uint32, r *receipt) {
 	if r.returned {
 		return
 	}
@@ -111,8 +114,8 @@ func (t Tx) putBack(j *kernel.Job, i uint32, r *receipt) {
 }
 
 // StepCleared puts back the signal of a step whose result a retry is about to delete.
-func (t Tx) StepCleared(j *kernel.Job, i uint32) {
-	if j.Plan.Steps[i].Step.Kind != dag.StepSignal || !t.Since(kernel.VersionSignalBuffers) {
+func (t Tx) StepCleared(j *job.Job, i uint32) {
+	if j.Plan.Steps[i].Step.Kind != dag.StepSignal || !t.Since(meta.VersionSignalBuffers) {
 		return
 	}
 	if r := t.receiptOf(j, i); r != nil {
@@ -123,7 +126,7 @@ func (t Tx) StepCleared(j *kernel.Job, i uint32) {
 
 // WaitJudged records whether the outcome of a race interrupts the work that the signal of step i
 // started. It overrides what an earlier decision of the same race recorded.
-func (t Tx) WaitJudged(j *kernel.Job, i, race uint32, interrupted bool) {
+func (t Tx) WaitJudged(j *job.Job, i, race uint32, interrupted bool) {
 	r := t.receiptOf(j, i)
 	switch {
 	case r == nil:
@@ -138,7 +141,7 @@ func (t Tx) WaitJudged(j *kernel.Job, i, race uint32, interrupted bool) {
 
 // putBackInterrupted puts back the signals whose work a race interrupted, after a run has
 // succeeded. It reports whether the run has permanently consumed any other signal.
-func (t Tx) putBackInterrupted(j *kernel.Job) (consumed bool) {
+func (t Tx) putBackInterrupted(j *job.Job) (consumed bool) {
 	t.eachReceipt(j, func(i uint32, r *receipt) {
 		if r.lostRace == 0 {
 			consumed = true
@@ -151,7 +154,7 @@ func (t Tx) putBackInterrupted(j *kernel.Job) (consumed bool) {
 }
 
 // RunEnded is called before a job continues as new. It reports whether the run consumed a signal.
-func (t Tx) RunEnded(j *kernel.Job) (consumed bool) {
+func (t Tx) RunEnded(j *job.Job) (consumed bool) {
 	if !j.Plan.Graph.Listens() {
 		return false
 	}

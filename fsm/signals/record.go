@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/dag/portable"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -167,14 +167,14 @@ func keyAt(prefix []byte, seq uint64) []byte {
 // push stores a record. Its sequence number determines its position in the queue.
 func (t Tx) push(q *fifo, prefix []byte, seq uint64, value []byte) {
 	t.Set(keyAt(prefix, seq), value)
-	t.Spend(kernel.KeyCost + len(value)/kernel.WritePerCost)
+	t.Spend(txn.KeyCost + len(value)/txn.WriteBytesPerCost)
 	q.note(seq)
 }
 
 // remove deletes a record. Precondition: it exists.
 func (t Tx) remove(q *fifo, prefix []byte, seq uint64) {
 	t.Del(keyAt(prefix, seq))
-	t.Spend(kernel.KeyCost)
+	t.Spend(txn.KeyCost)
 	q.count--
 	switch {
 	case q.count == 0:
@@ -187,7 +187,7 @@ func (t Tx) remove(q *fifo, prefix []byte, seq uint64) {
 // pop removes and returns the oldest record. Precondition: there is one.
 func (t Tx) pop(q *fifo, prefix []byte) (seq uint64, value []byte) {
 	seq, value = q.first, t.MustGet(keyAt(prefix, q.first))
-	t.Spend(len(value) / kernel.ReadPerCost)
+	t.Spend(len(value) / txn.ReadBytesPerCost)
 	t.remove(q, prefix, seq)
 	return seq, value
 }

@@ -5,9 +5,12 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -25,17 +28,17 @@ import (
 //   - With the run that consumed it (prefixUnanswered). It is unanswered when that run ends.
 
 // outcomeKeptMS is how long the outcome of a request is stored: as long as an idempotency key.
-const outcomeKeptMS = kernel.UserKeyMS
+const outcomeKeptMS = submit.KeyTTLMS
 
 // sendRequest implements SendSignal for a request, whose own record recognizes a repetition.
 // Precondition: check has accepted c.
-func (t Tx) sendRequest(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.Origin) kernel.Answer {
+func (t Tx) sendRequest(c *fsmpb.SendSignal, l *bufferedSignal, from txn.Origin) txn.Answer {
 	id, r := t.requestID(c)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	if q := t.request(id); q != nil {
-		return kernel.Answer{Job: q.Job, Existing: true, Request: id}
+		return txn.Answer{Job: q.Job, Existing: true, Request: id}
 	}
 	t.saveRequest(id, &Request{Namespace: c.Namespace}) // first, because a step may consume it at once
 	l.request = id
@@ -54,11 +57,11 @@ func (t Tx) sendRequest(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.Orig
 
 // requestID derives a request's ID from its key and its address as given, so that a repetition is
 // recognized even when the address leads to another job, or to none.
-func (t Tx) requestID(c *fsmpb.SendSignal) (id record.KeyHash, r *kernel.Refusal) {
+func (t Tx) requestID(c *fsmpb.SendSignal) (id record.KeyHash, r *refusal.Refusal) {
 	var to string
 	switch {
 	case c.Key == "":
-		r = kernel.Refuse(kernel.CodeInvalid, "a request needs a key")
+		r = refusal.New(refusal.CodeInvalid, "a request needs a key")
 	case c.Start != nil:
 		to, _, r = t.checkStart(c)
 	case c.Unique != "":
@@ -76,7 +79,7 @@ func (t Tx) requestID(c *fsmpb.SendSignal) (id record.KeyHash, r *kernel.Refusal
 // request returns the record of a request, or nil.
 func (t Tx) request(id record.KeyHash) *Request {
 	b := t.Get(keyRequest(id))
-	t.Spend(kernel.KeyCost + len(b)/kernel.ReadPerCost)
+	t.Spend(txn.KeyCost + len(b)/txn.ReadBytesPerCost)
 	if b == nil {
 		return nil
 	}
@@ -98,7 +101,7 @@ func (t Tx) pending(id record.KeyHash) *Request {
 func (t Tx) saveRequest(id record.KeyHash, q *Request) {
 	b := q.encode()
 	t.Set(keyRequest(id), b)
-	t.Spend(kernel.KeyCost + len(b)/kernel.WritePerCost)
+	t.Spend(txn.KeyCost + len(b)/txn.WriteBytesPerCost)
 }
 
 // conclude stores the outcome of a request and wakes its callers.
@@ -126,7 +129,7 @@ func (t Tx) DropRequestIn(namespace string, id record.KeyHash, stored []byte) {
 
 // unanswered returns the list of the pending requests that a job's current run has consumed.
 func (t Tx) unanswered(job record.JobID) (list fifo) {
-	t.Spend(kernel.KeyCost)
+	t.Spend(txn.KeyCost)
 	if b := t.Get(keyUnanswered(job)); b != nil {
 		list = decodeUnanswered(b)
 	}
@@ -142,7 +145,7 @@ func (t Tx) saveUnanswered(job record.JobID, list fifo) {
 }
 
 // consumed is called when a step of j gets a signal.
-func (t Tx) consumed(j *kernel.Job, l *bufferedSignal) {
+func (t Tx) consumed(j *job.Job, l *bufferedSignal) {
 	q := t.pending(l.request)
 	if q == nil {
 		return
@@ -167,7 +170,7 @@ func (t Tx) unlist(q *Request) {
 
 // returned is called when a consumed signal goes back to its buffer. It returns the request's ID
 // if its caller still waits, and otherwise zero.
-func (t Tx) returned(j *kernel.Job, id record.KeyHash) record.KeyHash {
+func (t Tx) returned(j *job.Job, id record.KeyHash) record.KeyHash {
 	q := t.pending(id)
 	if q == nil || q.place == 0 || q.Job != j.ID { // a later request may have reused the key
 		return record.KeyHash{}
@@ -182,7 +185,7 @@ func (t Tx) returned(j *kernel.Job, id record.KeyHash) record.KeyHash {
 // copies the request with the results of the original job.
 //
 // Precondition: job.CheckReplies has accepted them.
-func (t Tx) Reply(j *kernel.Job, replies []*fsmpb.Reply) {
+func (t Tx) Reply(j *job.Job, replies []*fsmpb.Reply) {
 	for _, r := range replies {
 		id := record.KeyHash(r.Request)
 		q := t.request(id)
@@ -203,15 +206,15 @@ func (t Tx) Reply(j *kernel.Job, replies []*fsmpb.Reply) {
 }
 
 // descends reports whether j is the job with the given ID, or one of its descendants.
-func (t Tx) descends(j *kernel.Job, ancestor record.JobID) bool {
+func (t Tx) descends(j *job.Job, ancestor record.JobID) bool {
 	for j != nil && j.ID != ancestor {
-		j = workflow.ParentOf(&t.Tx.Tx, j)
+		j = workflow.ParentOf(t.Core(), j)
 	}
 	return j != nil
 }
 
 // endOfRun says how a job's run has ended, for the callers that it leaves without a reply.
-func endOfRun(j *kernel.Job) string {
+func endOfRun(j *job.Job) string {
 	if !j.State.Ended() {
 		return "job " + j.ID.String() + " continued as new"
 	}
@@ -219,10 +222,10 @@ func endOfRun(j *kernel.Job) string {
 }
 
 // abandonConsumed concludes the requests that a job's ended run has consumed and not answered.
-func (t Tx) abandonConsumed(j *kernel.Job) { t.abandonOldest(j, 0) }
+func (t Tx) abandonConsumed(j *job.Job) { t.abandonOldest(j, 0) }
 
 // abandonOldest is abandonConsumed for all but the latest keep requests.
-func (t Tx) abandonOldest(j *kernel.Job, keep uint64) {
+func (t Tx) abandonOldest(j *job.Job, keep uint64) {
 	if !t.Since(meta.VersionRequests) {
 		return
 	}
@@ -241,7 +244,7 @@ func (t Tx) abandonOldest(j *kernel.Job, keep uint64) {
 }
 
 // dropBuffered removes the requests from the inbox of an ended job. Plain signals stay.
-func (t Tx) dropBuffered(j *kernel.Job) {
+func (t Tx) dropBuffered(j *job.Job) {
 	if !t.Since(meta.VersionRequests) {
 		return
 	}

@@ -3,7 +3,7 @@ package signals
 import (
 	"bytes"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -102,11 +102,11 @@ func (v View) Request(namespace string, id record.KeyHash) (q *Request, err erro
 			return q, nil
 		}
 	}
-	return nil, kernel.ErrNotFound
+	return nil, job.ErrNotFound
 }
 
 // checkUnanswered verifies the list of the requests that a job has consumed and not answered.
-func (c Checker) checkUnanswered(j *kernel.Job) {
+func (c Checker) checkUnanswered(j *job.Job) {
 	disk, prefix := c.M.Stored(), prefixUnanswered(j.ID)
 	var list fifo
 	if b := disk.Get(keyUnanswered(j.ID)); b != nil {
@@ -126,7 +126,7 @@ func (c Checker) checkUnanswered(j *kernel.Job) {
 }
 
 // checkQueuedRequests verifies that the requests in a queue of a job's inbox are marked.
-func (c Checker) checkQueuedRequests(j *kernel.Job, q *queue) {
+func (c Checker) checkQueuedRequests(j *job.Job, q *queue) {
 	disk := c.M.Stored()
 	disk.Scan(q.prefix(), record.PrefixEnd(q.prefix()), func(k, v []byte) bool {
 		id := decodeSignal(bytes.Clone(v)).request

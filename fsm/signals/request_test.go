@@ -10,7 +10,10 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -51,7 +54,7 @@ func (s *scenario) outcome(id record.KeyHash, state, text string) {
 func server(t *testing.T) *dag.Graph { return graph(t, true, "h", await("go"), task("h", "@go")) }
 
 func TestRequest_EachCallerGetsItsOwnReply(t *testing.T) {
-	s, job := newScenario(t, kernel.Version), fsmtest.JobID("a")
+	s, job := newScenario(t, meta.Version), fsmtest.JobID("a")
 	s.do(fsmtest.Submit("a", server(t), "0"))
 	ids := []record.KeyHash{s.call(job, "k1", 1), s.call(job, "k2", 2), s.call(job, "k3", 3)}
 	for n, id := range ids {
@@ -79,7 +82,7 @@ func TestRequest_EachCallerGetsItsOwnReply(t *testing.T) {
 }
 
 func TestRequest_TheStepSeesItsID(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.do(fsmtest.Submit("a", graph(t, false, "go", await("go")), "0"))
 	id := s.call(fsmtest.JobID("a"), "~generated", 7)
 	if got, want := s.Result(fsmtest.JobID("a")), `{"value":7,"request":"`+hex.EncodeToString(id[:])+`","at":`; !strings.HasPrefix(got, want) {
@@ -89,15 +92,15 @@ func TestRequest_TheStepSeesItsID(t *testing.T) {
 }
 
 func TestRequest_AReplyCommitsWithItsResult(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.do(fsmtest.Submit("a", graph(t, false, "i", await("go"), task("h", "@go"), task("i", "$h")), "0"))
 	id := s.call(fsmtest.JobID("a"), "k", 1)
 	stale := s.next("1")
 	s.do(fsmtest.Release(stale))
-	s.rejected(replying(fsmtest.Complete(stale, "2"), id, `"stale"`), kernel.CodeStale, "")
+	s.rejected(replying(fsmtest.Complete(stale, "2"), id, `"stale"`), refusal.CodeStale, "")
 	g := s.next("1")
-	s.rejected(replying(fsmtest.Complete(g, "2"), id, `{`), kernel.CodeInvalid, "JSON")
-	s.rejected(replying(fsmtest.Complete(g, "2"), id, `"`+strings.Repeat("x", kernel.InlineMax)+`"`), kernel.CodeTooLarge, "bytes in total")
+	s.rejected(replying(fsmtest.Complete(g, "2"), id, `{`), refusal.CodeInvalid, "JSON")
+	s.rejected(replying(fsmtest.Complete(g, "2"), id, `"`+strings.Repeat("x", job.MaxInline)+`"`), refusal.CodeTooLarge, "bytes in total")
 	s.outcome(id, "PENDING", "")
 	rejection := fsmtest.Complete(g, "2")
 	rejection.GetCompleteTask().Replies = []*fsmpb.Reply{{Request: id[:], Rejection: &fsmpb.Error{Message: "too much"}}}
@@ -108,7 +111,7 @@ func TestRequest_AReplyCommitsWithItsResult(t *testing.T) {
 }
 
 func TestRequest_OnlyTheConsumerAndItsChildrenReply(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	g := fsmtest.Build(t, "parent", func(b *dag.Builder) {
 		asked := b.Signal("go", dag.Step{Task: "go", Input: dag.Input()})
 		b.Output(b.Job("child", fsmtest.OneStep(t, dag.Options{}), dag.Step{Input: dag.Pick(asked, "/value")}))
@@ -122,7 +125,7 @@ func TestRequest_OnlyTheConsumerAndItsChildrenReply(t *testing.T) {
 }
 
 func TestRequest_NoCallerWaitsForAnEndedRun(t *testing.T) {
-	s, job := newScenario(t, kernel.Version), fsmtest.JobID("a")
+	s, job := newScenario(t, meta.Version), fsmtest.JobID("a")
 	s.do(fsmtest.Submit("a", server(t), "0"))
 	forgotten, failing := s.call(job, "k1", 1), s.call(job, "k2", 2)
 	s.do(send(job, "go", 3))
@@ -133,7 +136,7 @@ func TestRequest_NoCallerWaitsForAnEndedRun(t *testing.T) {
 	s.outcome(failing, "UNANSWERED", "ended as FAILURE")
 	s.outcome(buffered, "DROPPED", "before a step consumed")
 	s.expect(job, record.JobFailure, 1)
-	s.rejected(asRequest("k5", send(job, "go", 5)), kernel.CodeConflict, "has ended")
+	s.rejected(asRequest("k5", send(job, "go", 5)), refusal.CodeConflict, "has ended")
 
 	// The retry finishes the request that it had consumed, and never sees the dropped one.
 	s.do(fsmtest.Retry(job))
@@ -149,8 +152,8 @@ func TestRequest_NoCallerWaitsForAnEndedRun(t *testing.T) {
 }
 
 func TestRequest_TheNextJobOfAnEntityAnswers(t *testing.T) {
-	s, g := newScenario(t, kernel.Version), graph(t, false, "h", await("go"), task("h", "@go"))
-	start := func(n int) kernel.Answer {
+	s, g := newScenario(t, meta.Version), graph(t, false, "h", await("go"), task("h", "@go"))
+	start := func(n int) txn.Answer {
 		return s.do(asRequest(fmt.Sprint("k", n), withSignal(fsmtest.Submit(fmt.Sprint("job", n), g, "0"), "entity", n))).Answers[0]
 	}
 	ids := []record.KeyHash{start(0).Request, start(1).Request, start(2).Request}
@@ -166,7 +169,7 @@ func TestRequest_TheNextJobOfAnEntityAnswers(t *testing.T) {
 }
 
 func TestRequest_ALostRaceReturnsItToTheBuffer(t *testing.T) {
-	s, job := newScenario(t, kernel.Version), fsmtest.JobID("a")
+	s, job := newScenario(t, meta.Version), fsmtest.JobID("a")
 	s.do(fsmtest.Submit("a", graph(t, true, "z",
 		await("go"), task("h", "@go"), task("other", input), race("r", "", "$h", "$other"), task("z", winner("r"))), "0"))
 	id := s.call(job, "k", 1)
@@ -175,13 +178,13 @@ func TestRequest_ALostRaceReturnsItToTheBuffer(t *testing.T) {
 	s.handle("5", "true")
 	s.wait(1000)
 	s.outcome(id, "PENDING", "")
-	i := slices.IndexFunc(s.running, func(g kernel.Grant) bool { return g.Step == "h" })
+	i := slices.IndexFunc(s.running, func(g txn.Grant) bool { return g.Step == "h" })
 	s.do(replying(fsmtest.Complete(s.running[i], "6"), id, `"second run"`))
 	s.outcome(id, "REPLIED", "second run")
 }
 
 func TestRequest_ForASubject(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	early := s.do(asRequest("k", sendAbout("7", "go", 1))).Answers[0].Request
 	lost := s.do(asRequest("k", sendAbout("8", "go", 2))).Answers[0].Request
 	s.do(fsmtest.Submit("a", graph(t, false, "h", await("go", `"options":{"subject":"/0"}`), task("h", "@go")), "[7]"))
@@ -192,7 +195,7 @@ func TestRequest_ForASubject(t *testing.T) {
 }
 
 func TestRequest_DeletingTheNamespaceLeavesNothing(t *testing.T) {
-	s, job := newScenario(t, kernel.Version), fsmtest.JobID("a")
+	s, job := newScenario(t, meta.Version), fsmtest.JobID("a")
 	s.do(fsmtest.Submit("a", server(t), "0"), asRequest("k", sendAbout("8", "go", 2)))
 	s.call(job, "k1", 1)
 	s.call(job, "k2", 2)
@@ -207,7 +210,7 @@ func TestRequest_DeletingTheNamespaceLeavesNothing(t *testing.T) {
 
 // An older binary ignores both fields, so this one must too.
 func TestRequest_IsAPlainSignalBelowVersion6(t *testing.T) {
-	s := newScenario(t, kernel.Version5)
+	s := newScenario(t, meta.Version5)
 	s.do(fsmtest.Submit("a", server(t), "0"))
 	id := s.call(fsmtest.JobID("a"), "k", 1)
 	s.do(replying(fsmtest.Complete(s.next("1"), "false"), id, "{"))

@@ -13,6 +13,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -21,7 +23,7 @@ import (
 type scenario struct {
 	*fsmtest.Harness
 	t       *testing.T
-	running []kernel.Grant
+	running []txn.Grant
 }
 
 func newScenario(t *testing.T, version uint32) *scenario {
@@ -31,7 +33,7 @@ func newScenario(t *testing.T, version uint32) *scenario {
 }
 
 // do applies commands that must all be accepted.
-func (s *scenario) do(cmds ...*fsmpb.Command) *kernel.Result {
+func (s *scenario) do(cmds ...*fsmpb.Command) *txn.Result {
 	s.t.Helper()
 	r := s.Apply(cmds...)
 	for i, a := range r.Answers {
@@ -49,7 +51,7 @@ func (s *scenario) wait(ms int64) {
 }
 
 // next checks the inputs of all running tasks, and removes and returns the oldest.
-func (s *scenario) next(inputs ...string) kernel.Grant {
+func (s *scenario) next(inputs ...string) txn.Grant {
 	s.t.Helper()
 	var got []string
 	for _, g := range s.running {
@@ -59,7 +61,7 @@ func (s *scenario) next(inputs ...string) kernel.Grant {
 		s.t.Fatalf("running tasks have the inputs %q, want %q", got, inputs)
 	}
 	if len(got) == 0 {
-		return kernel.Grant{}
+		return txn.Grant{}
 	}
 	g := s.running[0]
 	s.running = s.running[1:]
@@ -82,7 +84,7 @@ func (s *scenario) expect(id record.JobID, state record.JobState, buffered uint6
 	return j.Next
 }
 
-func (s *scenario) rejected(c *fsmpb.Command, code kernel.Code, text string) {
+func (s *scenario) rejected(c *fsmpb.Command, code refusal.Code, text string) {
 	s.t.Helper()
 	if r := s.Apply(c).Answers[0].Refusal; r == nil || r.Code != code || !strings.Contains(r.Message, text) {
 		s.t.Fatalf("got %v, want %s with %q", r, code, text)

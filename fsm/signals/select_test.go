@@ -6,6 +6,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -28,13 +30,13 @@ func TestSelect_ConsumesOneSignalInOrderOfArrival(t *testing.T) {
 		"plain":    {graph: graph(t, true, "last", await("add"), await("remove"), race("first", "", "@add", "@remove"), task("last", winner("first")))},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScenario(t, kernel.Version)
+			s := newScenario(t, meta.Version)
 			s.do(fsmtest.Submit("a", c.graph, `[7]`))
 			for i, name := range names {
 				if c.subject && i%3 != 1 {
 					s.do(sendAbout("7", name, i))
 				} else {
-					s.do(send(job, name, i))
+					s.do(send(jobA, name, i))
 				}
 			}
 			for i := range names {
@@ -43,7 +45,7 @@ func TestSelect_ConsumesOneSignalInOrderOfArrival(t *testing.T) {
 				}
 				s.handle(fmt.Sprint(i), fmt.Sprint(i < len(names)-1))
 			}
-			s.expect(job, record.JobSuccess, 0)
+			s.expect(jobA, record.JobSuccess, 0)
 			s.Replay(3)
 		})
 	}
@@ -53,47 +55,47 @@ func TestSelect_KeepsOrderWhenTheBudgetIsSpent(t *testing.T) {
 	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
 	for cost := 6; cost < 60; cost += 3 {
 		kernel.EntryCost = cost
-		s := newScenario(t, kernel.Version)
+		s := newScenario(t, meta.Version)
 		s.do(fsmtest.Submit("a", graph(t, false, "last", task("ask", input), await("add", after("ask")), await("remove", after("ask")),
 			race("first", "", "@add", "@remove"), task("last", winner("first"))), `0`))
-		s.do(send(job, "remove", 1))
-		s.do(send(job, "add", 2))
+		s.do(send(jobA, "remove", 1))
+		s.do(send(jobA, "add", 2))
 		s.handle("0", "0")
 		for range 8 {
 			s.wait(1)
 		}
 		s.handle("1", "1")
-		s.expect(job, record.JobSuccess, 1)
+		s.expect(jobA, record.JobSuccess, 1)
 	}
 }
 
 func TestSelect_ClosedCasesNeitherListenNorTimeOut(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	g := graph(t, false, "first", await("yes", `"options":{"subject":"/0","within_ms":1000}`), await("no"),
 		task("onYes", input, after("yes")), task("onNo", "@no"), race("first", "", "$onYes", "$onNo"))
 	other := fsmtest.JobID("b")
 	s.do(fsmtest.Submit("a", g, `[7]`), fsmtest.Submit("b", graph(t, false, "yes", await("yes", `"options":{"subject":"/0"}`)), `[7]`))
-	s.do(send(job, "no", 1))
-	s.rejected(send(job, "yes", 2), kernel.CodeConflict, "any more")
+	s.do(send(jobA, "no", 1))
+	s.rejected(send(jobA, "yes", 2), refusal.CodeConflict, "any more")
 	if a := s.do(sendAbout("7", "yes", 3)).Answers[0]; a.Job != other {
 		t.Errorf("the signal went to %s, want the job that still listens", a.Job)
 	}
 	s.wait(2000)
 	s.handle("1", "1")
-	s.expect(job, record.JobSuccess, 0)
+	s.expect(jobA, record.JobSuccess, 0)
 	s.Replay(3)
 }
 
 func TestSelect_FailedHandlerFailsTheJobAndKeepsItsSignal(t *testing.T) {
-	s := newScenario(t, kernel.Version)
-	s.do(fsmtest.Submit("a", selectLoop(t), `0`), send(job, "remove", 1), send(job, "add", 2))
+	s := newScenario(t, meta.Version)
+	s.do(fsmtest.Submit("a", selectLoop(t), `0`), send(jobA, "remove", 1), send(jobA, "add", 2))
 	s.do(fsmtest.Failure(s.next("1"), "broken", true))
-	s.expect(job, record.JobFailure, 1)
-	s.do(fsmtest.Retry(job))
+	s.expect(jobA, record.JobFailure, 1)
+	s.do(fsmtest.Retry(jobA))
 	for _, step := range [][2]string{{"1", "1"}, {"1", "true"}, {"2", "2"}, {"2", "false"}} {
 		s.handle(step[0], step[1])
 	}
-	s.expect(job, record.JobSuccess, 0)
+	s.expect(jobA, record.JobSuccess, 0)
 	s.Replay(3)
 }
 
@@ -103,12 +105,12 @@ func threeCases(t *testing.T, options string) *dag.Graph {
 }
 
 func TestSelect_SomeOfConsumesAsManyAsItNeeds(t *testing.T) {
-	s := newScenario(t, kernel.Version)
-	s.do(fsmtest.Submit("a", threeCases(t, `"need":2`), `0`), send(job, "c", 1), send(job, "b", 2), send(job, "a", 3))
+	s := newScenario(t, meta.Version)
+	s.do(fsmtest.Submit("a", threeCases(t, `"need":2`), `0`), send(jobA, "c", 1), send(jobA, "b", 2), send(jobA, "a", 3))
 	s.handle("0", "0")
 	s.do(fsmtest.Complete(s.next("1", "2"), "1"))
 	s.handle("2", "2")
-	s.expect(job, record.JobSuccess, 1)
+	s.expect(jobA, record.JobSuccess, 1)
 
 	// With one of the two chosen handlers dead, the third case cannot make up for it.
 	b := fsmtest.JobID("b")
@@ -119,13 +121,13 @@ func TestSelect_SomeOfConsumesAsManyAsItNeeds(t *testing.T) {
 }
 
 func TestSelect_LetRunClosesNothing(t *testing.T) {
-	s := newScenario(t, kernel.Version)
-	s.do(fsmtest.Submit("a", threeCases(t, `"let_run":true`), `0`), send(job, "c", 1), send(job, "b", 2), send(job, "a", 3))
+	s := newScenario(t, meta.Version)
+	s.do(fsmtest.Submit("a", threeCases(t, `"let_run":true`), `0`), send(jobA, "c", 1), send(jobA, "b", 2), send(jobA, "a", 3))
 	s.handle("0", "0")
 	s.do(fsmtest.Complete(s.next("1", "2", "3"), "1"))
 	s.do(fsmtest.Complete(s.next("2", "3"), "2"))
 	s.handle("3", "3")
-	s.expect(job, record.JobSuccess, 0)
+	s.expect(jobA, record.JobSuccess, 0)
 }
 
 func TestSelect_OtherBranchesStillHearTheirSignal(t *testing.T) {
@@ -134,14 +136,14 @@ func TestSelect_OtherBranchesStillHearTheirSignal(t *testing.T) {
 		"task in lead": {task("ask", input), await("go", after("ask")), task("work", "@go")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newScenario(t, kernel.Version)
+			s := newScenario(t, meta.Version)
 			s.do(fsmtest.Submit("a", graph(t, false, "first", append(first, await("stop"), race("first", "", "$work", "@stop"))...), `0`))
 			if len(s.running) > 0 {
 				s.handle("0", "0")
 			}
-			s.do(send(job, "go", 1), send(job, "stop", 2))
-			s.expect(job, record.JobSuccess, 1)
-			if got := s.Result(job); got != `{"values":[2],"of":[1]}` {
+			s.do(send(jobA, "go", 1), send(jobA, "stop", 2))
+			s.expect(jobA, record.JobSuccess, 1)
+			if got := s.Result(jobA); got != `{"values":[2],"of":[1]}` {
 				t.Errorf("result %s", got)
 			}
 		})
@@ -155,24 +157,24 @@ func timedLoop(t *testing.T) *dag.Graph {
 }
 
 func TestRace_InterruptedSignalIsDeliveredAgainFirst(t *testing.T) {
-	s := newScenario(t, kernel.Version)
-	s.do(fsmtest.Submit("a", timedLoop(t), `0`), send(job, "go", 1), send(job, "go", 2))
+	s := newScenario(t, meta.Version)
+	s.do(fsmtest.Submit("a", timedLoop(t), `0`), send(jobA, "go", 1), send(jobA, "go", 2))
 	s.next("1")
 	s.wait(1000)
 	s.handle("0", `"late"`)
 	s.handle(`"late"`, "true")
-	s.expect(job, record.JobRunning, 2) // the run consumed nothing, so the next one is not immediate
+	s.expect(jobA, record.JobRunning, 2) // the run consumed nothing, so the next one is not immediate
 	s.wait(1)
 	for _, step := range [][2]string{{"1", "1"}, {"1", "true"}, {"2", "2"}, {"2", "false"}} {
 		s.handle(step[0], step[1])
 	}
-	s.expect(job, record.JobSuccess, 0)
+	s.expect(jobA, record.JobSuccess, 0)
 	s.Replay(3)
 }
 
 func TestRace_SignalOfAFailedBranchIsNotDeliveredAgain(t *testing.T) {
-	s := newScenario(t, kernel.Version)
-	s.do(fsmtest.Submit("a", timedLoop(t), `0`), send(job, "go", 1), send(job, "go", 2))
+	s := newScenario(t, meta.Version)
+	s.do(fsmtest.Submit("a", timedLoop(t), `0`), send(jobA, "go", 1), send(jobA, "go", 2))
 	s.do(fsmtest.Failure(s.next("1"), "poison", true))
 	s.wait(1000)
 	s.handle("0", "0")
@@ -181,9 +183,9 @@ func TestRace_SignalOfAFailedBranchIsNotDeliveredAgain(t *testing.T) {
 }
 
 func TestSelect_UnderwayAtTheUpgradeLosesNothing(t *testing.T) {
-	s := newScenario(t, kernel.Version4)
-	s.do(fsmtest.Submit("a", selectLoop(t), `0`), send(job, "add", 1), send(job, "remove", 2), send(job, "add", 3), send(job, "remove", 4))
-	s.do(kernel.FinishUpgrade(kernel.Version))
+	s := newScenario(t, meta.Version4)
+	s.do(fsmtest.Submit("a", selectLoop(t), `0`), send(jobA, "add", 1), send(jobA, "remove", 2), send(jobA, "add", 3), send(jobA, "remove", 4))
+	s.do(kernel.FinishUpgrade(meta.Version))
 	s.do(fsmtest.Complete(s.next("1", "2"), "1"))
 	s.running = s.running[1:] // canceled
 	s.handle("1", "true")
@@ -192,6 +194,6 @@ func TestSelect_UnderwayAtTheUpgradeLosesNothing(t *testing.T) {
 		s.handle(fmt.Sprint(i), fmt.Sprint(i))
 		s.handle(fmt.Sprint(i), fmt.Sprint(i < 4))
 	}
-	s.expect(job, record.JobSuccess, 0)
+	s.expect(jobA, record.JobSuccess, 0)
 	s.Replay(3)
 }

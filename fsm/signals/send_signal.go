@@ -11,8 +11,11 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/unique"
 )
@@ -37,17 +40,17 @@ const (
 //
 // Refusals: INVALID, NOT_FOUND (the job), CONFLICT (the job has ended, or none of its steps will
 // receive the signal), TOO_LARGE.
-func (t Tx) SendSignal(c *fsmpb.SendSignal) kernel.Answer { return t.send(c, "", kernel.OfCaller) }
+func (t Tx) SendSignal(c *fsmpb.SendSignal) txn.Answer { return t.send(c, "", txn.FromCaller) }
 
 // SendMessage is like SendSignal, for a webhook message. A job that it starts may use the headroom
 // that quotas give to messages.
-func (t Tx) SendMessage(c *fsmpb.SendSignal) kernel.Answer { return t.send(c, "", kernel.OfMessage) }
+func (t Tx) SendMessage(c *fsmpb.SendSignal) txn.Answer { return t.send(c, "", txn.FromWebhook) }
 
 // send implements SendSignal. If the signal came through an approval link, link names the link's
 // creator, when known.
-func (t Tx) send(c *fsmpb.SendSignal, link string, from kernel.Origin) kernel.Answer {
+func (t Tx) send(c *fsmpb.SendSignal, link string, from txn.Origin) txn.Answer {
 	if r := t.check(c); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	l := &bufferedSignal{
 		name: strings.Clone(c.Name), value: append([]byte(nil), c.Value...), by: strings.Clone(c.By),
@@ -63,7 +66,7 @@ func (t Tx) send(c *fsmpb.SendSignal, link string, from kernel.Origin) kernel.An
 }
 
 // route sends a signal to the address in c. A repetition of key is ignored, unless key is "".
-func (t Tx) route(c *fsmpb.SendSignal, key string, l *bufferedSignal, from kernel.Origin) kernel.Answer {
+func (t Tx) route(c *fsmpb.SendSignal, key string, l *bufferedSignal, from txn.Origin) txn.Answer {
 	if c.Subject != "" {
 		return t.toSubject(c, key, l)
 	}
@@ -72,33 +75,33 @@ func (t Tx) route(c *fsmpb.SendSignal, key string, l *bufferedSignal, from kerne
 	}
 	j, r := t.targetJob(c)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	to, sinceMS := j.ID, j.CreatedMS
-	if t.Since(kernel.VersionSignalBuffers) && j.Opts.Unique != nil {
+	if t.Since(meta.VersionSignalBuffers) && j.Opts.Unique != nil {
 		to, sinceMS = t.inbox(j).chain(j) // the first copy of a repeated signal may have gone to an earlier job of the entity
 	}
 	dedup := dedupHash(c.Namespace, c.Name, string(to[:]), key)
 	if _, yes := t.repeated(key, dedup, sinceMS); yes {
-		return kernel.Answer{Job: j.ID, State: j.State, Existing: true}
+		return txn.Answer{Job: j.ID, State: j.State, Existing: true}
 	}
-	if !t.Since(kernel.VersionSignalBuffers) {
+	if !t.Since(meta.VersionSignalBuffers) {
 		return t.toJobV4(j, l, key, dedup)
 	}
 	if r := t.accept(j, l, false); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	t.remember(key, dedup)
 	t.deliverBuffered(j)
-	return kernel.Answer{Job: j.ID, State: j.State}
+	return txn.Answer{Job: j.ID, State: j.State}
 }
 
 // accept adds a signal to a job's inbox. With force it does so even if no remaining step will
 // receive the signal. That is for an entity, whose next job may receive it, and for a submission
 // that has already created its job and so cannot be rejected.
-func (t Tx) accept(j *kernel.Job, l *bufferedSignal, force bool) *kernel.Refusal {
+func (t Tx) accept(j *job.Job, l *bufferedSignal, force bool) *refusal.Refusal {
 	if j.State.Ended() {
-		return kernel.Refuse(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
+		return refusal.New(refusal.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
 	}
 	_, waits, r := t.receiver(j, l.name)
 	if r != nil && !(force && j.Plan.Graph.Listens()) {
@@ -106,7 +109,7 @@ func (t Tx) accept(j *kernel.Job, l *bufferedSignal, force bool) *kernel.Refusal
 	}
 	in := t.inbox(j)
 	if n := in.count(); n >= bufferMax && (!waits || in.find(l.name) != nil) {
-		return kernel.Refuse(kernel.CodeTooLarge,
+		return refusal.New(refusal.CodeTooLarge,
 			"job %s has %d buffered signals, the maximum: send more when it has consumed some", j.ID, n)
 	}
 	t.buffer(in, l.name, t.NextSeq(), l.encode())
@@ -115,7 +118,7 @@ func (t Tx) accept(j *kernel.Job, l *bufferedSignal, force bool) *kernel.Refusal
 	return nil
 }
 
-func (t Tx) check(c *fsmpb.SendSignal) *kernel.Refusal {
+func (t Tx) check(c *fsmpb.SendSignal) *refusal.Refusal {
 	addresses := 0
 	for _, given := range []bool{len(c.Job) > 0, c.JobKey != "", c.Unique != "", c.Subject != "", c.Start != nil} {
 		if given {
@@ -123,40 +126,40 @@ func (t Tx) check(c *fsmpb.SendSignal) *kernel.Refusal {
 		}
 	}
 	switch {
-	case !t.Since(kernel.VersionSignals):
-		return kernel.Refuse(kernel.CodeInvalid,
-			"signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
+	case !t.Since(meta.VersionSignals):
+		return refusal.New(refusal.CodeInvalid,
+			"signals need cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSignals)
 	case !dag.ValidName(c.Name):
-		return kernel.Refuse(kernel.CodeInvalid, "a signal name must be 1 to 255 letters, digits and ._/-")
-	case !kernel.ValidName(c.Namespace):
-		return kernel.Refuse(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
+		return refusal.New(refusal.CodeInvalid, "a signal name must be 1 to 255 letters, digits and ._/-")
+	case !refusal.ValidName(c.Namespace):
+		return refusal.New(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	case addresses != 1:
-		return kernel.Refuse(kernel.CodeInvalid,
+		return refusal.New(refusal.CodeInvalid,
 			"a signal needs exactly one target: a job id, an idempotency key, a unique key, a job to start, or a subject")
 	case c.Unique != "" && c.Workflow == "":
-		return kernel.Refuse(kernel.CodeInvalid, "a unique key belongs to a workflow: give the workflow's name too")
-	case c.Key != "" && !kernel.ValidName(c.Key) || c.Subject != "" && !kernel.ValidName(c.Subject):
-		return kernel.Refuse(kernel.CodeInvalid, "a signal's key and subject must be at most 255 bytes, without control characters")
+		return refusal.New(refusal.CodeInvalid, "a unique key belongs to a workflow: give the workflow's name too")
+	case c.Key != "" && !refusal.ValidName(c.Key) || c.Subject != "" && !refusal.ValidName(c.Subject):
+		return refusal.New(refusal.CodeInvalid, "a signal's key and subject must be at most 255 bytes, without control characters")
 	case len(c.By) > senderMax || !utf8.ValidString(c.By):
-		return kernel.Refuse(kernel.CodeInvalid, "a signal's sender must be at most %d bytes of text", senderMax)
-	case len(c.Value) > kernel.InlineMax:
-		return kernel.Refuse(kernel.CodeTooLarge,
+		return refusal.New(refusal.CodeInvalid, "a signal's sender must be at most %d bytes of text", senderMax)
+	case len(c.Value) > job.MaxInline:
+		return refusal.New(refusal.CodeTooLarge,
 			"the signal has %d bytes, the limit is %d: send a reference to large values",
-			len(c.Value), kernel.InlineMax)
+			len(c.Value), job.MaxInline)
 	case !json.Valid(c.Value):
-		return kernel.Refuse(kernel.CodeInvalid, "a signal's value must be a JSON document, or null")
+		return refusal.New(refusal.CodeInvalid, "a signal's value must be a JSON document, or null")
 	}
 	return nil
 }
 
 // targetJob returns the job that a signal addresses by ID, idempotency key or unique key.
-func (t Tx) targetJob(c *fsmpb.SendSignal) (*kernel.Job, *kernel.Refusal) {
-	var j *kernel.Job
+func (t Tx) targetJob(c *fsmpb.SendSignal) (*job.Job, *refusal.Refusal) {
+	var j *job.Job
 	what := "job"
 	switch {
 	case c.JobKey != "":
 		what = portable.Sprintf("job with the key %q", c.JobKey)
-		if id, ok := t.JobOfKey(c.Namespace, c.JobKey); ok {
+		if id, ok := submit.JobOfKey(t.Core(), c.Namespace, c.JobKey); ok {
 			j = t.Job(id)
 		}
 	case c.Unique != "":
@@ -167,12 +170,12 @@ func (t Tx) targetJob(c *fsmpb.SendSignal) (*kernel.Job, *kernel.Refusal) {
 	default:
 		id, ok := record.JobIDOf(c.Job)
 		if !ok {
-			return nil, kernel.Refuse(kernel.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
+			return nil, refusal.New(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
 		}
 		what, j = "job "+id.String(), t.Job(id)
 	}
 	if j == nil || j.Namespace != c.Namespace {
-		return nil, kernel.Refuse(kernel.CodeNotFound, "there is no %s in the namespace %s", what, c.Namespace)
+		return nil, refusal.New(refusal.CodeNotFound, "there is no %s in the namespace %s", what, c.Namespace)
 	}
 	return j, nil
 }
@@ -180,7 +183,7 @@ func (t Tx) targetJob(c *fsmpb.SendSignal) (*kernel.Job, *kernel.Refusal) {
 // receiver finds the step that will receive the next signal with the given name. If a step is
 // waiting for it now, waits is true and i is that step. If no step can ever receive the signal,
 // receiver returns a refusal.
-func (t Tx) receiver(j *kernel.Job, name string) (i uint32, waits bool, r *kernel.Refusal) {
+func (t Tx) receiver(j *job.Job, name string) (i uint32, waits bool, r *refusal.Refusal) {
 	var names []string
 	finished, later := false, false
 	for n := range j.Steps {
@@ -206,12 +209,12 @@ func (t Tx) receiver(j *kernel.Job, name string) (i uint32, waits bool, r *kerne
 	hint := t.childHint(j, name)
 	switch {
 	case finished:
-		return 0, false, kernel.Refuse(kernel.CodeConflict, "no step of job %s takes the signal %s any more%s", j.ID, name, hint)
+		return 0, false, refusal.New(refusal.CodeConflict, "no step of job %s takes the signal %s any more%s", j.ID, name, hint)
 	case len(names) == 0:
-		return 0, false, kernel.Refuse(kernel.CodeConflict, "job %s waits for no signal%s", j.ID, hint)
+		return 0, false, refusal.New(refusal.CodeConflict, "job %s waits for no signal%s", j.ID, hint)
 	}
 	const maxNames = 10
-	return 0, false, kernel.Refuse(kernel.CodeConflict,
+	return 0, false, refusal.New(refusal.CodeConflict,
 		"job %s waits for no signal %s, but for %s%s",
 		j.ID, name, strings.Join(names[:min(len(names), maxNames)], ", "), hint)
 }
@@ -221,11 +224,11 @@ const maxHintJobs = 32
 
 // childHint returns a hint to append to a rejection, if the signal was probably meant for one of
 // the job's running descendants. Otherwise it returns "".
-func (t Tx) childHint(j *kernel.Job, name string) string {
-	if !t.Since(kernel.VersionSignalBuffers) {
+func (t Tx) childHint(j *job.Job, name string) string {
+	if !t.Since(meta.VersionSignalBuffers) {
 		return ""
 	}
-	family := []*kernel.Job{j}
+	family := []*job.Job{j}
 	for n := 0; n < len(family); n++ {
 		parent := family[n]
 		for i := range parent.Steps {
@@ -234,7 +237,7 @@ func (t Tx) childHint(j *kernel.Job, name string) string {
 				continue
 			}
 			if step.Kind == dag.StepJobs {
-				if g, err := t.Graph(kernel.GraphHashOf(step.Graph), step.Graph); err == nil && hasWait(g, name) {
+				if g, err := t.Graph(job.GraphHashOf(step.Graph), step.Graph); err == nil && hasWait(g, name) {
 					return fmt.Sprintf("; the child jobs of step %s wait for it: `fanfold job list --part-of %s` lists them", step.Name, parent.ID)
 				}
 				continue
@@ -256,8 +259,8 @@ func (t Tx) childHint(j *kernel.Job, name string) string {
 }
 
 // childOf returns the running child job of a step, or nil.
-func (t Tx) childOf(parent *kernel.Job, i uint32) *kernel.Job {
-	t.Spend(kernel.KeyCost)
+func (t Tx) childOf(parent *job.Job, i uint32) *job.Job {
+	t.Spend(txn.KeyCost)
 	b := t.Get(record.KeyChild(parent.Ref(i)))
 	if b == nil {
 		return nil

@@ -2,7 +2,11 @@ package signals
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -12,32 +16,32 @@ import (
 // job ended between them.
 
 // signalWithStart submits the signal's job unless it exists, and sends the signal to it.
-func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, from kernel.Origin) kernel.Answer {
+func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, from txn.Origin) txn.Answer {
 	to, opts, r := t.checkStart(c)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	var sinceMS int64
-	if to == string(c.Start.Job) && t.Since(kernel.VersionSignalBuffers) {
+	if to == string(c.Start.Job) && t.Since(meta.VersionSignalBuffers) {
 		if j := t.Job(record.JobID(c.Start.Job)); j != nil {
 			sinceMS = j.CreatedMS
 		}
 	}
 	h := dedupHash(c.Namespace, c.Name, to, key)
 	if o, yes := t.repeated(key, h, sinceMS); yes {
-		return kernel.Answer{Job: o.job, Existing: true}
+		return txn.Answer{Job: o.job, Existing: true}
 	}
-	a := kernel.SubmitJob(t.Tx, c.Start, from)
+	a := submit.SubmitJob(t.Core(), c.Start, from)
 	if a.Refusal != nil {
 		return a
 	}
 	j := t.Job(a.Job)
-	if j == nil || t.Since(kernel.VersionSignalBuffers) && j.Namespace != c.Namespace {
-		return kernel.No(kernel.CodeConflict,
+	if j == nil || t.Since(meta.VersionSignalBuffers) && j.Namespace != c.Namespace {
+		return txn.Reject(refusal.CodeConflict,
 			"job %s, which has the idempotency key %q, has ended and was purged: it takes no signals any more",
 			a.Job, c.Start.Key)
 	}
-	if !t.Since(kernel.VersionSignalBuffers) {
+	if !t.Since(meta.VersionSignalBuffers) {
 		r = t.toJobV4(j, l, key, h).Refusal
 	} else {
 		r = t.acceptWithSubmission(j, l, c.Start, opts, !a.Existing)
@@ -46,24 +50,24 @@ func (t Tx) signalWithStart(c *fsmpb.SendSignal, key string, l *bufferedSignal, 
 		}
 	}
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	if key != "" {
 		o := dedupRecord{until: t.Now + keptMS, job: j.ID}
-		if t.Since(kernel.VersionSignalBuffers) {
+		if t.Since(meta.VersionSignalBuffers) {
 			o.namespace = c.Namespace
 		}
 		t.Set(keyDedup(h), o.encode())
 	}
 	a.State = j.State
 	// for a message, Existing means a duplicate message, not an existing job
-	a.Existing = a.Existing && from != kernel.OfMessage
+	a.Existing = a.Existing && from != txn.FromWebhook
 	return a
 }
 
 // acceptWithSubmission gives a job a signal that came with a submission. The flag created says
 // whether that submission created the job.
-func (t Tx) acceptWithSubmission(j *kernel.Job, l *bufferedSignal, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *kernel.Refusal {
+func (t Tx) acceptWithSubmission(j *job.Job, l *bufferedSignal, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *refusal.Refusal {
 	entity := opts.Unique != nil && j.Opts.Unique != nil
 	if r := t.accept(j, l, entity || created); r != nil {
 		return r
@@ -82,27 +86,27 @@ func (t Tx) acceptWithSubmission(j *kernel.Job, l *bufferedSignal, c *fsmpb.Subm
 
 // checkStart validates the submission that comes with a signal. The first result identifies the job
 // for deduplication: by its unique key, its idempotency key, or else its ID.
-func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *kernel.Refusal) {
+func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *refusal.Refusal) {
 	s := c.Start
 	if _, ok := record.JobIDOf(s.Job); !ok || s.Namespace != c.Namespace {
-		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a job that a signal starts needs an id, and must be in the signal's namespace")
+		return to, nil, refusal.New(refusal.CodeInvalid, "a job that a signal starts needs an id, and must be in the signal's namespace")
 	}
 	graph, err := t.Graph(t.M.GraphHash(s.Graph), s.Graph)
 	if err != nil {
-		return to, nil, kernel.Refuse(kernel.CodeInvalid, "the graph cannot be used: %v", err)
+		return to, nil, refusal.New(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}
 	if !hasWait(graph, c.Name) && !t.declaresFunction(c.Namespace, graph) {
-		return to, nil, kernel.Refuse(kernel.CodeConflict, "the workflow %s waits for no signal %s", graph.Name, c.Name)
+		return to, nil, refusal.New(refusal.CodeConflict, "the workflow %s waits for no signal %s", graph.Name, c.Name)
 	}
-	opts, err = kernel.ParseOptions(s.Options)
+	opts, err = job.ParseOptions(s.Options)
 	if err != nil {
-		return to, nil, kernel.Refuse(kernel.CodeInvalid, "the options cannot be read: %v", err)
+		return to, nil, refusal.New(refusal.CodeInvalid, "the options cannot be read: %v", err)
 	}
 	to = string(s.Job)
 	u := opts.Unique
 	switch {
 	case u != nil && (u.Mode != fsmpb.Unique_UNIQUE || u.Scope == fsmpb.Unique_UNTIL_START || u.OnConflict != fsmpb.Unique_EXISTING):
-		return to, nil, kernel.Refuse(kernel.CodeInvalid,
+		return to, nil, refusal.New(refusal.CodeInvalid,
 			"a submission with a signal supports only the default unique mode, scope and conflict policy")
 	case u != nil:
 		to = "unique " + graph.Name + " " + u.Key

@@ -4,7 +4,11 @@ import (
 	"math"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -39,18 +43,18 @@ func (t Tx) addUsage(n, size int) {
 }
 
 // toSubject delivers a signal to the step that has waited longest for its subject, or buffers it.
-func (t Tx) toSubject(c *fsmpb.SendSignal, key string, l *bufferedSignal) kernel.Answer {
-	if !t.Since(kernel.VersionSignalBuffers) {
+func (t Tx) toSubject(c *fsmpb.SendSignal, key string, l *bufferedSignal) txn.Answer {
+	if !t.Since(meta.VersionSignalBuffers) {
 		return t.toSubjectV4(c, l)
 	}
 	dedup := dedupHash(c.Namespace, c.Name, c.Subject, key)
 	if _, yes := t.repeated(key, dedup, 0); yes {
-		return kernel.Answer{Existing: true}
+		return txn.Answer{Existing: true}
 	}
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
 	waiter, n := t.firstWaiter(h), t.subject(h).signals.count
 	if a := decodeUsage(t.Get(keyUsage())); (waiter == nil || n > 0) && (n >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax) {
-		return kernel.No(kernel.CodeTooLarge,
+		return txn.Reject(refusal.CodeTooLarge,
 			"the signal buffer is full (%d signals %s for subject %q, %d for all subjects): start the jobs that wait for them",
 			n, c.Name, c.Subject, a.n)
 	}
@@ -58,9 +62,9 @@ func (t Tx) toSubject(c *fsmpb.SendSignal, key string, l *bufferedSignal) kernel
 	t.bufferForSubject(c.Namespace, h, t.NextSeq(), l)
 	t.serveSubject(h)
 	if waiter == nil || t.subject(h).signals.count > 0 {
-		return kernel.Answer{}
+		return txn.Answer{}
 	}
-	return kernel.Answer{Job: waiter.ID, State: waiter.State}
+	return txn.Answer{Job: waiter.ID, State: waiter.State}
 }
 
 // FireLetter deletes a signal for a subject that no step has received within a week.
@@ -70,7 +74,7 @@ func (t Tx) FireLetter(h record.KeyHash, seq uint64) {
 		return
 	}
 	t.addUsage(-1, len(b))
-	if !t.Since(kernel.VersionSignalBuffers) {
+	if !t.Since(meta.VersionSignalBuffers) {
 		t.Del(keySubjectSignal(h, seq))
 		return
 	}
@@ -81,12 +85,12 @@ func (t Tx) FireLetter(h record.KeyHash, seq uint64) {
 }
 
 // subjectText returns the subject that a step waits for, or "" if it has none.
-func (t Tx) subjectText(j *kernel.Job, i uint32) string {
+func (t Tx) subjectText(j *job.Job, i uint32) string {
 	sp := &j.Plan.Steps[i]
 	if sp.Opts.Subject == "" {
 		return ""
 	}
-	return t.ScalarOfInput(j, i, sp.Opts.Subject)
+	return payload.ScalarOfInput(t.Core(), j, i, sp.Opts.Subject)
 }
 
 // subjectIndex describes the buffered signals and the waiting steps of one subject. It is stored
@@ -128,7 +132,7 @@ func unindexedBelow(get func(key []byte) []byte) uint64 {
 // subject reads the index of a subject, and builds it for old records if necessary. The result is a
 // copy: a caller that changes it must call saveSubject before anything else uses the subject.
 func (t Tx) subject(h record.KeyHash) *subjectIndex {
-	t.Spend(kernel.KeyCost)
+	t.Spend(txn.KeyCost)
 	if b := t.Get(keySubject(h)); b != nil {
 		return decodeSubjectIndex(b)
 	}
@@ -136,7 +140,7 @@ func (t Tx) subject(h record.KeyHash) *subjectIndex {
 	t.Ascend(keySubjectSignal(h, 0), keySubjectSignal(h, end), 0, func(k, _ []byte) { x.signals.note(seqOf(k)) })
 	t.Ascend(keyWaits(h, 0), keyWaits(h, end), 0, func(k, _ []byte) { x.waits.note(seqOf(k)) })
 	if n := x.signals.count + x.waits.count; n > 0 {
-		t.Spend(kernel.KeyCost * int(n))
+		t.Spend(txn.KeyCost * int(n))
 		t.saveSubject(h, x)
 	}
 	return x
@@ -176,7 +180,7 @@ func (t Tx) popForSubject(h record.KeyHash) (seq uint64, l *bufferedSignal) {
 }
 
 // subjectOfStep returns the hash of the subject that a step waits for, and whether it has one.
-func (t Tx) subjectOfStep(j *kernel.Job, i uint32) (h record.KeyHash, ok bool) {
+func (t Tx) subjectOfStep(j *job.Job, i uint32) (h record.KeyHash, ok bool) {
 	subject := t.subjectText(j, i)
 	if subject == "" {
 		return h, false
@@ -185,7 +189,7 @@ func (t Tx) subjectOfStep(j *kernel.Job, i uint32) (h record.KeyHash, ok bool) {
 }
 
 // unlisten removes a step from the waiters of its subject, if it is among them.
-func (t Tx) unlisten(j *kernel.Job, i uint32) {
+func (t Tx) unlisten(j *job.Job, i uint32) {
 	h, ok := t.subjectOfStep(j, i)
 	if ok && t.Get(keyWaits(h, j.Steps[i].Seq)) != nil {
 		t.dropWaiter(h, j.Steps[i].Seq)
@@ -201,7 +205,7 @@ func (t Tx) dropWaiter(h record.KeyHash, seq uint64) {
 // firstWaiter returns the job whose step has waited longest for a subject, or nil. It checks each
 // entry against its job, whose ID may have been reused, and drops the entries of steps that no
 // longer wait.
-func (t Tx) firstWaiter(h record.KeyHash) *kernel.Job {
+func (t Tx) firstWaiter(h record.KeyHash) *job.Job {
 	for {
 		waits := t.subject(h).waits
 		if waits.count == 0 {
@@ -243,7 +247,7 @@ func (t Tx) DropSubjectIn(namespace string, h record.KeyHash, stored []byte) {
 		return
 	}
 	for range x.signals.count {
-		t.Spend(2 * kernel.KeyCost)
+		t.Spend(2 * txn.KeyCost)
 		_, l := t.popForSubject(h)
 		t.drop(l.request, record.JobID{}, "its namespace was deleted")
 	}

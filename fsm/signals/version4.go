@@ -4,7 +4,10 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -12,37 +15,37 @@ import (
 // it, so its behavior must not change.
 
 // toJobV4 delivers a signal to the step of a job that waits for it, or buffers it for a later step.
-func (t Tx) toJobV4(j *kernel.Job, l *bufferedSignal, key string, dedup record.KeyHash) kernel.Answer {
+func (t Tx) toJobV4(j *job.Job, l *bufferedSignal, key string, dedup record.KeyHash) txn.Answer {
 	if j.State.Ended() {
-		return kernel.No(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
+		return txn.Reject(refusal.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
 	}
 	i, waits, r := t.receiver(j, l.name)
 	if r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	if waits {
 		t.remember(key, dedup)
 		t.endWait(j, i, l.doc())
-		return kernel.Answer{Job: j.ID, State: j.State}
+		return txn.Answer{Job: j.ID, State: j.State}
 	}
 	buffered := 0
 	low := record.KeyData(j.ID, record.PartSignal)
 	t.Ascend(low, record.PrefixEnd(low), bufferMax, func(_, _ []byte) { buffered++ })
-	t.Spend(kernel.KeyCost * buffered)
+	t.Spend(txn.KeyCost * buffered)
 	if buffered >= bufferMax {
-		return kernel.No(kernel.CodeTooLarge,
+		return txn.Reject(refusal.CodeTooLarge,
 			"job %s has %d signals that no step has taken: let it come to the steps that wait for them", j.ID, buffered)
 	}
 	t.remember(key, dedup)
 	t.Set(keyInboxV4(j.ID, t.NextSeq()), l.encode())
-	return kernel.Answer{Job: j.ID, State: j.State}
+	return txn.Answer{Job: j.ID, State: j.State}
 }
 
 // toSubjectV4 delivers a signal to the step that has waited longest for its subject, or buffers it.
-func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
+func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) txn.Answer {
 	dedup := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
 	if c.Key != "" && t.Get(keyDedup(dedup)) != nil {
-		return kernel.Answer{Existing: true}
+		return txn.Answer{Existing: true}
 	}
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
 	var waits []record.TaskRef
@@ -55,15 +58,15 @@ func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
 		t.remember(c.Key, dedup)
 		j := t.Job(waits[0].Job)
 		t.endWait(j, waits[0].Step, l.doc())
-		return kernel.Answer{Job: j.ID, State: j.State}
+		return txn.Answer{Job: j.ID, State: j.State}
 	}
 	buffered := 0
 	prefix = prefixSubjectSignals(h)
 	t.Ascend(prefix, record.PrefixEnd(prefix), bufferMax, func(_, _ []byte) { buffered++ })
-	t.Spend(kernel.KeyCost * buffered)
+	t.Spend(txn.KeyCost * buffered)
 	a := decodeUsage(t.Get(keyUsage()))
 	if buffered >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax {
-		return kernel.No(kernel.CodeTooLarge,
+		return txn.Reject(refusal.CodeTooLarge,
 			"nobody waits for the signal %s about %q, and %d such signals are kept, %d in all: start the jobs that take them",
 			c.Name, c.Subject, buffered, a.n)
 	}
@@ -73,12 +76,12 @@ func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
 	t.Set(keySubjectSignal(h, seq), b)
 	t.addUsage(+1, len(b))
 	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // stepWaitsV4 gives a step that starts to wait its oldest buffered signal. If there is none, it
 // registers the step under its subject.
-func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
+func (t Tx) stepWaitsV4(j *job.Job, i uint32) {
 	name := j.Plan.Steps[i].Step.Task
 	low := record.KeyData(j.ID, record.PartSignal)
 	var found []byte
@@ -92,7 +95,7 @@ func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
 	})
 	if taken != nil {
 		t.Del(found)
-		t.Arrived(j, i, taken.doc())
+		workflow.CompleteWait(t.Core(), j, i, taken.doc())
 		return
 	}
 	subject := t.subjectText(j, i)
@@ -111,7 +114,7 @@ func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
 		t.ClearTimer(taken.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seqOf(found)})
 		t.Del(found)
 		t.addUsage(-1, size)
-		t.Arrived(j, i, taken.doc())
+		workflow.CompleteWait(t.Core(), j, i, taken.doc())
 		return
 	}
 	t.Set(keyWaits(h, j.Steps[i].Seq), record.AppendRef(nil, j.Ref(i)))

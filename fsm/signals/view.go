@@ -5,8 +5,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/unique"
 )
@@ -36,7 +36,7 @@ func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
 	if b == nil {
 		return nil, nil
 	}
-	return v.StoredGraph(kernel.GraphOf(b)), nil
+	return v.StoredGraph(job.GraphOf(b)), nil
 }
 
 // Buffered returns the number of a job's buffered signals, and the job that inherited its

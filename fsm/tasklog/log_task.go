@@ -4,7 +4,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -24,14 +26,14 @@ const (
 // It never rejects the command. Lines from an attempt whose lease has ended are dropped and
 // counted. Lines from a revoked attempt are accepted, because they may show how the task was
 // interrupted.
-func (t Tx) LogTask(c *fsmpb.LogTask) kernel.Answer {
+func (t Tx) LogTask(c *fsmpb.LogTask) txn.Answer {
 	for _, l := range c.Tasks {
-		ref, fence, _, held, refusal := t.Reported(c.Session, l.Fence, l.Task)
+		ref, fence, _, held, refusal := worker.FindReported(t.Core(), c.Session, l.Fence, l.Task)
 		if refusal != nil || held == nil || !t.appendLog(ref, fence, l) {
 			t.Counters().LogLinesDropped += uint64(len(l.Lines))
 		}
 	}
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // appendLog adds a chunk to a job's log and evicts old chunks as needed. It stores nothing and
@@ -51,14 +53,14 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 }
 
 // addChunk stores a chunk unless it is empty, and counts the lines that its worker has dropped.
-func (t Tx) addChunk(j *kernel.Job, c logChunk, dropped uint64) {
+func (t Tx) addChunk(j *job.Job, c logChunk, dropped uint64) {
 	ref, log := c.ref, t.jobLog(j)
 	log.Dropped += dropped
 	if j.Plan.Graph.Again != nil && t.Since(meta.VersionPastRuns) {
 		c.run = job.ReadRunInfo(t, j.ID).Number
 	}
 	for _, line := range c.lines {
-		line.Text = kernel.Truncate(line.Text, LogTextMax)
+		line.Text = refusal.Truncate(line.Text, LogTextMax)
 	}
 	if len(c.lines) > 0 {
 		b := c.encode()
@@ -78,11 +80,11 @@ func (t Tx) addChunk(j *kernel.Job, c logChunk, dropped uint64) {
 		}
 	}
 	t.Set(record.KeyJobLog(j.ID), log.encode())
-	t.Saw(j)
+	t.MarkChanged(j)
 }
 
 // dropLogChunk evicts the oldest chunk of a task.
-func (t Tx) dropLogChunk(j *kernel.Job, log *jobLog, task *taskLog) {
+func (t Tx) dropLogChunk(j *job.Job, log *jobLog, task *taskLog) {
 	key := record.KeyLogChunk(j.ID, task.chunks[0].n)
 	lines := uint64(len(decodeLogChunk(t.MustGet(key)).lines))
 	t.Del(key)
@@ -95,7 +97,7 @@ func (t Tx) dropLogChunk(j *kernel.Job, log *jobLog, task *taskLog) {
 
 // dropOldestLog evicts the oldest chunk of a job. It has to search for it, because evictions by
 // dropLogChunk leave gaps in the numbering.
-func (t Tx) dropOldestLog(j *kernel.Job, log *jobLog) {
+func (t Tx) dropOldestLog(j *job.Job, log *jobLog) {
 	var ref record.TaskRef
 	t.Ascend(record.KeyLogChunk(j.ID, log.First), record.KeyLogChunk(j.ID, log.Next), 1, func(k, v []byte) {
 		log.First = record.ParseLogChunk(k) + 1
@@ -135,7 +137,7 @@ func DecodeJobLog(b []byte) *jobLog {
 	return l
 }
 
-func (t Tx) jobLog(j *kernel.Job) *jobLog {
+func (t Tx) jobLog(j *job.Job) *jobLog {
 	if b := t.Get(record.KeyJobLog(j.ID)); b != nil {
 		return DecodeJobLog(b)
 	}
@@ -227,7 +229,7 @@ func decodeLogChunk(b []byte) *logChunk {
 // RunEnded deletes the log of a run before its job continues as new, before VersionPastRuns. Every
 // run reuses the same keys, so a scan would step over the tombstones of all earlier runs. A short
 // log is therefore read key by key.
-func (t Tx) RunEnded(j *kernel.Job) {
+func (t Tx) RunEnded(j *job.Job) {
 	if !j.Logged || t.Since(meta.VersionPastRuns) {
 		return
 	}
@@ -237,7 +239,7 @@ func (t Tx) RunEnded(j *kernel.Job) {
 		ref.Job = j.ID
 		t.Del(record.KeyTaskLog(ref))
 		t.Del(key)
-		t.Spend(2*kernel.KeyCost + len(chunk)/kernel.ReadPerCost)
+		t.Spend(2*txn.KeyCost + len(chunk)/txn.ReadBytesPerCost)
 	}
 	if log.Next-log.First > LogChunksMax { // a long log may have large gaps, where chunks were evicted
 		t.Scan(record.KeyLogChunks(j.ID), func(key, chunk []byte) bool { drop(key, chunk); return true })

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -23,7 +23,7 @@ const (
 
 // FieldMissing logs that the result of step i lacks a field. Every step of a branch evaluates its
 // condition, so it skips a warning that the log already has.
-func (t Tx) FieldMissing(j *kernel.Job, i uint32, field string) {
+func (t Tx) FieldMissing(j *job.Job, i uint32, field string) {
 	c := logChunk{ref: j.Ref(i), attempt: 1}
 	if b := j.ResultOf(t, c.ref); b != nil {
 		r := job.DecodeResult(b)
@@ -32,7 +32,7 @@ func (t Tx) FieldMissing(j *kernel.Job, i uint32, field string) {
 	text := portable.Sprintf("%s%s lacks the field %q, which a condition tests and its Go type always writes. It counts as zero: was it renamed?",
 		warningPrefix, j.Plan.Steps[i].Step.Name, field)
 	logged := warningsOf(t, c.ref, c.fence)
-	t.Spend(kernel.KeyCost * (3 + len(logged)))
+	t.Spend(txn.KeyCost * (3 + len(logged)))
 	if !slices.Contains(logged, text) {
 		c.lines = []*fsmpb.LogLine{{TimeMs: t.Wall, Level: levelWarn, Text: text}}
 		t.addChunk(j, c, 0)

@@ -10,6 +10,7 @@ package tasklog
 import (
 	"bytes"
 
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -33,7 +34,7 @@ type Checker struct{ *kernel.Checker }
 func For(c *kernel.Checker) Checker { return Checker{c} }
 
 // CheckJob compares the chunks of a job's log with the headers of the job and of its tasks.
-func (c Checker) CheckJob(j *kernel.Job) {
+func (c Checker) CheckJob(j *job.Job) {
 	head := c.M.Stored().Get(record.KeyJobLog(j.ID))
 	if (head != nil) != j.Logged {
 		c.Bad("job %s logged: %v, and a log: %v", j.ID, j.Logged, head != nil)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -51,7 +51,7 @@ func (v View) Logs(id record.JobID, f LogFilter, after uint64, limit int) (p Log
 	}
 	h := DecodeJobLog(head)
 	p.Dropped = h.Dropped
-	g := v.StoredGraph(kernel.GraphOf(v.Disk.MustGet(record.KeyJob(id))))
+	g := v.StoredGraph(job.GraphOf(v.Disk.MustGet(record.KeyJob(id))))
 	scanned := 0
 	v.Disk.Scan(record.KeyLogChunk(id, max(after, h.First)), record.KeyLogChunk(id, h.Next), func(k, b []byte) bool {
 		scanned++

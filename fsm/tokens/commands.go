@@ -4,7 +4,9 @@ import (
 	"maps"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // tokensMax limits the tokens of a cluster. They are kept in memory, and each change copies the
@@ -19,34 +21,34 @@ const nodeKeyMax = 64 // bytes
 //
 // Refusals: INVALID, TOO_LARGE, CONFLICT (the name or secret is in use, or the first token is not a
 // permanent admin token).
-func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
+func (t Tx) SetToken(c *fsmpb.SetToken) txn.Answer {
 	role := Role(c.Role)
 	switch {
-	case !t.Since(kernel.VersionTokens):
-		return kernel.No(kernel.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionTokens)
-	case !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "a token name must be 1 to 255 bytes, without control characters")
+	case !t.Since(meta.VersionTokens):
+		return txn.Reject(refusal.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionTokens)
+	case !refusal.ValidName(c.Name):
+		return txn.Reject(refusal.CodeInvalid, "a token name must be 1 to 255 bytes, without control characters")
 	case len(c.Nodes) > nodeKeyMax:
-		return kernel.No(kernel.CodeInvalid, "the inter-node key can have at most %d bytes", nodeKeyMax)
+		return txn.Reject(refusal.CodeInvalid, "the inter-node key can have at most %d bytes", nodeKeyMax)
 	case len(c.Sha256) != 32 || role < Read || role > Join:
-		return kernel.No(kernel.CodeInvalid, "a token needs the SHA-256 hash of its secret and a known role")
+		return txn.Reject(refusal.CodeInvalid, "a token needs the SHA-256 hash of its secret and a known role")
 	case c.ExpiresMs < 0 || c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall:
-		return kernel.No(kernel.CodeInvalid, "the token's expiry time is in the past: the time now is %d", t.Wall)
+		return txn.Reject(refusal.CodeInvalid, "the token's expiry time is in the past: the time now is %d", t.Wall)
 	}
 	bound := Bound{c.Namespaces, c.Queues}
-	if !t.Since(kernel.VersionBounds) && (role > Admin || !bound.Whole() || len(c.Nodes) > 0) {
-		return kernel.No(kernel.CodeInvalid,
+	if !t.Since(meta.VersionBounds) && (role > Admin || !bound.Whole() || len(c.Nodes) > 0) {
+		return txn.Reject(refusal.CodeInvalid,
 			"scoped tokens and the backup and node roles need cluster version %d: run `fanfold cluster upgrade finish`",
-			kernel.VersionBounds)
+			meta.VersionBounds)
 	}
 	if r := bound.check(role); r != nil {
-		return kernel.Answer{Refusal: r}
+		return txn.Answer{Refusal: r}
 	}
 	next := &Token{Name: c.Name, Sum: [32]byte(c.Sha256), Role: role, CreatedMS: t.Wall, ExpiresMS: c.ExpiresMs, Bound: bound}
 	set := currentSet(t.M).Load()
 	if set == nil {
 		if !next.permanentAdmin() {
-			return kernel.No(kernel.CodeConflict,
+			return txn.Reject(refusal.CodeConflict,
 				"the first token must be an admin token without an expiry, because it turns on authentication for all clients")
 		}
 		return t.storeToken(next, nil, t.storeNodeKey(c.Nodes))
@@ -54,13 +56,13 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	old := set.all[c.Name]
 	switch {
 	case old != nil && old.Sum == next.Sum && old.Role == next.Role && old.ExpiresMS == next.ExpiresMS && old.Bound.equal(bound):
-		return kernel.Answer{Existing: true}
-	case old != nil && !(t.Since(kernel.VersionTokenRenewal) && old.expired(t.Wall)):
-		return kernel.No(kernel.CodeConflict, "token %q already exists: revoke it first, or choose another name", c.Name)
+		return txn.Answer{Existing: true}
+	case old != nil && !(t.Since(meta.VersionTokenRenewal) && old.expired(t.Wall)):
+		return txn.Reject(refusal.CodeConflict, "token %q already exists: revoke it first, or choose another name", c.Name)
 	case set.bySum[next.Sum] != nil && set.bySum[next.Sum] != old:
-		return kernel.No(kernel.CodeConflict, "token %q already has this secret: each token needs its own", set.bySum[next.Sum].Name)
+		return txn.Reject(refusal.CodeConflict, "token %q already has this secret: each token needs its own", set.bySum[next.Sum].Name)
 	case old == nil && len(set.all) >= tokensMax:
-		return kernel.No(kernel.CodeTooLarge, "the cluster has %d tokens, the maximum: revoke unused ones", tokensMax)
+		return txn.Reject(refusal.CodeTooLarge, "the cluster has %d tokens, the maximum: revoke unused ones", tokensMax)
 	}
 	nodeKey := set.nodeKey
 	if len(nodeKey) == 0 { // the first token predates inter-node keys
@@ -77,7 +79,7 @@ func (t Tx) storeNodeKey(nodeKey []byte) []byte {
 	return nodeKey
 }
 
-func (t Tx) storeToken(next *Token, old map[string]*Token, nodeKey []byte) kernel.Answer {
+func (t Tx) storeToken(next *Token, old map[string]*Token, nodeKey []byte) txn.Answer {
 	all := maps.Clone(old)
 	if all == nil {
 		all = map[string]*Token{}
@@ -85,20 +87,20 @@ func (t Tx) storeToken(next *Token, old map[string]*Token, nodeKey []byte) kerne
 	all[next.Name] = next
 	t.Set(keyToken(next.Name), next.encode())
 	t.publish(newSet(all, nodeKey))
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // DeleteToken revokes a token. Deleting the last token turns authentication off.
 //
 // Refusals: NOT_FOUND, CONFLICT (it is the last admin token without an expiry, and other tokens
 // exist).
-func (t Tx) DeleteToken(c *fsmpb.DeleteToken) kernel.Answer {
+func (t Tx) DeleteToken(c *fsmpb.DeleteToken) txn.Answer {
 	set := currentSet(t.M).Load()
 	if set == nil || set.all[c.Name] == nil {
-		return kernel.No(kernel.CodeNotFound, "there is no token %q: `fanfold token list` lists them", kernel.Truncate(c.Name, 255))
+		return txn.Reject(refusal.CodeNotFound, "there is no token %q: `fanfold token list` lists them", refusal.Truncate(c.Name, 255))
 	}
 	if set.all[c.Name].permanentAdmin() && len(set.nodeSecrets) == 1 && len(set.all) > 1 {
-		return kernel.No(kernel.CodeConflict,
+		return txn.Reject(refusal.CodeConflict,
 			"token %q is the last admin token without an expiry: create another first, or revoke it after all other tokens",
 			c.Name)
 	}
@@ -109,5 +111,5 @@ func (t Tx) DeleteToken(c *fsmpb.DeleteToken) kernel.Answer {
 		t.Del(keyNodes())
 	}
 	t.publish(newSet(all, set.nodeKey))
-	return kernel.Answer{}
+	return txn.Answer{}
 }

@@ -4,6 +4,9 @@ import (
 	"maps"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -13,12 +16,12 @@ import (
 // is idempotent.
 //
 // Refusals: INVALID.
-func (t Tx) SetNodeRemoved(c *fsmpb.SetNodeRemoved) kernel.Answer {
+func (t Tx) SetNodeRemoved(c *fsmpb.SetNodeRemoved) txn.Answer {
 	switch {
-	case !t.Since(kernel.VersionRemovedNodes):
-		return kernel.No(kernel.CodeInvalid, "recording removed nodes needs cluster version %d", kernel.VersionRemovedNodes)
-	case !kernel.ValidName(c.Node):
-		return kernel.No(kernel.CodeInvalid, "a node ID must be 1 to 255 bytes without control characters")
+	case !t.Since(meta.VersionRemovedNodes):
+		return txn.Reject(refusal.CodeInvalid, "recording removed nodes needs cluster version %d", meta.VersionRemovedNodes)
+	case !refusal.ValidName(c.Node):
+		return txn.Reject(refusal.CodeInvalid, "a node ID must be 1 to 255 bytes without control characters")
 	}
 	slot := &memoryOf(t.M).removed
 	removed := maps.Clone(*slot.Load())
@@ -31,7 +34,7 @@ func (t Tx) SetNodeRemoved(c *fsmpb.SetNodeRemoved) kernel.Answer {
 	}
 	slot.Store(&removed)
 	t.EndBatch() // see publish
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // NodeRemoved reports whether a node is recorded as removed. It is safe for concurrent use.

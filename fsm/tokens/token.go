@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -120,21 +120,21 @@ func (b Bound) equal(c Bound) bool {
 }
 
 // check rejects a scope that is malformed, or that a token with this role cannot have.
-func (b Bound) check(role Role) *kernel.Refusal {
+func (b Bound) check(role Role) *refusal.Refusal {
 	if whose := map[Role]string{Admin: "an admin's", Join: "a joining node's"}[role]; whose != "" && !b.Whole() {
-		return kernel.Refuse(kernel.CodeInvalid,
+		return refusal.New(refusal.CodeInvalid,
 			"%s token applies to the whole cluster and cannot be scoped: for namespaces or queues, use the role %s",
 			whose, Operate)
 	}
 	for what, names := range [...][]string{b.Namespaces, b.Queues} {
 		kind := [...]string{"namespaces", "queues"}[what]
 		if len(names) > scopeMax {
-			return kernel.Refuse(kernel.CodeTooLarge,
+			return refusal.New(refusal.CodeTooLarge,
 				"the token is scoped to %d %s, the limit is %d: create several tokens", len(names), kind, scopeMax)
 		}
 		for i, name := range names {
-			if !kernel.ValidName(name) || slices.Contains(names[:i], name) {
-				return kernel.Refuse(kernel.CodeInvalid,
+			if !refusal.ValidName(name) || slices.Contains(names[:i], name) {
+				return refusal.New(refusal.CodeInvalid,
 					"the %s of a token must be distinct names of 1 to 255 bytes, without control characters", kind)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"maps"
 	"sync/atomic"
 
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -38,8 +39,8 @@ func Load(m *kernel.Machine) {
 		all[t.Name] = t
 		return true
 	})
-	if m.FeatureMemory(kernel.MemoryTokens) == nil { // on a reload, keep the object that other goroutines are reading
-		m.SetFeatureMemory(kernel.MemoryTokens, new(memory))
+	if m.FeatureMemory(txn.MemoryTokens) == nil { // on a reload, keep the object that other goroutines are reading
+		m.SetFeatureMemory(txn.MemoryTokens, new(memory))
 	}
 	removed := storedRemovedNodes(m)
 	memoryOf(m).removed.Store(&removed)
@@ -61,7 +62,7 @@ type memory struct {
 	removed atomic.Pointer[map[string]bool] // node IDs
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryTokens).(*memory) }
+func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(txn.MemoryTokens).(*memory) }
 
 func currentSet(m *kernel.Machine) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
 

@@ -10,6 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/tokens"
 )
@@ -26,22 +29,22 @@ func revoke(name string) *fsmpb.Command {
 // A permanent admin token must always remain, or nobody could ever create another token.
 func TestTokens_SomebodyCanAlwaysMakeTheNext(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Refused(set("root", "s", tokens.Admin, 0), kernel.CodeInvalid) // version 1 has no tokens
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Refused(set("root", "s", tokens.Admin, 0), refusal.CodeInvalid) // version 1 has no tokens
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	if h.M.Tokens() != nil {
 		t.Fatal("a new cluster asks for tokens")
 	}
-	h.Refused(set("ci", "c", tokens.Submit, 0), kernel.CodeConflict)
-	h.Refused(set("root", "s", tokens.Admin, h.Wall()+1000), kernel.CodeConflict)
+	h.Refused(set("ci", "c", tokens.Submit, 0), refusal.CodeConflict)
+	h.Refused(set("root", "s", tokens.Admin, h.Wall()+1000), refusal.CodeConflict)
 	h.Accepted(h.Apply(set("root", "s", tokens.Admin, 0), set("ci", "c", tokens.Submit, h.Wall()+1000)))
 	if a := h.Apply(set("ci", "c", tokens.Submit, h.Wall()+1000)).Answers[0]; a.Refusal != nil || !a.Existing {
 		t.Errorf("the same token again: %+v", a)
 	}
-	h.Refused(set("ci", "other", tokens.Submit, 0), kernel.CodeConflict)
-	h.Refused(set("third", "c", tokens.Submit, 0), kernel.CodeConflict)
-	h.Refused(revoke("root"), kernel.CodeConflict)
+	h.Refused(set("ci", "other", tokens.Submit, 0), refusal.CodeConflict)
+	h.Refused(set("third", "c", tokens.Submit, 0), refusal.CodeConflict)
+	h.Refused(revoke("root"), refusal.CodeConflict)
 	h.Accepted(h.Apply(set("second", "x", tokens.Admin, 0), revoke("root")))
-	h.Refused(revoke("root"), kernel.CodeNotFound)
+	h.Refused(revoke("root"), refusal.CodeNotFound)
 	h.Reopen()
 	h.Accepted(h.Apply(revoke("ci"), revoke("second")))
 	if h.M.Tokens() != nil {
@@ -52,7 +55,7 @@ func TestTokens_SomebodyCanAlwaysMakeTheNext(t *testing.T) {
 
 func TestSet_ATokenHoldsUntilItExpires(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	now := h.Wall()
 	h.Accepted(h.Apply(set("root", "s", tokens.Admin, 0), set("ci", "c", tokens.Submit, now+1000)))
 	all := h.M.Tokens()
@@ -75,7 +78,7 @@ func TestSet_ATokenHoldsUntilItExpires(t *testing.T) {
 // A backup contains the hashes of all tokens, but must not let its reader impersonate a node.
 func TestSet_ABackupMakesNoNode(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	first := set("root", "s", tokens.Admin, 0)
 	first.GetSetToken().Nodes = []byte("random")
 	h.Accepted(h.Apply(first, set("backup", "b", tokens.Backup, 0)))
@@ -87,7 +90,7 @@ func TestSet_ABackupMakesNoNode(t *testing.T) {
 	if bytes.Contains(backup.Bytes(), []byte("random")) {
 		t.Error("a backup has what nodes know each other by")
 	}
-	restored, _, err := fsm.Restore(vfs.NewMem(), "x", &backup, kernel.Options{CheckInvariants: true})
+	restored, _, err := fsm.Restore(vfs.NewMem(), "x", &backup, txn.Options{CheckInvariants: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,16 +104,16 @@ func TestSet_ABackupMakesNoNode(t *testing.T) {
 // Version 2 rejects scoped tokens, because its binaries would treat them as unscoped.
 func TestTokens_AtVersion2(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version2))
+	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	bounded, keyed := set("ci", "c", tokens.Submit, 0), set("second", "x", tokens.Admin, 0)
 	bounded.GetSetToken().Queues = []string{"mail"}
 	keyed.GetSetToken().Nodes = []byte("random")
 	h.Accepted(h.Apply(set("root", "s", tokens.Admin, 0)))
 	for _, c := range []*fsmpb.Command{bounded, keyed, set("backup", "b", tokens.Backup, 0)} {
-		h.Refused(c, kernel.CodeInvalid)
+		h.Refused(c, refusal.CodeInvalid)
 	}
 	before := h.M.Tokens().NodeSecret()
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Accepted(h.Apply(bounded, keyed))
 	h.Reopen()
 	if h.M.Tokens().IsNode(before) {
@@ -122,9 +125,9 @@ func TestTokens_AtVersion2(t *testing.T) {
 // The name of an expired token can be reused. Otherwise short-lived tokens would fill the list.
 func TestSetToken_AnExpiredNameIsFree(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Accepted(h.Apply(set("root", "s", tokens.Admin, 0), set("n4", "old", tokens.Join, h.Wall()+1000)))
-	h.Refused(set("n4", "new", tokens.Join, h.Wall()+9000), kernel.CodeConflict)
+	h.Refused(set("n4", "new", tokens.Join, h.Wall()+9000), refusal.CodeConflict)
 	h.Now += 2000
 	h.Accepted(h.Apply(set("n4", "new", tokens.Join, h.Wall()+9000)))
 	if got, ok := h.M.Tokens().Find("new", h.Wall()); !ok || got.Name != "n4" || len(h.M.Tokens().List()) != 2 {

@@ -7,7 +7,12 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -22,13 +27,13 @@ import (
 const maxParallelChildren = 1_000
 
 // addChildren appends to doc the IDs of a step's child jobs that may need compensation.
-func (t Tx) addChildren(j *kernel.Job, i uint32, doc *jsonList) (added bool, err error) {
-	if !t.Since(kernel.VersionNestedSagas) {
+func (t Tx) addChildren(j *job.Job, i uint32, doc *jsonList) (added bool, err error) {
+	if !t.Since(meta.VersionNestedSagas) {
 		return false, nil
 	}
 	ids := &jsonList{}
 	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 		if id := record.JobID(value); t.mayNeedCompensation(j, i, id) {
 			ids.open()
 			ids.WriteString(`"` + id.String() + `"`)
@@ -38,7 +43,7 @@ func (t Tx) addChildren(j *kernel.Job, i uint32, doc *jsonList) (added bool, err
 	switch {
 	case ids.n == 0:
 		return false, nil
-	case doc.Len()+ids.Len()+2 > kernel.BlobMax:
+	case doc.Len()+ids.Len()+2 > job.MaxBlob:
 		return true, errTooLarge
 	}
 	doc.open()
@@ -49,7 +54,7 @@ func (t Tx) addChildren(j *kernel.Job, i uint32, doc *jsonList) (added bool, err
 
 // mayNeedCompensation reports false if a cheap check shows that a child job needs no compensation.
 // It does not check the children of a list's items, which are too many to load in one entry.
-func (t Tx) mayNeedCompensation(j *kernel.Job, i uint32, id record.JobID) bool {
+func (t Tx) mayNeedCompensation(j *job.Job, i uint32, id record.JobID) bool {
 	kind := j.Plan.Steps[i].Step.Kind
 	if kind == dag.StepJobs {
 		return true
@@ -64,11 +69,11 @@ func (t Tx) mayNeedCompensation(j *kernel.Job, i uint32, id record.JobID) bool {
 		return true
 	}
 	state := t.recordOf(child).State
-	return state == kernel.UndoRuns || state == kernel.UndoStuck
+	return state == job.CompensationRunning || state == job.CompensationStuck
 }
 
 // child loads a child job, unless it was purged or its id now belongs to another job.
-func (t Tx) child(parent, id record.JobID) *kernel.Job {
+func (t Tx) child(parent, id record.JobID) *job.Job {
 	if c := t.Job(id); c != nil && bytes.Equal(c.Opts.Parent, parent[:]) {
 		return c
 	}
@@ -81,9 +86,9 @@ func keyPurgedChild(parent, child record.JobID) []byte {
 
 // rememberPurgedChild notes in the parent that a purged child job left nothing to compensate.
 // Without the note, the parent's compensation reports the child as missing.
-func (t Tx) rememberPurgedChild(child *kernel.Job, u *kernel.Undoing) {
-	clean := u.State == 0 && child.State != record.JobSuccess || u.State == kernel.UndoDone
-	if p := t.ParentOf(child); clean && p != nil {
+func (t Tx) rememberPurgedChild(child *job.Job, u *job.Compensation) {
+	clean := u.State == 0 && child.State != record.JobSuccess || u.State == job.CompensationDone
+	if p := workflow.ParentOf(t.Core(), child); clean && p != nil {
 		key := record.KeyChild(record.TaskRef{Job: p.ID, Step: child.Opts.ParentStep, Shard: child.Opts.ParentItem})
 		if bytes.HasPrefix(t.Get(key), child.ID[:]) {
 			t.Set(keyPurgedChild(p.ID, child.ID), []byte{boolByte(child.State == record.JobSuccess && u.Reverted)})
@@ -147,17 +152,17 @@ func (t Tx) setProgress(step record.TaskRef, p progress) {
 }
 
 // revertedChildren reports whether a finished step has compensated a child job that had succeeded.
-func (t Tx) revertedChildren(by *kernel.Job, i uint32) bool { return progressOf(t, by.Ref(i)).reverted }
+func (t Tx) revertedChildren(by *job.Job, i uint32) bool { return progressOf(t, by.Ref(i)).reverted }
 
 // StepWaits starts a step that compensates child jobs, or restarts it after a retry.
-func (t Tx) StepWaits(by *kernel.Job, i uint32) {
+func (t Tx) StepWaits(by *job.Job, i uint32) {
 	t.setProgress(by.Ref(i), progress{lostReported: progressOf(t, by.Ref(i)).lostReported})
 	t.setTimerSoon(by.Ref(i), timerChildren)
 }
 
 // compensateChildren advances a step that compensates child jobs as far as it can. It waits only
 // for the first unfinished child, so that a step with many children is not woken by each of them.
-func (t Tx) compensateChildren(by *kernel.Job, i uint32) {
+func (t Tx) compensateChildren(by *job.Job, i uint32) {
 	if int(i) >= len(by.Steps) || by.Plan.Steps[i].Step.Kind != dag.StepCompensate || by.Steps[i].State != record.TaskWaiting {
 		return
 	}
@@ -186,8 +191,8 @@ func (t Tx) compensateChildren(by *kernel.Job, i uint32) {
 }
 
 // childAt reads a job ID from the step's input, which addChildren wrote.
-func (t Tx) childAt(by *kernel.Job, i uint32, at dag.Cursor) (id record.JobID, next dag.Cursor, ok bool) {
-	item, next, ok, err := t.ItemAt(by, i, at)
+func (t Tx) childAt(by *job.Job, i uint32, at dag.Cursor) (id record.JobID, next dag.Cursor, ok bool) {
+	item, next, ok, err := payload.ItemAt(t.Core(), by, i, at)
 	var text string
 	if err == nil && ok {
 		if err = json.Unmarshal(item, &text); err == nil {
@@ -202,22 +207,22 @@ func (t Tx) childAt(by *kernel.Job, i uint32, at dag.Cursor) (id record.JobID, n
 
 // request cancels a child job if it is running, and starts its compensation. A retry of the
 // parent's compensation job also retries the child's.
-func (t Tx) request(by *kernel.Job, id record.JobID) {
+func (t Tx) request(by *job.Job, id record.JobID) {
 	child := t.child(record.JobID(by.Opts.UndoOf), id)
 	if child == nil {
 		return
 	}
 	if !child.State.Ended() {
 		reason := "its parent job " + record.JobID(by.Opts.UndoOf).String() + " is being compensated"
-		kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: reason})
+		manage.CancelJob(t.Core(), &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	}
-	if u := t.revert(child); u.State == kernel.UndoStuck && by.Round > 0 && !u.By.IsZero() {
-		kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: u.By[:]}) // if this is rejected, collect counts the child as stuck
+	if u := t.revert(child); u.State == job.CompensationStuck && by.Round > 0 && !u.By.IsZero() {
+		manage.RetryJob(t.Core(), &fsmpb.RetryJob{Job: u.By[:]}) // if this is rejected, collect counts the child as stuck
 	}
 }
 
 // revert starts the compensation of a child job that has succeeded, and returns the child's record.
-func (t Tx) revert(child *kernel.Job) *kernel.Undoing {
+func (t Tx) revert(child *job.Job) *job.Compensation {
 	u := t.recordOf(child)
 	if child.State == record.JobSuccess && !u.Requested {
 		u.Requested = true
@@ -230,12 +235,12 @@ func (t Tx) revert(child *kernel.Job) *kernel.Undoing {
 // StepCleared compensates the child jobs that a retry is about to replace, if their parent was
 // compensated before VersionNestedSagas, when children were left out. Otherwise their effects would
 // remain in addition to those of their replacements.
-func (t Tx) StepCleared(j *kernel.Job, i uint32) {
+func (t Tx) StepCleared(j *job.Job, i uint32) {
 	if !j.Plan.Steps[i].Step.Compensable() || t.recordOf(j).Count > 0 {
 		return
 	}
 	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 		if child := t.child(j.ID, record.JobID(value)); child != nil && child.Plan.Graph.Compensable() {
 			t.revert(child)
 		}
@@ -245,7 +250,7 @@ func (t Tx) StepCleared(j *kernel.Job, i uint32) {
 
 // collect adds the outcome of a child's compensation to p. If that is still running, collect
 // reports false and arranges for the step to be woken when it ends.
-func (t Tx) collect(by *kernel.Job, i uint32, id record.JobID, p *progress) (over bool) {
+func (t Tx) collect(by *job.Job, i uint32, id record.JobID, p *progress) (over bool) {
 	parent := record.JobID(by.Opts.UndoOf)
 	child := t.child(parent, id)
 	if child == nil {
@@ -260,11 +265,11 @@ func (t Tx) collect(by *kernel.Job, i uint32, id record.JobID, p *progress) (ove
 		t.request(by, id)
 	}
 	switch u := t.recordOf(child); {
-	case u.State == kernel.UndoRuns:
+	case u.State == job.CompensationRunning:
 		u.Waiter, p.awaited = by.Ref(i), u.By
 		t.save(child, u)
 		return false
-	case u.State != kernel.UndoStuck:
+	case u.State != job.CompensationStuck:
 		p.reverted = p.reverted || child.State == record.JobSuccess && u.Reverted
 	case u.By.IsZero() || t.Job(u.By) == nil:
 		p.addLost("child job " + id.String() + " cannot be compensated: " + u.Why)
@@ -291,16 +296,16 @@ func (p *progress) addLost(why string) {
 }
 
 // finishChildren ends the step when the outcomes of all its child jobs are known.
-func (t Tx) finishChildren(by *kernel.Job, i uint32, p progress) {
+func (t Tx) finishChildren(by *job.Job, i uint32, p progress) {
 	p.lostReported = p.lostReported || p.lost > 0 && p.stuck == 0
 	t.setProgress(by.Ref(i), p)
 	failed := p.stuck + p.lost
 	if failed == 0 {
-		t.Arrived(by, i, []byte("null"))
+		workflow.CompleteWait(t.Core(), by, i, []byte("null"))
 		return
 	}
 	if failed > 1 {
 		p.why = fmt.Sprintf("%d child jobs were not compensated; the first: %s", failed, p.why)
 	}
-	t.GiveUp(by, i, &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: p.why})
+	workflow.FailWait(t.Core(), by, i, &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: p.why})
 }

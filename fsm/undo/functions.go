@@ -8,8 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -18,12 +18,12 @@ import (
 
 // addFunction adds the steps that compensate function i after the steps in last, and returns the
 // new end of the chain.
-func (t Tx) addFunction(j *kernel.Job, i uint32, b *dag.Builder, doc *jsonList, last []string) ([]string, error) {
+func (t Tx) addFunction(j *job.Job, i uint32, b *dag.Builder, doc *jsonList, last []string) ([]string, error) {
 	ref := j.Ref(i)
 	h := job.ReadJournal(t, ref)
 	left := h.Undoable + uint64(len(h.Running))
 	for n := h.Count; n > 0 && left > 0; n-- {
-		t.Spend(kernel.KeyCost)
+		t.Spend(txn.KeyCost)
 		e := job.ReadEntry(t, ref, n)
 		if e.Undoable || h.Runs(n) {
 			left--
@@ -46,10 +46,10 @@ func (t Tx) addFunction(j *kernel.Job, i uint32, b *dag.Builder, doc *jsonList, 
 }
 
 // callNeedsCompensation reports false if the child job of call n certainly needs none.
-func (t Tx) callNeedsCompensation(j *kernel.Job, i uint32, n uint64, e *job.Entry) bool {
+func (t Tx) callNeedsCompensation(j *job.Job, i uint32, n uint64, e *job.Entry) bool {
 	at := j.Ref(i)
 	at.Shard = n
-	switch child := workflow.Child(&t.Tx.Tx, at); {
+	switch child := workflow.Child(t.Core(), at); {
 	case child == nil:
 		return e.Finished() && e.Err == nil // collect reports whether it was purged too early
 	case !child.Plan.Graph.Compensable():
@@ -63,8 +63,8 @@ func (t Tx) callNeedsCompensation(j *kernel.Job, i uint32, n uint64, e *job.Entr
 }
 
 // addRegistered adds the task of a compensation entry.
-func (t Tx) addRegistered(j *kernel.Job, e *job.Entry, name string, b *dag.Builder, doc *jsonList, after []string) error {
-	if uint64(doc.Len())+e.Value.Size()+2 > kernel.BlobMax {
+func (t Tx) addRegistered(j *job.Job, e *job.Entry, name string, b *dag.Builder, doc *jsonList, after []string) error {
+	if uint64(doc.Len())+e.Value.Size()+2 > job.MaxBlob {
 		return errTooLarge
 	}
 	input, err := job.ReadAll(t.SourceFor(j, t).Value(e.Value))
@@ -75,7 +75,7 @@ func (t Tx) addRegistered(j *kernel.Job, e *job.Entry, name string, b *dag.Build
 	if err != nil {
 		return err
 	}
-	t.Spend(len(input) / kernel.ReadPerCost)
+	t.Spend(len(input) / txn.ReadBytesPerCost)
 	doc.open()
 	doc.Write(input)
 	s := g.Step(0)
@@ -85,7 +85,7 @@ func (t Tx) addRegistered(j *kernel.Job, e *job.Entry, name string, b *dag.Build
 
 // functionPrefix returns what comes before the last slash in the names of the steps that compensate
 // function i.
-func functionPrefix(j *kernel.Job, i uint32) string {
+func functionPrefix(j *job.Job, i uint32) string {
 	const maxBytes = 200
 	name := j.Plan.Steps[i].Step.Name
 	if len(name) > maxBytes {
@@ -105,7 +105,7 @@ func stepLabel(name string) string {
 }
 
 // compensatedStep returns the step of j that the named step of its compensation job compensates.
-func compensatedStep(j *kernel.Job, name string) (dag.StepID, bool) {
+func compensatedStep(j *job.Job, name string) (dag.StepID, bool) {
 	if n, ok := j.Plan.Graph.Lookup(name); ok {
 		return n, true
 	}

@@ -7,6 +7,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -27,21 +29,21 @@ func provision(t *testing.T, childInput dag.Expr, o dag.Options) func(*dag.Build
 }
 
 func TestNested_AChildThatSucceededIsCompensatedAndReopened(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("dns")
 	s.do("net(0) name(0) vm(name1) boot(vm1) dns(boot1) -vm(vm1) -net(net1)", s.submit("0", provision(t, zero, dag.Options{})))
-	s.is(job, "FAILURE UNDONE")
-	s.is(s.childOf(job, 1), "SUCCESS UNDONE")
+	s.is(jobA, "FAILURE UNDONE")
+	s.is(s.childOf(jobA, 1), "SUCCESS UNDONE")
 	s.dies = nil
 	s.do("net'(0) vm'(name1) boot'(vm2) dns'(boot2)", retry)
-	s.is(job, "SUCCESS dns1")
+	s.is(jobA, "SUCCESS dns1")
 }
 
 func TestNested_AChildAfterACompensatedStepIsReplaced(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("boot")
 	s.do("net(0) name(net1) vm(name1) boot(vm1) -vm(vm1) -net(net1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{})))
-	old := s.childOf(job, 1)
+	old := s.childOf(jobA, 1)
 	s.rejects(fsmtest.Retry(old), "has compensated the steps before it")
 	s.dies = nil
 	s.do("net'(0) name(net2) vm(name2) boot(vm2) dns(boot1)", retry)
@@ -49,32 +51,32 @@ func TestNested_AChildAfterACompensatedStepIsReplaced(t *testing.T) {
 }
 
 func TestNested_TheParentWaitsForTheCompensationOfAFailedChild(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies, s.hangs = set("boot"), set("-vm(vm1)")
 	s.do("net(0) name(net1) vm(name1) boot(vm1) -vm(vm1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{})))
-	s.is(job, "FAILURE UNDOING")
+	s.is(jobA, "FAILURE UNDOING")
 	s.rejects(retry, "is being compensated")
 	s.do("-net(net1)", fsmtest.Complete(s.hanging[0], "null"))
-	s.is(job, "FAILURE UNDONE")
+	s.is(jobA, "FAILURE UNDONE")
 }
 
 func TestNested_AStuckChildBlocksItsParentUntilItIsRetried(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("dns", "-vm(vm1)")
 	s.do("net(0) name(net1) vm(name1) boot(vm1) dns(boot1) -vm(vm1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{})))
-	s.is(job, "FAILURE STUCK")
+	s.is(jobA, "FAILURE STUCK")
 	s.dies = nil
-	s.do("-vm(vm1) -net(net1)", fsmtest.Retry(s.Job(job).Undo.By))
-	s.is(job, "FAILURE UNDONE")
+	s.do("-vm(vm1) -net(net1)", fsmtest.Retry(s.Job(jobA).Undo.By))
+	s.is(jobA, "FAILURE UNDONE")
 }
 
 func TestNested_AChildThatCannotBeCompensatedIsReportedOnce(t *testing.T) {
-	s := newScenario(t, kernel.Version4) // version 4 lets a child be purged before its parent
+	s := newScenario(t, meta.Version4) // version 4 lets a child be purged before its parent
 	s.hangs = set("dns")
 	s.do("net(0) name(net1) vm(name1) boot(vm1) dns(boot1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{})))
-	s.do("", fsmtest.Purge(s.childOf(job, 1)), kernel.FinishUpgrade(kernel.Version), fsmtest.Cancel(job))
-	s.is(job, "CANCELED STUCK")
-	by := s.Job(job).Undo.By
+	s.do("", fsmtest.Purge(s.childOf(jobA, 1)), kernel.FinishUpgrade(meta.Version), fsmtest.Cancel(jobA))
+	s.is(jobA, "CANCELED STUCK")
+	by := s.Job(jobA).Undo.By
 	if message := s.Job(by).Error.Err.Message; !strings.Contains(message, "was purged before it was compensated") {
 		t.Errorf("the compensation job failed with %q", message)
 	}
@@ -82,27 +84,27 @@ func TestNested_AChildThatCannotBeCompensatedIsReportedOnce(t *testing.T) {
 }
 
 func TestNested_ADetachedChildIsNotCompensated(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("dns")
 	s.do("net(0) name(net1) vm(name1) boot(vm1) dns(boot1) -net(net1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{Detached: true})))
 }
 
 func TestNested_TheChildrenOfAListAreCompensatedAtEveryDepth(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	leaf := fsmtest.Build(t, "leaf", func(b *dag.Builder) { b.Output(b.Task("vm", saga(in))) })
 	middle := fsmtest.Build(t, "middle", func(b *dag.Builder) { b.Output(b.Job("leaf", leaf, dag.Step{Input: in})) })
 	s.dies = set("vm(c)")
 	s.do("vm(a) vm(b) vm(c) -vm(vm2) -vm(vm1)", s.submit(`["a","b","c"]`, func(b *dag.Builder) {
 		b.Output(b.Jobs("all", middle, oneByOne(dag.Step{Input: in})))
 	}))
-	s.is(job, "FAILURE UNDONE")
+	s.is(jobA, "FAILURE UNDONE")
 	s.dies = nil
 	s.do("vm'(a) vm'(b) vm(c)", retry)
-	s.is(job, "SUCCESS [vm3,vm4,vm5]")
+	s.is(jobA, "SUCCESS [vm3,vm4,vm5]")
 }
 
 func TestNested_CompensationWaitsForTheWorkerOfACanceledChild(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	child := fsmtest.Build(t, "child", func(b *dag.Builder) { b.Output(b.Task("use", plain(in))) })
 	s.hangs = set("use")
 	s.do("net(0) use(net1)", s.submit("0", func(b *dag.Builder) {
@@ -110,7 +112,7 @@ func TestNested_CompensationWaitsForTheWorkerOfACanceledChild(t *testing.T) {
 	}))
 	using := s.hanging[0]
 	s.hanging = nil // it ignores the cancellation
-	s.do("", fsmtest.Cancel(job))
+	s.do("", fsmtest.Cancel(jobA))
 	s.do("-net(net1)", fsmtest.Complete(using, "null"))
 }
 
@@ -124,40 +126,40 @@ func booking(o dag.Options) func(*dag.Builder) {
 }
 
 func TestRace_TheLosingBranchIsCompensatedWhileTheJobContinues(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.hangs = set("pay")
 	s.do("reserve(0) pay(reserve1) other(0) -reserve(reserve1)", s.submit("0", booking(dag.Options{})))
-	s.is(job, "RUNNING")
+	s.is(jobA, "RUNNING")
 	s.Now += 60_000
 	s.dies = set("confirm")
 	s.do("confirm(other1)") // the loser is not compensated a second time
 	s.dies = nil
 	s.do("confirm(other1)", retry)
-	s.is(job, "SUCCESS confirm1")
+	s.is(jobA, "SUCCESS confirm1")
 }
 
 func TestRace_WithLetRunNothingIsCompensated(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("pay")
 	s.do("reserve(0) pay(reserve1) other(0)", s.submit("0", booking(dag.Options{LetRun: true})))
 	s.Now += 60_000
 	s.do("confirm(other1)")
-	s.is(job, "SUCCESS confirm1")
+	s.is(jobA, "SUCCESS confirm1")
 }
 
 func TestRace_TheJobSucceedsOnlyAfterItsLosersAreCompensated(t *testing.T) {
-	for want, report := range map[string]func(kernel.Grant) *fsmpb.Command{
-		"SUCCESS confirm1": func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, "null") },
-		"SUCCESS STUCK":    func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "no", true) },
+	for want, report := range map[string]func(txn.Grant) *fsmpb.Command{
+		"SUCCESS confirm1": func(g txn.Grant) *fsmpb.Command { return fsmtest.Complete(g, "null") },
+		"SUCCESS STUCK":    func(g txn.Grant) *fsmpb.Command { return fsmtest.Failure(g, "no", true) },
 	} {
-		s := newScenario(t, kernel.Version)
+		s := newScenario(t, meta.Version)
 		s.hangs = set("pay", "-reserve(reserve1)")
 		s.do("reserve(0) pay(reserve1) other(0) -reserve(reserve1)", s.submit("0", booking(dag.Options{})))
 		s.Now += 60_000
 		s.do("confirm(other1)")
-		s.is(job, "RUNNING UNDOING")
+		s.is(jobA, "RUNNING UNDOING")
 		s.do("", report(s.hanging[0]))
-		s.is(job, want)
+		s.is(jobA, want)
 	}
 }
 
@@ -168,37 +170,37 @@ func locked(b *dag.Builder) {
 }
 
 func TestFinally_RunsLastWhateverTheOutcome(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("lock")
 	s.do("lock(0)", s.submit("0", locked)) // there is nothing to unlock
 	s.dies = set("ship")
 	s.do("lock(0) charge(lock1) ship(charge1) -charge(charge1) unlock(lock1)", retry)
 	s.dies, s.hangs = nil, set("ship")
 	s.do("charge'(lock1) ship'(charge2)", retry)
-	s.do("-charge(charge2) unlock(lock1)", fsmtest.Cancel(job))
+	s.do("-charge(charge2) unlock(lock1)", fsmtest.Cancel(jobA))
 	s.hangs = nil
 	s.do("charge''(lock1) ship''(charge3) unlock''(lock1)", retry)
-	s.is(job, "SUCCESS ship2")
+	s.is(jobA, "SUCCESS ship2")
 }
 
 func TestFinally_ThatDiesFailsTheJobAndIsNotRepeated(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("unlock")
 	s.do("lock(0) charge(lock1) ship(charge1) unlock(lock1) -charge(charge1)", s.submit("0", locked))
-	s.is(job, "FAILURE UNDONE")
+	s.is(jobA, "FAILURE UNDONE")
 }
 
 func TestCompensate_CannotBeSubmitted(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.rejects(s.submit(`["`+record.JobID{1}.String()+`"]`, func(b *dag.Builder) {
 		b.Output(b.Compensate("other", dag.Step{Task: "other", Input: in}))
 	}), "reserved for compensation jobs")
 }
 
 func TestNested_AChildThatVersion4LeftIsCompensatedWhenARetryReplacesIt(t *testing.T) {
-	s := newScenario(t, kernel.Version4)
+	s := newScenario(t, meta.Version4)
 	s.dies = set("dns")
 	s.do("net(0) name(net1) vm(name1) boot(vm1) dns(boot1) -net(net1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{})))
 	s.dies = nil
-	s.do("-vm(vm1) net'(0) name(net2) vm(name2) boot(vm2) dns'(boot2)", kernel.FinishUpgrade(kernel.Version), retry)
+	s.do("-vm(vm1) net'(0) name(net2) vm(name2) boot(vm2) dns'(boot2)", kernel.FinishUpgrade(meta.Version), retry)
 }

@@ -9,7 +9,10 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/portable"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -19,8 +22,8 @@ import (
 //
 // The graph is a chain in the reverse order of the job's steps, followed by the job's finally
 // steps. Each step has the name of the original step.
-func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, err error) {
-	b := dag.NewBuilder(kernel.Truncate(j.Plan.Graph.Name, dag.MaxName-len(kernel.UndoSuffix)) + kernel.UndoSuffix)
+func (t Tx) plan(j *job.Job, lost []bool) (graph *dag.Graph, input []byte, err error) {
+	b := dag.NewBuilder(refusal.Truncate(j.Plan.Graph.Name, dag.MaxName-len(job.CompensationSuffix)) + job.CompensationSuffix)
 	doc := &jsonList{}
 	last := []string(nil)
 	for i := len(j.Steps) - 1; i >= 0 && err == nil; i-- {
@@ -73,17 +76,17 @@ func addCompensation(b *dag.Builder, s *dag.Step, input dag.Expr, after []string
 }
 
 // addFinally adds the finally steps that the job did not get to run.
-func (t Tx) addFinally(j *kernel.Job, b *dag.Builder, doc *jsonList, after []string) error {
+func (t Tx) addFinally(j *job.Job, b *dag.Builder, doc *jsonList, after []string) error {
 	steps := j.Plan.Graph.FinallySteps()
-	if len(steps) == 0 || j.State == record.JobSuccess || !t.Reached(j) {
+	if len(steps) == 0 || j.State == record.JobSuccess || !workflow.HasBegunOrFailed(t.Core(), j) {
 		return nil
 	}
 	for _, i := range steps {
-		if !t.FinallyDue(j, uint32(i)) {
+		if !workflow.FinallyDue(t.Core(), j, uint32(i)) {
 			continue
 		}
-		in, err := t.InputDoc(j, uint32(i), kernel.BlobMax)
-		if errors.Is(err, io.ErrShortBuffer) || doc.Len()+len(in)+2 > kernel.BlobMax {
+		in, err := payload.InputDoc(t.Core(), j, uint32(i), job.MaxBlob)
+		if errors.Is(err, io.ErrShortBuffer) || doc.Len()+len(in)+2 > job.MaxBlob {
 			return errTooLarge
 		}
 		if err != nil {
@@ -105,7 +108,7 @@ type jsonList struct {
 }
 
 var errTooLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large",
-	kernel.BlobMax>>20)
+	job.MaxBlob>>20)
 
 // open starts the next element.
 func (d *jsonList) open() {
@@ -119,7 +122,7 @@ func (d *jsonList) last() dag.Expr { return dag.Pick(dag.Input(), "/"+strconv.It
 // writeTask writes the input of a compensating task: the original task's input, result and
 // idempotency key. The result (out) is nil if it is unknown whether that task had an effect.
 func (d *jsonList) writeTask(in, out []byte, key string) error {
-	if d.Len()+len(in)+len(out)+len(key)+64 > kernel.BlobMax {
+	if d.Len()+len(in)+len(out)+len(key)+64 > job.MaxBlob {
 		return errTooLarge
 	}
 	d.WriteString(`{"in":`)
@@ -137,13 +140,13 @@ func (d *jsonList) writeTask(in, out []byte, key string) error {
 
 // addTask appends the compensation input of a plain step to doc, if the step may have had an
 // effect.
-func (t Tx) addTask(j *kernel.Job, i uint32, doc *jsonList) (began bool, err error) {
+func (t Tx) addTask(j *job.Job, i uint32, doc *jsonList) (began bool, err error) {
 	ref := j.Ref(i)
-	effect, known := t.Took(j, ref)
+	effect, known := workflow.HadEffect(t.Core(), j, ref)
 	if !effect {
 		return false, nil
 	}
-	in, err := t.InputDoc(j, i, kernel.BlobMax)
+	in, err := payload.InputDoc(t.Core(), j, i, job.MaxBlob)
 	if errors.Is(err, io.ErrShortBuffer) {
 		err = errTooLarge
 	}
@@ -154,10 +157,10 @@ func (t Tx) addTask(j *kernel.Job, i uint32, doc *jsonList) (began bool, err err
 	return true, t.write(j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
 }
 
-func (t Tx) write(j *kernel.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *jsonList) (err error) {
+func (t Tx) write(j *job.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *jsonList) (err error) {
 	var out []byte
 	if known {
-		if out, err = t.ResultDoc(j, ref); err != nil {
+		if out, err = payload.ResultDoc(t.Core(), j, ref); err != nil {
 			return err
 		}
 	}
@@ -165,7 +168,7 @@ func (t Tx) write(j *kernel.Job, ref record.TaskRef, undone uint32, in []byte, k
 }
 
 // idempotencyKey returns the value that sdk.Key returned to the task that is being compensated.
-func idempotencyKey(j *kernel.Job, ref record.TaskRef, undone uint32) string {
+func idempotencyKey(j *job.Job, ref record.TaskRef, undone uint32) string {
 	name := fmt.Sprintf("%s/%s/%d", j.ID, j.Plan.Steps[ref.Step].Step.Name, ref.Shard)
 	if undone > 0 {
 		name += "/" + strconv.Itoa(int(undone))
@@ -174,10 +177,10 @@ func idempotencyKey(j *kernel.Job, ref record.TaskRef, undone uint32) string {
 }
 
 // addItems appends to doc the compensation inputs of the map items that may have had an effect.
-func (t Tx) addItems(j *kernel.Job, i uint32, doc *jsonList) (began bool, err error) {
+func (t Tx) addItems(j *job.Job, i uint32, doc *jsonList) (began bool, err error) {
 	list, undone := &jsonList{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
-	broken := t.EachBegun(j, i, func(ref record.TaskRef, item []byte) bool {
-		effect, known := t.Took(j, ref)
+	broken := workflow.EachStartedItem(t.Core(), j, i, func(ref record.TaskRef, item []byte) bool {
+		effect, known := workflow.HadEffect(t.Core(), j, ref)
 		if effect {
 			list.open()
 			err = t.write(j, ref, undone, item, known, list)
@@ -189,7 +192,7 @@ func (t Tx) addItems(j *kernel.Job, i uint32, doc *jsonList) (began bool, err er
 		return true, broken
 	case err != nil || list.n == 0:
 		return list.n > 0, err
-	case doc.Len()+list.Len()+2 > kernel.BlobMax:
+	case doc.Len()+list.Len()+2 > job.MaxBlob:
 		return true, errTooLarge
 	}
 	doc.open()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -19,16 +20,16 @@ func order(b *dag.Builder) {
 func TestRetry_RunsACompensatedMapFromItsFirstItem(t *testing.T) {
 	for name, upgradeLate := range map[string]bool{"at version 5": false, "compensated at version 4": true} {
 		t.Run(name, func(t *testing.T) {
-			version := uint32(kernel.Version)
+			version := uint32(meta.Version)
 			if upgradeLate {
-				version = kernel.Version4
+				version = meta.Version4
 			}
 			s := newScenario(t, version)
 			s.dies = set("take(b)")
 			s.do("charge(0) take(a) take(b) -take(take1) -charge(charge1)", s.submit(`["a","b","c"]`, order))
 			s.dies = nil
-			s.do("charge'(0) take'(a) take'(b) take'(c) ship(0)", kernel.FinishUpgrade(kernel.Version), retry)
-			s.is(job, "SUCCESS [take2,take3,take4]")
+			s.do("charge'(0) take'(a) take'(b) take'(c) ship(0)", kernel.FinishUpgrade(meta.Version), retry)
+			s.is(jobA, "SUCCESS [take2,take3,take4]")
 		})
 	}
 }
@@ -38,18 +39,18 @@ func invoiced(b *dag.Builder) {
 }
 
 func TestRetry_StepsAfterACompensatedOneWaitForItsNewResult(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("ship")
 	s.do("charge(0) invoice(charge1) ship(invoice1) -charge(charge1)", s.submit("0", invoiced))
 	s.dies = set("charge")
 	s.do("charge'(0)", retry)
 	s.dies = nil
 	s.do("charge'(0) invoice'(charge2) ship'(invoice2)", retry)
-	s.is(job, "SUCCESS ship1")
+	s.is(jobA, "SUCCESS ship1")
 }
 
 func TestFork_StepsAfterACompensatedOneWaitForItsNewResult(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("ship")
 	s.do("charge(0) invoice(charge1) ship(invoice1) -charge(charge1)", s.submit("0", invoiced))
 	s.dies = nil
@@ -59,18 +60,18 @@ func TestFork_StepsAfterACompensatedOneWaitForItsNewResult(t *testing.T) {
 }
 
 func TestRetry_AMapProcessesTheNewList(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.returns["list"] = []string{`["a","b","c","d"]`, `["x"]`}
 	s.dies = set("item(c)")
 	s.do("list(0) item(a) item(b) item(c) -list([a,b,c,d])", s.submit("0", func(b *dag.Builder) {
 		b.Output(b.Fold("sum", plain(b.Map("item", oneByOne(plain(b.Task("list", saga(in))))))))
 	}))
 	s.do("list'(0) item'(x) sum'([item3])", retry)
-	s.is(job, "SUCCESS sum1")
+	s.is(jobA, "SUCCESS sum1")
 }
 
 func TestRetry_AMapResumesAndItsToleratedItemsStayDead(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("item(a)", "item(c)", "other")
 	s.do("item(a) other(0) item(b) item(c)", s.submit(`["a","b","c","d"]`, func(b *dag.Builder) {
 		items := oneByOne(plain(in))
@@ -79,24 +80,24 @@ func TestRetry_AMapResumesAndItsToleratedItemsStayDead(t *testing.T) {
 	}))
 	s.dies = set("other")
 	s.do("item(c) other(0) item(d)", retry)
-	s.is(job, "SUCCESS [item1,item2,item3]")
+	s.is(jobA, "SUCCESS [item1,item2,item3]")
 }
 
 func TestRetry_AMapThatARaceWentOnWithoutResumesItsFailedItem(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("item(b)", "other")
 	s.do("item(a) item(b) other(0)", s.submit(`["a","b","c"]`, func(b *dag.Builder) {
 		sum := b.Fold("sum", plain(b.Map("item", oneByOne(plain(in)))))
 		b.Output(race(b, "r", sum, b.Task("other", delayed(plain(zero), 200))))
 	}))
-	s.is(job, "FAILURE") // the fold does not wait for items that will never come
+	s.is(jobA, "FAILURE") // the fold does not wait for items that will never come
 	s.dies = set("other")
 	s.do("item(b) other(0) item(c) sum([item1,item2,item3])", retry)
-	s.is(job, "SUCCESS sum1")
+	s.is(jobA, "SUCCESS sum1")
 }
 
 func TestRetry_ADeadFoldAfterACompensatedStepRunsAgain(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("sum")
 	s.do("lock(0) sum([1,2]) -lock(lock1)", s.submit("[1,2]", func(b *dag.Builder) {
 		b.Task("lock", saga(zero))
@@ -104,26 +105,26 @@ func TestRetry_ADeadFoldAfterACompensatedStepRunsAgain(t *testing.T) {
 	}))
 	s.dies = nil
 	s.do("lock'(0) sum'([1,2])", retry)
-	s.is(job, "SUCCESS sum1")
+	s.is(jobA, "SUCCESS sum1")
 }
 
 func TestRetry_ARaceIsDecidedAgainWhenItsWinnerWasCompensated(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies, s.hangs = set("confirm"), set("b")
 	s.do("a(0) b(0) confirm(a1) -b() -a(a1)", s.submit("0", func(b *dag.Builder) {
 		b.Output(b.Task("confirm", plain(race(b, "r", b.Task("a", saga(in)), b.Task("b", saga(in))))))
 	}))
 	s.dies, s.hangs = nil, set("a")
 	s.do("a'(0) b'(0) confirm'(b2) -a()", retry)
-	s.is(job, "SUCCESS confirm1")
+	s.is(jobA, "SUCCESS confirm1")
 }
 
 func TestRetry_ADelayKeepsItsOriginalDeadline(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.do("warn(0)", s.submit("0", func(b *dag.Builder) {
 		b.Output(b.Task("erase", delayed(plain(b.Task("warn", plain(in))), 60_000)))
 	}))
-	s.do("", fsmtest.Cancel(job), retry)
+	s.do("", fsmtest.Cancel(jobA), retry)
 	s.Now += 56_000
 	s.do("")
 	s.dies = set("erase")
@@ -133,32 +134,32 @@ func TestRetry_ADelayKeepsItsOriginalDeadline(t *testing.T) {
 }
 
 func TestRetry_KeepsAStartTimeInTheFuture(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	later := s.submit("0", func(b *dag.Builder) { b.Output(b.Task("a", plain(in))) })
 	later.GetSubmitJob().NotBeforeMs = s.Now + 60_000
-	s.do("", later, fsmtest.Cancel(job), retry)
+	s.do("", later, fsmtest.Cancel(jobA), retry)
 	s.Now += 60_000
 	s.do("a(0)")
 }
 
 func TestRetry_ASkippedStepBeforeADelayLeavesNoTimer(t *testing.T) {
-	for _, version := range []uint32{kernel.Version4, kernel.Version} {
+	for _, version := range []uint32{meta.Version4, meta.Version} {
 		s := newScenario(t, version)
 		s.do("", s.submit("false", func(b *dag.Builder) {
 			b.Task("gift", when(plain(in), in, true))
 			b.Output(b.Task("mail", delayed(plain(in, "gift"), 8_000)))
 		}))
-		if version == kernel.Version4 {
+		if version == meta.Version4 {
 			s.M.Opts.CheckInvariants = false // version 4 leaves a stale timer, which must not stop the node
-			s.do("mail(false)", fsmtest.Cancel(job), retry)
+			s.do("mail(false)", fsmtest.Cancel(jobA), retry)
 			s.Now += 8_000
 			s.do("")
 		} else {
-			s.do("", fsmtest.Cancel(job), retry)
+			s.do("", fsmtest.Cancel(jobA), retry)
 			s.Now += 8_000
 			s.do("mail(false)")
 		}
-		s.is(job, "SUCCESS mail1")
+		s.is(jobA, "SUCCESS mail1")
 	}
 }
 
@@ -170,7 +171,7 @@ func shipping(b *dag.Builder) {
 }
 
 func TestChangeInput_ADecidedBranchStaysDecided(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.do("sea(0)", s.submit("false", func(b *dag.Builder) {
 		air := b.Task("air", when(plain(in), in, true))
 		sea := b.Task("sea", saga(zero))
@@ -178,7 +179,7 @@ func TestChangeInput_ADecidedBranchStaysDecided(t *testing.T) {
 	}))
 	s.Now += 5_000
 	s.dies = set("mail")
-	s.do("load(sea1) sail(load1) mail(sail1) -sea(sea1)", fsmtest.ChangeInput(job, "", "true"))
+	s.do("load(sea1) sail(load1) mail(sail1) -sea(sea1)", fsmtest.ChangeInput(jobA, "", "true"))
 	s.dies = nil
 	s.do("sea'(0)", retry)
 	s.Now += 5_000
@@ -186,7 +187,7 @@ func TestChangeInput_ADecidedBranchStaysDecided(t *testing.T) {
 }
 
 func TestFork_ADecidedBranchStaysDecided(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.do("sea(0) sail(sea1) mail(sail1)", s.submit("false", shipping))
 	s.do("mail(sail1)", s.fork("b", "mail", "true", nil))
 	s.do("sail(sea1) mail(sail2)", s.fork("c", "sail", "true", nil))
@@ -194,42 +195,42 @@ func TestFork_ADecidedBranchStaysDecided(t *testing.T) {
 
 	v := s.M.View()
 	defer v.Close()
-	if _, err := v.Fork(job, "air", []byte("true"), nil); err == nil || !strings.Contains(err.Error(), "fork from sea") {
+	if _, err := v.Fork(jobA, "air", []byte("true"), nil); err == nil || !strings.Contains(err.Error(), "fork from sea") {
 		t.Errorf("a fork that would run both branches: %v", err)
 	}
 }
 
 func TestChangeInput_OfAForkKeepsTheResultsThatItTookOver(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.do("pay(old)", s.submit(`"old"`, func(b *dag.Builder) {
 		both := dag.Object(dag.Field{Name: "in", Of: in}, dag.Field{Name: "paid", Of: b.Task("pay", plain(in))})
 		b.Output(b.Task("join", delayed(plain(both), 5_000)))
 	}))
-	s.do("", fsmtest.Cancel(job))
+	s.do("", fsmtest.Cancel(jobA))
 	s.do("", s.fork("b", "join", "", nil), fsmtest.ChangeInput(fsmtest.JobID("b"), "", `"new"`))
 	s.Now += 5_000
 	s.do("join({in:new,paid:pay1})")
 }
 
 func TestChangeInput_IsRejectedForAListThatMayResume(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies, s.hangs = set("item(b)"), set("other")
 	s.do("item(a) other(0) item(b)", s.submit(`["a","b"]`, func(b *dag.Builder) {
 		b.Output(race(b, "r", b.Map("item", oneByOne(plain(in))), b.Task("other", plain(zero))))
 	}))
-	s.rejects(fsmtest.ChangeInput(job, "", "[]"), "has processed a part of its list")
+	s.rejects(fsmtest.ChangeInput(jobA, "", "[]"), "has processed a part of its list")
 }
 
 func TestRetry_KeepsWhatWasSetForAMapThatStartsClean(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("take(b)", "take'(b)")
 	s.do("charge(0) take(a) take(b) -take(take1) -charge(charge1)", s.submit(`["a","b"]`, order))
-	s.do("charge'(0) take'(a) take'(b) ship(0)", fsmtest.SetMap(job, "take", 1, 1), retry)
-	s.is(job, "SUCCESS [take2]")
+	s.do("charge'(0) take'(a) take'(b) ship(0)", fsmtest.SetMap(jobA, "take", 1, 1), retry)
+	s.is(jobA, "SUCCESS [take2]")
 }
 
 func TestFork_AGivenResultDoesNotReplaceTheStepsBeforeIt(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.dies = set("charge")
 	s.do("charge(0)", s.submit("0", invoiced))
 	s.dies = nil
@@ -237,7 +238,7 @@ func TestFork_AGivenResultDoesNotReplaceTheStepsBeforeIt(t *testing.T) {
 }
 
 func TestFork_OfAForkDoesNotRunTheOtherBranch(t *testing.T) {
-	s := newScenario(t, kernel.Version)
+	s := newScenario(t, meta.Version)
 	s.do("sea(0) sail(sea1) mail(sail1)", s.submit("false", shipping))
 	s.do("mail(sail1)", s.fork("b", "mail", "", nil))
 	s.forkFrom = fsmtest.JobID("b")

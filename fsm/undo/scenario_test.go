@@ -13,6 +13,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -29,14 +31,14 @@ type scenario struct {
 	dies    map[string]bool     // steps, or task traces, that fail permanently
 	hangs   map[string]bool     // steps, or task traces, that run until they are revoked
 	returns map[string][]string // results by step and run, overriding the default
-	running []kernel.Grant
-	hanging []kernel.Grant
+	running []txn.Grant
+	hanging []txn.Grant
 
 	forkFrom record.JobID
 }
 
 func newScenario(t *testing.T, version uint32) *scenario {
-	s := &scenario{Harness: fsmtest.NewHarness(t), t: t, runs: map[string]int{}, returns: map[string][]string{}, forkFrom: job}
+	s := &scenario{Harness: fsmtest.NewHarness(t), t: t, runs: map[string]int{}, returns: map[string][]string{}, forkFrom: jobA}
 	s.Apply(kernel.FinishUpgrade(version), fsmtest.OpenWorker("w", 8, "t", "u"))
 	t.Cleanup(func() {
 		if !t.Failed() {
@@ -59,7 +61,7 @@ func (s *scenario) apply(commands ...*fsmpb.Command) {
 	s.t.Helper()
 	r := s.Apply(commands...)
 	for _, a := range r.Answers {
-		if a.Refusal != nil && a.Refusal.Code != kernel.CodeCanceled {
+		if a.Refusal != nil && a.Refusal.Code != refusal.CodeCanceled {
 			s.t.Fatalf("rejected: %v", a.Refusal)
 		}
 	}
@@ -72,14 +74,14 @@ func (s *scenario) apply(commands ...*fsmpb.Command) {
 		}
 	}
 	for _, revoke := range r.Revokes {
-		if i := slices.IndexFunc(s.hanging, func(g kernel.Grant) bool { return g.Fence == revoke.Fence }); i >= 0 {
+		if i := slices.IndexFunc(s.hanging, func(g txn.Grant) bool { return g.Fence == revoke.Fence }); i >= 0 {
 			s.running = append(s.running, s.hanging[i])
 			s.hanging = slices.Delete(s.hanging, i, i+1)
 		}
 	}
 }
 
-func (s *scenario) describe(g kernel.Grant) string {
+func (s *scenario) describe(g txn.Grant) string {
 	in := s.Input(g)
 	if g.Kind != "u" {
 		return g.Step + strings.Repeat("'", int(g.Undone)) + "(" + strings.ReplaceAll(in, `"`, "") + ")"
@@ -119,9 +121,9 @@ func (s *scenario) do(want string, commands ...*fsmpb.Command) {
 	}
 }
 
-func (s *scenario) revoked(g kernel.Grant) bool { return s.hangs[g.Step] && g.Kind != "u" }
+func (s *scenario) revoked(g txn.Grant) bool { return s.hangs[g.Step] && g.Kind != "u" }
 
-func (s *scenario) report(g kernel.Grant, label string) *fsmpb.Command {
+func (s *scenario) report(g txn.Grant, label string) *fsmpb.Command {
 	if s.dies[label] || s.dies[g.Step] && g.Kind != "u" {
 		return fsmtest.Failure(g, "no", true)
 	}
@@ -223,7 +225,7 @@ func finally(s dag.Step) dag.Step {
 
 var (
 	in    = dag.Input()
-	retry = fsmtest.Retry(job)
+	retry = fsmtest.Retry(jobA)
 	zero  = dag.Const([]byte("0"))
 )
 

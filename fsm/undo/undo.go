@@ -3,7 +3,7 @@
 // The losing branches of a race are compensated in the same way while the job continues.
 //
 // Tx.JobEnded is the usual entry point. plan.go builds the compensation job, and children.go
-// extends it to child jobs. A kernel.Undoing record tracks the state for each compensated job.
+// extends it to child jobs. A job.Compensation tracks the state of each compensated job.
 //
 // A job has at most one compensation job at a time. That job does not start while a worker still
 // runs a task of the original, and the original cannot be retried until it has finished.
@@ -15,6 +15,10 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -56,8 +60,8 @@ func (t Tx) Fire(ref record.TaskRef) {
 	switch {
 	case j == nil || j.State.Ended():
 	case ref.Shard == timerStart:
-		if len(j.Opts.UndoOf) > 0 || !t.Since(kernel.VersionNestedSagas) {
-			t.Start(j)
+		if len(j.Opts.UndoOf) > 0 || !t.Since(meta.VersionNestedSagas) {
+			workflow.Start(t.Core(), j)
 		}
 	case ref.Shard == timerChildren:
 		t.compensateChildren(j, ref.Step)
@@ -75,24 +79,24 @@ func (t Tx) setTimerSoon(ref record.TaskRef, timer uint64) {
 }
 
 // recordOf returns the compensation record of a job, or an empty one.
-func (t Tx) recordOf(j *kernel.Job) *kernel.Undoing {
-	if u := kernel.UndoingOf(t, j.ID); u != nil {
+func (t Tx) recordOf(j *job.Job) *job.Compensation {
+	if u := job.ReadCompensation(t, j.ID); u != nil {
 		return u
 	}
-	return new(kernel.Undoing)
+	return new(job.Compensation)
 }
 
 // save stores a job's compensation record. If the compensation finished before VersionNestedSagas,
 // the record keeps its old format (Marked is false) until a retry of the job converts it.
-func (t Tx) save(j *kernel.Job, u *kernel.Undoing) {
-	u.Marked = u.Marked || t.Since(kernel.VersionNestedSagas) && u.State != kernel.UndoDone
+func (t Tx) save(j *job.Job, u *job.Compensation) {
+	u.Marked = u.Marked || t.Since(meta.VersionNestedSagas) && u.State != job.CompensationDone
 	t.SetUndoing(j.ID, u)
-	t.Saw(j)
+	t.MarkChanged(j)
 }
 
 // JobEnded starts the compensation of a job that has failed or was canceled, and records the
 // outcome of a compensation job.
-func (t Tx) JobEnded(j *kernel.Job) {
+func (t Tx) JobEnded(j *job.Job) {
 	if len(j.Opts.UndoOf) > 0 {
 		t.compensationEnded(j)
 		return
@@ -101,20 +105,20 @@ func (t Tx) JobEnded(j *kernel.Job) {
 		return
 	}
 	u := t.recordOf(j)
-	if !t.Since(kernel.VersionNestedSagas) {
+	if !t.Since(meta.VersionNestedSagas) {
 		t.start(j, u, nil)
 		return
 	}
 	t.advance(j, u)
-	if u.State == kernel.UndoRuns {
+	if u.State == job.CompensationRunning {
 		u.Unsettled = true
 		t.save(j, u)
 	}
 }
 
 // RaceDecided schedules the compensation of a race's losing branches, while the job continues.
-func (t Tx) RaceDecided(j *kernel.Job) {
-	if t.Since(kernel.VersionNestedSagas) {
+func (t Tx) RaceDecided(j *job.Job) {
+	if t.Since(meta.VersionNestedSagas) {
 		t.setTimerSoon(record.TaskRef{Job: j.ID}, timerLosers)
 	}
 }
@@ -122,57 +126,57 @@ func (t Tx) RaceDecided(j *kernel.Job) {
 // LosersPending reports whether a job whose regular steps are done must wait for the compensation
 // of race losers. This wait ensures that a successful job leaves no effect of a losing branch
 // behind, unless its compensation is STUCK.
-func (t Tx) LosersPending(j *kernel.Job) bool {
-	if !t.Since(kernel.VersionNestedSagas) {
+func (t Tx) LosersPending(j *job.Job) bool {
+	if !t.Since(meta.VersionNestedSagas) {
 		return false
 	}
 	u := t.recordOf(j)
 	t.advance(j, u)
-	return u.State == kernel.UndoRuns
+	return u.State == job.CompensationRunning
 }
 
 // advance starts the next compensation job of j, if one is needed and none is running or stuck.
-func (t Tx) advance(j *kernel.Job, u *kernel.Undoing) {
+func (t Tx) advance(j *job.Job, u *job.Compensation) {
 	switch {
 	case u.State != 0:
 	case j.State.Ended() && (j.State != record.JobSuccess || u.Requested):
 		t.start(j, u, nil)
 	case j.Plan.Graph.Races():
-		if lost := t.TakeLosers(j); lost != nil {
+		if lost := workflow.TakeLosers(t.Core(), j); lost != nil {
 			t.start(j, u, lost)
 		}
 	}
 }
 
 // start creates the compensation job of j. The argument lost is as for plan.
-func (t Tx) start(j *kernel.Job, u *kernel.Undoing, lost []bool) {
+func (t Tx) start(j *job.Job, u *job.Compensation, lost []bool) {
 	graph, input, err := t.plan(j, lost)
 	if err == nil && graph == nil {
 		return // nothing has had an effect
 	}
 	cause := []string{"undo", string(j.ID[:]), strconv.Itoa(int(j.Round))}
-	if t.Since(kernel.VersionNestedSagas) {
+	if t.Since(meta.VersionNestedSagas) {
 		u.Count++
 		cause = append(cause, strconv.Itoa(int(u.Count)))
 	}
-	u.State = kernel.UndoRuns
+	u.State = job.CompensationRunning
 	u.Why = ""
 	u.Partial = lost != nil
-	u.By = kernel.DerivedID(t.Wall, cause...)
+	u.By = job.DerivedID(t.Wall, cause...)
 	if err == nil {
-		err = t.Derive(j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:], Unique: j.KeyOfCompensation()})
+		err = submit.SubmitDerived(t.Core(), j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:], Unique: j.KeyOfCompensation()})
 	}
 	if err != nil {
-		u.State = kernel.UndoStuck
+		u.State = job.CompensationStuck
 		u.By = record.JobID{}
-		u.Why = kernel.Truncate(err.Error(), 1024)
+		u.Why = refusal.Truncate(err.Error(), 1024)
 	}
 	t.save(j, u)
 }
 
 // JobDue delays a compensation job while a worker still runs a task of the original job, and
 // reports whether it did.
-func (t Tx) JobDue(j *kernel.Job) (held bool) {
+func (t Tx) JobDue(j *job.Job) (held bool) {
 	if !t.JobHeld(j) {
 		return false
 	}
@@ -181,12 +185,12 @@ func (t Tx) JobDue(j *kernel.Job) (held bool) {
 }
 
 // JobHeld reports whether a compensation job has to wait for workers.
-func (t Tx) JobHeld(j *kernel.Job) bool {
+func (t Tx) JobHeld(j *job.Job) bool {
 	of := record.JobID(j.Opts.UndoOf)
-	if !t.Since(kernel.VersionNestedSagas) {
-		return t.Loose(of)
+	if !t.Since(meta.VersionNestedSagas) {
+		return workflow.HasLeases(t.Core(), of)
 	}
-	return t.Draining(of) || t.cancelingChildren(of)
+	return workflow.HasRevokedAttempts(t.Core(), of) || t.cancelingChildren(of)
 }
 
 // cancelingChildren reports whether the child jobs of a job's items are about to be canceled, which
@@ -203,50 +207,50 @@ func (t Tx) cancelingChildren(id record.JobID) bool {
 }
 
 // compensationEnded records how a compensation job has ended.
-func (t Tx) compensationEnded(by *kernel.Job) {
+func (t Tx) compensationEnded(by *job.Job) {
 	j := t.Job(record.JobID(by.Opts.UndoOf))
 	if j == nil {
 		return // it was purged meanwhile
 	}
-	u := kernel.UndoingOf(t, j.ID)
+	u := job.ReadCompensation(t, j.ID)
 	if u == nil || u.By != by.ID || u.State == 0 {
 		return
 	}
-	u.Marked = t.Since(kernel.VersionNestedSagas)
+	u.Marked = t.Since(meta.VersionNestedSagas)
 	if by.State == record.JobSuccess {
 		t.markCompensated(j, u, by)
 	} else {
-		u.State, u.Why = kernel.UndoStuck, "job "+by.ID.String()+" ended as "+by.State.String()
+		u.State, u.Why = job.CompensationStuck, "job "+by.ID.String()+" ended as "+by.State.String()
 	}
 	t.save(j, u)
 	if !u.Marked {
 		return
 	}
 	t.advance(j, u)
-	if u.State != kernel.UndoRuns {
+	if u.State != job.CompensationRunning {
 		t.release(j, u)
 	}
 }
 
 // markCompensated marks the steps of j that a successful compensation job has covered.
-func (t Tx) markCompensated(j *kernel.Job, u *kernel.Undoing, by *kernel.Job) {
+func (t Tx) markCompensated(j *job.Job, u *job.Compensation, by *job.Job) {
 	for i := range by.Plan.Steps {
 		step := by.Plan.Steps[i].Step
 		n, ok := compensatedStep(j, step.Name)
 		if !ok || step.Kind == dag.StepCompensate && !t.revertedChildren(by, uint32(i)) {
 			continue
 		}
-		t.Undid(j, u, uint32(n))
+		workflow.MarkCompensated(t.Core(), j, u, uint32(n))
 		u.Reverted = u.Reverted || u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally
 	}
-	u.State = kernel.UndoDone
+	u.State = job.CompensationDone
 	if u.Partial {
 		u.State, u.Partial = 0, false
 	}
 }
 
 // release wakes whatever waits for the compensation of a job.
-func (t Tx) release(j *kernel.Job, u *kernel.Undoing) {
+func (t Tx) release(j *job.Job, u *job.Compensation) {
 	if !u.Waiter.Job.IsZero() {
 		t.setTimerSoon(u.Waiter, timerChildren)
 	}
@@ -255,26 +259,26 @@ func (t Tx) release(j *kernel.Job, u *kernel.Undoing) {
 	t.save(j, u)
 	switch {
 	case unsettled:
-		t.Settle(j)
+		workflow.NotifySettled(t.Core(), j)
 	case !j.State.Ended():
-		t.ResumeLater(j)
+		t.DeferToNextEntry(j)
 	}
 }
 
 // JobPurged wakes whatever waits for the compensation of a job that is about to be purged.
-func (t Tx) JobPurged(j *kernel.Job) {
-	if !j.Plan.Graph.Compensable() || !t.Since(kernel.VersionNestedSagas) {
+func (t Tx) JobPurged(j *job.Job) {
+	if !j.Plan.Graph.Compensable() || !t.Since(meta.VersionNestedSagas) {
 		return
 	}
 	u := t.recordOf(j)
-	if u.State == kernel.UndoRuns {
+	if u.State == job.CompensationRunning {
 		t.release(j, u)
 	}
 	t.rememberPurgedChild(j, u)
 }
 
 // MayRunAgain rejects the retry of a job whose compensation has not finished.
-func MayRunAgain(r job.Reader, j *kernel.Job) *kernel.Refusal {
+func MayRunAgain(r job.Reader, j *job.Job) *refusal.Refusal {
 	if !j.Plan.Graph.Compensable() {
 		return nil
 	}
@@ -284,18 +288,18 @@ func MayRunAgain(r job.Reader, j *kernel.Job) *kernel.Refusal {
 // MayReopen is MayRunAgain within the transaction.
 //
 // Deprecated: Use the function MayRunAgain.
-func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal { return MayRunAgain(t, j) }
+func (t Tx) MayReopen(j *job.Job) *refusal.Refusal { return MayRunAgain(t, j) }
 
 // JobReopened updates the compensation record when a job or its compensation job is retried.
-func (t Tx) JobReopened(j *kernel.Job) {
-	id, state := j.ID, kernel.UndoState(0)
+func (t Tx) JobReopened(j *job.Job) {
+	id, state := j.ID, job.CompensationState(0)
 	if len(j.Opts.UndoOf) > 0 {
-		id, state = record.JobID(j.Opts.UndoOf), kernel.UndoRuns
+		id, state = record.JobID(j.Opts.UndoOf), job.CompensationRunning
 	} else if !j.Plan.Graph.Compensable() {
 		return
 	}
-	u := kernel.UndoingOf(t, id)
-	if u == nil || state == kernel.UndoRuns && u.By != j.ID && t.Since(kernel.VersionNestedSagas) {
+	u := job.ReadCompensation(t, id)
+	if u == nil || state == job.CompensationRunning && u.By != j.ID && t.Since(meta.VersionNestedSagas) {
 		return
 	}
 	u.State, u.Why = state, ""

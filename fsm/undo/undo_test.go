@@ -10,28 +10,31 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-var job = fsmtest.JobID("a")
+var jobA = fsmtest.JobID("a")
 
 // lab has one worker for all tasks, and runs every granted task.
 type lab struct {
 	*fsmtest.Harness
 	t    *testing.T
 	ran  []string // inputs of the compensating tasks that ran
-	fail func(g kernel.Grant) *fsmpb.Command
+	fail func(g txn.Grant) *fsmpb.Command
 }
 
 func newLab(t *testing.T) *lab {
 	l := &lab{Harness: fsmtest.NewHarness(t), t: t}
-	l.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t", "u", "sum"))
+	l.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t", "u", "sum"))
 	return l
 }
 
-func (l *lab) run(r *kernel.Result) {
+func (l *lab) run(r *txn.Result) {
 	for n := 0; n < 100; n++ {
 		if len(r.Grants) == 0 {
 			l.Now += 1000
@@ -42,7 +45,7 @@ func (l *lab) run(r *kernel.Result) {
 		}
 		g := r.Grants[0]
 		if g.Kind == "u" {
-			l.ran = append(l.ran, strings.ReplaceAll(l.Input(g), job.String(), "A"))
+			l.ran = append(l.ran, strings.ReplaceAll(l.Input(g), jobA.String(), "A"))
 		}
 		c := fsmtest.Complete(g, `[1,2]`)
 		if l.fail != nil {
@@ -57,14 +60,14 @@ func (l *lab) run(r *kernel.Result) {
 
 func (l *lab) steps() string {
 	var all []string
-	for _, s := range l.Job(job).Steps {
+	for _, s := range l.Job(jobA).Steps {
 		all = append(all, s.State.String())
 	}
 	return strings.Join(all, " ")
 }
 
-func dies(step string) func(kernel.Grant) *fsmpb.Command {
-	return func(g kernel.Grant) *fsmpb.Command {
+func dies(step string) func(txn.Grant) *fsmpb.Command {
+	return func(g txn.Grant) *fsmpb.Command {
 		if g.Step == step && g.Kind != "u" {
 			return fsmtest.Failure(g, "no", true)
 		}
@@ -87,7 +90,7 @@ func TestUndo_RunsInReverseOrderAndRetryRerunsCompensatedSteps(t *testing.T) {
 		t.Errorf("steps are %s", got)
 	}
 	l.ran, l.fail = nil, nil
-	l.run(l.Apply(fsmtest.Retry(job)))
+	l.run(l.Apply(fsmtest.Retry(jobA)))
 	if got := l.steps(); got != "SUCCESS SUCCESS SUCCESS SUCCESS" || len(l.ran) > 0 {
 		t.Errorf("steps are %s after the retry, undone: %v", got, l.ran)
 	}
@@ -98,7 +101,7 @@ func TestUndo_GivesTheSecondRunAnotherName(t *testing.T) {
 	l := newLab(t)
 	l.fail = dies("last")
 	l.run(l.Apply(fsmtest.Submit("a", fsmtest.Saga(t), `[3]`)))
-	r := l.Apply(fsmtest.Retry(job))
+	r := l.Apply(fsmtest.Retry(jobA))
 	if n := r.Grants[0].Undone; n != 1 {
 		t.Errorf("the step was undone %d times", n)
 	}
@@ -134,8 +137,8 @@ func TestUndo_OfNothing(t *testing.T) {
 		t.Errorf("undone: %v, steps %s", l.ran, l.steps())
 	}
 	l.fail = nil
-	l.run(l.Apply(fsmtest.Retry(job)))
-	if l.Job(job).State != record.JobSuccess {
+	l.run(l.Apply(fsmtest.Retry(jobA)))
+	if l.Job(jobA).State != record.JobSuccess {
 		t.Error(l.steps())
 	}
 }
@@ -148,7 +151,7 @@ func TestUndo_WaitsForTheWorker(t *testing.T) {
 	running := r.Grants[0]
 	l.Apply(fsmtest.OpenWorker("w2", 1, "u"))
 	for range 5 {
-		r = l.Apply(fsmtest.Cancel(job))
+		r = l.Apply(fsmtest.Cancel(jobA))
 		if len(r.Grants) > 0 {
 			t.Fatal("the step is undone while it runs")
 		}
@@ -165,19 +168,19 @@ func TestUndo_WaitsForTheWorker(t *testing.T) {
 
 func TestUndo_ThatFailsIsAPersonsMatter(t *testing.T) {
 	l := newLab(t)
-	l.fail = func(g kernel.Grant) *fsmpb.Command {
+	l.fail = func(g txn.Grant) *fsmpb.Command {
 		if g.Step == "last" || g.Kind == "u" && g.Step == "a" {
 			return fsmtest.Failure(g, "no", true)
 		}
 		return nil
 	}
 	l.run(l.Apply(fsmtest.Submit("a", fsmtest.Saga(t), `[3]`)))
-	a := l.Apply(fsmtest.Retry(job)).Answers[0]
+	a := l.Apply(fsmtest.Retry(jobA)).Answers[0]
 	if a.Refusal == nil || !strings.Contains(a.Refusal.Message, "retry its compensation job") {
 		t.Fatalf("%+v", a)
 	}
 	var by string
-	if _, err := fmt.Sscanf(a.Refusal.Message, "the compensation of job "+job.String()+" is stuck: retry its compensation job %s first", &by); err != nil {
+	if _, err := fmt.Sscanf(a.Refusal.Message, "the compensation of job "+jobA.String()+" is stuck: retry its compensation job %s first", &by); err != nil {
 		t.Fatal(err)
 	}
 	id, _ := record.ParseJobID(by)
@@ -190,8 +193,8 @@ func TestUndo_ThatFailsIsAPersonsMatter(t *testing.T) {
 	}
 	l.known(0, "its compensation has finished")
 	l.forks("")
-	l.run(l.Apply(fsmtest.Retry(job)))
-	if l.Job(job).State != record.JobSuccess {
+	l.run(l.Apply(fsmtest.Retry(jobA)))
+	if l.Job(jobA).State != record.JobSuccess {
 		t.Error(l.steps())
 	}
 }
@@ -201,7 +204,7 @@ func (l *lab) forks(want string) {
 	l.t.Helper()
 	v := l.M.View()
 	defer v.Close()
-	_, err := v.Fork(job, "last", nil, nil)
+	_, err := v.Fork(jobA, "last", nil, nil)
 	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 		l.t.Errorf("a new job from its last step: %v, not %q", err, want)
 	}
@@ -215,7 +218,7 @@ func (l *lab) known(notUndone uint64, want string) {
 	if n, err := v.NotUndone(); n != notUndone || err != nil {
 		l.t.Errorf("%d jobs are not undone, and %d should be: %v", n, notUndone, err)
 	}
-	e, err := v.Explain(job, "", nil)
+	e, err := v.Explain(jobA, "", nil)
 	if err != nil || !slices.ContainsFunc(e.Reasons, func(r view.Reason) bool { return strings.Contains(r.Text, want) }) {
 		l.t.Errorf("%+v, %v: nothing says %q", e.Reasons, err, want)
 	}
@@ -225,7 +228,7 @@ func (l *lab) known(notUndone uint64, want string) {
 func TestUndo_OfMuch(t *testing.T) {
 	l := newLab(t)
 	l.fail = dies("last")
-	large := `["` + strings.Repeat("x", kernel.InlineMax-10) + `"]`
+	large := `["` + strings.Repeat("x", job.MaxInline-10) + `"]`
 	l.run(l.Apply(fsmtest.Submit("a", fsmtest.Saga(t), large)))
 	if len(l.ran) != 3 || !strings.HasPrefix(l.ran[2], `{"in":["xxx`) {
 		t.Errorf("%d are undone", len(l.ran))

@@ -7,14 +7,18 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Check validates the unique-key options of a submission.
-func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *kernel.Refusal {
+func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
 	u := o.Unique
 	if !t.Since(meta.VersionKeyOrder) {
 		return check(u, c, fsmpb.Unique_REJECT)
@@ -23,13 +27,13 @@ func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *kernel.Refusal {
 	case r != nil:
 		return r
 	case (queues(u) || u.SharedScope != "") && (u.Mode != fsmpb.Unique_UNIQUE || u.Scope == fsmpb.Unique_UNTIL_START):
-		return kernel.Refuse(kernel.CodeInvalid,
+		return refusal.New(refusal.CodeInvalid,
 			"the conflict policy wait and shared scopes need the mode unique, and a key that is held until the job is done")
 	case u.SharedScope != "" && !dag.ValidName(u.SharedScope) && len(o.UndoOf) == 0:
-		return kernel.Refuse(kernel.CodeInvalid, "a shared scope must be 1 to 255 letters, digits and ._/-")
+		return refusal.New(refusal.CodeInvalid, "a shared scope must be 1 to 255 letters, digits and ._/-")
 	// The other policies would return or cancel a job of another workflow.
 	case u.SharedScope != "" && !queues(u) && u.OnConflict != fsmpb.Unique_REJECT:
-		return kernel.Refuse(kernel.CodeInvalid, "a shared scope needs the conflict policy wait or reject")
+		return refusal.New(refusal.CodeInvalid, "a shared scope needs the conflict policy wait or reject")
 	case len(o.Parent) > 0:
 		return t.checkChild(c, o)
 	}
@@ -39,47 +43,47 @@ func (t Tx) Check(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *kernel.Refusal {
 // Check is Tx.Check for the options that all cluster versions have.
 //
 // Deprecated: This is internal to the state machine, and has no replacement.
-func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *kernel.Refusal {
+func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *refusal.Refusal {
 	return check(u, c, fsmpb.Unique_REJECT)
 }
 
 // check validates a key. The argument newest is the last conflict policy that the cluster knows.
-func check(u *fsmpb.Unique, c *fsmpb.SubmitJob, newest fsmpb.Unique_Conflict) *kernel.Refusal {
+func check(u *fsmpb.Unique, c *fsmpb.SubmitJob, newest fsmpb.Unique_Conflict) *refusal.Refusal {
 	needs := u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE
 	switch {
-	case !kernel.ValidName(u.Key) || u.ByValue != "" && !kernel.ValidName(u.ByValue):
-		return kernel.Refuse(kernel.CodeInvalid, "a unique key has 1 to 255 bytes without control characters: use a hash of a longer one")
+	case !refusal.ValidName(u.Key) || u.ByValue != "" && !refusal.ValidName(u.ByValue):
+		return refusal.New(refusal.CodeInvalid, "a unique key has 1 to 255 bytes without control characters: use a hash of a longer one")
 	case u.Mode < fsmpb.Unique_UNIQUE || u.Mode > fsmpb.Unique_KEEP_LATEST ||
 		u.Scope < fsmpb.Unique_UNTIL_DONE || u.Scope > fsmpb.Unique_UNTIL_START ||
 		u.OnConflict < fsmpb.Unique_EXISTING || u.OnConflict > newest:
-		return kernel.Refuse(kernel.CodeInvalid, "mode, scope or conflict policy of the unique key are not known here")
+		return refusal.New(refusal.CodeInvalid, "mode, scope or conflict policy of the unique key are not known here")
 	case u.PeriodMs < 0 || u.MaxMs < 0 || u.PeriodMs > dag.MaxDurationMS || u.MaxMs > dag.MaxDurationMS:
-		return kernel.Refuse(kernel.CodeInvalid, "the periods of a unique key are from 0 to %d ms", int64(dag.MaxDurationMS))
+		return refusal.New(refusal.CodeInvalid, "the periods of a unique key are from 0 to %d ms", int64(dag.MaxDurationMS))
 	case needs && u.PeriodMs == 0:
-		return kernel.Refuse(kernel.CodeInvalid, "throttle and debounce need a period above 0")
+		return refusal.New(refusal.CodeInvalid, "throttle and debounce need a period above 0")
 	case u.Mode == fsmpb.Unique_KEEP_LATEST && u.PeriodMs != 0, u.Mode != fsmpb.Unique_DEBOUNCE && u.MaxMs != 0:
-		return kernel.Refuse(kernel.CodeInvalid, "keep-latest has no period, and a maximum goes with debounce alone")
+		return refusal.New(refusal.CodeInvalid, "keep-latest has no period, and a maximum goes with debounce alone")
 	case u.Mode == fsmpb.Unique_THROTTLE && u.OnConflict == fsmpb.Unique_REPLACE:
-		return kernel.Refuse(kernel.CodeInvalid,
+		return refusal.New(refusal.CodeInvalid,
 			"a throttled submission cannot replace the job before it: use debounce for the last of several")
 	case u.Mode == fsmpb.Unique_DEBOUNCE && c.NotBeforeMs != 0:
-		return kernel.Refuse(kernel.CodeInvalid, "debounce decides when the job starts: leave the start time out")
+		return refusal.New(refusal.CodeInvalid, "debounce decides when the job starts: leave the start time out")
 	}
 	return nil
 }
 
 // Admit applies the key's mode to a submission. If it returns true, the answer is final and no job
 // is created. It must be the last admission check, because it may cancel the key's holder.
-func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.Answer, bool) {
+func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (txn.Answer, bool) {
 	graph := t.M.GraphHash(c.Graph)
 	g, err := t.Graph(graph, c.Graph)
 	record.Must(err) // it was decoded before
 	h, k := t.findKey(c.Namespace, g.Name, u)
 	if holder, ok := t.mergedEarlier(h, u, id); ok {
-		return t.Existing(holder), true
+		return submit.AnswerExisting(t.Core(), holder), true
 	}
 	if k == nil {
-		return kernel.Answer{}, false
+		return txn.Answer{}, false
 	}
 	switch u.Mode {
 	case fsmpb.Unique_DEBOUNCE:
@@ -90,33 +94,33 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 		} else if !k.Next.IsZero() {
 			t.replace(k.Next, id)
 		}
-		return kernel.Answer{}, false
+		return txn.Answer{}, false
 	}
 	if t.holderIDReused(h, k) {
-		return kernel.No(kernel.CodeExists,
+		return txn.Reject(refusal.CodeExists,
 			"the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
 	}
 	if t.heldForAnother(k, u) {
-		return kernel.No(kernel.CodeExists,
+		return txn.Reject(refusal.CodeExists,
 			"job %s holds the unique key %q as a compensation or child of another job: use the conflict policy wait", k.Holder, u.Key), true
 	}
 	switch u.OnConflict {
 	case fsmpb.Unique_WAIT:
-		return kernel.Answer{}, false
+		return txn.Answer{}, false
 	case fsmpb.Unique_REJECT:
-		return kernel.No(kernel.CodeExists, t.StoredText(
+		return txn.Reject(refusal.CodeExists, t.StoredText(
 			"job %s holds the unique key %q: wait for it to finish, or cancel it",
 			"job %s has the unique key %q: wait for its end, or cancel it"), k.Holder, u.Key), true
 	case fsmpb.Unique_REPLACE:
 		if k.queue.count > 0 {
-			return kernel.No(kernel.CodeExists,
+			return txn.Reject(refusal.CodeExists,
 				"%d jobs are waiting for the unique key %q, so its holder cannot be replaced: use the conflict policy wait", k.queue.count, u.Key), true
 		}
 		if !k.Next.IsZero() {
 			t.replace(k.Next, id)
 		}
 		if k.draining {
-			return kernel.Answer{}, false
+			return txn.Answer{}, false
 		}
 		t.replace(k.Holder, id)
 		if u.ByValue != "" { // the key by bytes and the key by value may have different holders
@@ -124,7 +128,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 				t.replace(k.Holder, id)
 			}
 		}
-		return kernel.Answer{}, false
+		return txn.Answer{}, false
 	}
 	return t.deduplicated(c, graph, k.Holder), true
 }
@@ -141,23 +145,23 @@ func (t Tx) heldForAnother(k *uniqueKey, u *fsmpb.Unique) bool {
 }
 
 // deduplicated answers a submission with the existing job that has the given ID.
-func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) kernel.Answer {
+func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) txn.Answer {
 	t.Counters().Deduplicated++
-	t.RememberKey(c, graph, id)
-	return t.Existing(id)
+	submit.RememberKey(t.Core(), c, graph, id)
+	return submit.AnswerExisting(t.Core(), id)
 }
 
 // replace cancels a job in favor of a later one.
 func (t Tx) replace(old, by record.JobID) {
 	j, reason := t.Job(old), "replaced by job "+by.String()
-	if !j.State.Ended() || !t.Since(kernel.VersionSettled) { // an ended holder's family is still at work
+	if !j.State.Ended() || !t.Since(meta.VersionSettled) { // an ended holder's family is still at work
 		t.Superseding(j, by)
 		t.Counters().Replaced++
 		j.Reason = reason
-		t.CancelLive(j, "JOB_CANCELED")
-		t.End(j, record.JobCanceled)
+		workflow.CancelUnfinished(t.Core(), j, "JOB_CANCELED")
+		workflow.End(t.Core(), j, record.JobCanceled)
 	}
-	manage.CancelRetriedChildren(&t.Tx.Tx, j, reason)
+	manage.CancelRetriedChildren(t.Core(), j, reason)
 }
 
 // Fields of JobOptions that are ignored when submissions are compared.
@@ -172,34 +176,34 @@ const (
 // A duplicate creates no job, so it is exempt from quotas (OfCluster). A submission that replaces
 // an unfinished job does not increase the number of jobs. It gets the headroom of a webhook message
 // (OfMessage), which still limits the bytes that replaced jobs leave behind.
-func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from kernel.Origin) kernel.Origin {
+func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from txn.Origin) txn.Origin {
 	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
 	_, k := t.findKey(c.Namespace, g.Name, u)
 	switch {
-	case k == nil || from == kernel.OfCluster || queues(u):
+	case k == nil || from == txn.FromCluster || queues(u):
 		return from
 	case u.Mode == fsmpb.Unique_DEBOUNCE && !t.sameSubmission(t.Job(k.Holder), c):
-		return kernel.OfMessage
+		return txn.FromWebhook
 	case u.Mode == fsmpb.Unique_DEBOUNCE || u.Mode != fsmpb.Unique_KEEP_LATEST && u.OnConflict != fsmpb.Unique_REPLACE:
-		return kernel.OfCluster
+		return txn.FromCluster
 	case !k.Next.IsZero():
-		return kernel.OfMessage
+		return txn.FromWebhook
 	}
 	if holder := t.Job(k.Holder); k.draining || k.started || holder == nil || holder.State.Ended() {
 		return from
 	}
-	return kernel.OfMessage
+	return txn.FromWebhook
 }
 
 // sameSubmission reports whether a submission differs from a job only in its input and headers.
 // Headers are ignored because tracing gives every submission different ones.
-func (t Tx) sameSubmission(j *kernel.Job, c *fsmpb.SubmitJob) bool {
+func (t Tx) sameSubmission(j *job.Job, c *fsmpb.SubmitJob) bool {
 	if j.Graph != t.M.GraphHash(c.Graph) || j.RetainMS != c.RetainMs {
 		return false
 	}
 	return bytes.Equal(j.Raw, c.Options) ||
-		t.Since(kernel.VersionQueueRules) && bytes.Equal(withoutHeaders(j.Raw), withoutHeaders(c.Options))
+		t.Since(meta.VersionQueueRules) && bytes.Equal(withoutHeaders(j.Raw), withoutHeaders(c.Options))
 }
 
 // withoutHeaders removes the fields headers and other_batches from encoded options, which must be

@@ -5,13 +5,14 @@ import (
 	"cmp"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // CheckJob records an active job under its key, and reports whether the job is waiting for that
 // key.
-func (c Checker) CheckJob(j *kernel.Job) (held bool) {
+func (c Checker) CheckJob(j *job.Job) (held bool) {
 	u := j.Opts.Unique
 	if u == nil {
 		return false
@@ -31,10 +32,10 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	if j.State.Ended() && !(k.Holder == j.ID && j.Active(c.M.Stored())) {
 		return false
 	}
-	if c.Memory[kernel.MemoryUnique] == nil {
-		c.Memory[kernel.MemoryUnique] = make(map[record.KeyHash][]*kernel.Job)
+	if c.Memory[txn.MemoryUnique] == nil {
+		c.Memory[txn.MemoryUnique] = make(map[record.KeyHash][]*job.Job)
 	}
-	active := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
+	active := c.Memory[txn.MemoryUnique].(map[record.KeyHash][]*job.Job)
 	active[h] = append(active[h], j)
 	return k.Next == j.ID || queued
 }
@@ -75,7 +76,7 @@ func (c Checker) key(h record.KeyHash) *uniqueKey {
 // Check verifies that no key has more active jobs than its mode allows, and that the records of the
 // keys agree with the jobs.
 func (c Checker) Check() {
-	active, _ := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
+	active, _ := c.Memory[txn.MemoryUnique].(map[record.KeyHash][]*job.Job)
 	for h, jobs := range active {
 		u := jobs[0].Opts.Unique
 		exclusive := u.Mode == fsmpb.Unique_UNIQUE

@@ -3,9 +3,10 @@ package unique
 import (
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -26,7 +27,7 @@ func keyCountedBy(id record.JobID) []byte {
 
 // CompensationRuns counts a new or retried compensation job under the keys of the ancestors of the
 // job that it compensates.
-func (t Tx) CompensationRuns(j *kernel.Job) {
+func (t Tx) CompensationRuns(j *job.Job) {
 	if len(j.Opts.TopKey) == 0 || !t.Since(meta.VersionKeyOrder) {
 		return
 	}
@@ -48,7 +49,7 @@ func (t Tx) CompensationRuns(j *kernel.Job) {
 }
 
 // CompensationEnded reverses CompensationRuns.
-func (t Tx) CompensationEnded(j *kernel.Job) {
+func (t Tx) CompensationEnded(j *job.Job) {
 	if len(j.Opts.TopKey) == 0 || !t.Since(meta.VersionKeyOrder) {
 		return
 	}
@@ -62,7 +63,7 @@ func (t Tx) CompensationEnded(j *kernel.Job) {
 }
 
 func (t Tx) countCompensation(h record.KeyHash, change int) {
-	t.Spend(2 * kernel.KeyCost)
+	t.Spend(2 * txn.KeyCost)
 	if n := compensations(t, h) + uint64(change); n > 0 {
 		t.Set(keyCompensations(h), record.EncodeCount(n))
 	} else {
@@ -83,7 +84,7 @@ func (c Checker) checkCompensations() {
 	disk, counts := c.M.Stored(), map[record.KeyHash]uint64{}
 	lists, counters := keyCountedBy(record.JobID{})[:2], keyCompensations(record.KeyHash{})[:2]
 	disk.Scan(lists, record.PrefixEnd(lists), func(k, hashes []byte) bool {
-		if j := kernel.ReadJob(disk, record.JobID(k[2:])); j == nil || j.State.Ended() {
+		if j := job.ReadJob(disk, record.JobID(k[2:])); j == nil || j.State.Ended() {
 			c.Bad("a unique key counts the compensation job %s, which has ended", record.JobID(k[2:]))
 		}
 		for h := range slices.Chunk(hashes, len(record.KeyHash{})) {

@@ -4,37 +4,42 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // debounce merges a submission into the waiting job: it replaces the job's input and restarts the
 // delay. A submission that differs in more than its input replaces the job instead.
-func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h record.KeyHash, k *uniqueKey) (kernel.Answer, bool) {
+func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h record.KeyHash, k *uniqueKey) (txn.Answer, bool) {
 	graph := t.M.GraphHash(c.Graph)
 	if slices.Contains(k.merged, id) { // a repeated submission must not restore an old input
-		return t.Existing(k.Holder), true
+		return submit.AnswerExisting(t.Core(), k.Holder), true
 	}
 	j := t.Job(k.Holder)
 	if !t.sameSubmission(j, c) {
 		t.rememberMerged(h, k, c.Namespace)
 		t.replace(k.Holder, id)
 		t.setKey(h, &uniqueKey{since: k.since}) // JobCreated completes this record in the same entry
-		return kernel.Answer{}, false
+		return txn.Answer{}, false
 	}
-	input, r := t.CheckValue(c.Input, id)
+	input, r := payload.CheckValue(t.Core(), c.Input, id)
 	if r != nil {
-		return kernel.Answer{Refusal: r}, true
+		return txn.Answer{Refusal: r}, true
 	}
-	t.ReplaceInput(j, input)
-	if t.Since(kernel.VersionQueueRules) {
-		t.DropTaskInputs(j) // overridden task inputs would hide the new input
+	payload.ReplaceInput(t.Core(), j, input)
+	if t.Since(meta.VersionQueueRules) {
+		manage.DropTaskInputs(t.Core(), j) // overridden task inputs would hide the new input
 	}
 	if due := debounceDue(t.Now, k.since, u); due > t.Now && j.NotBefore != due {
 		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
-		t.UnwatchTime(j)
-		t.Postpone(j, due)
-		t.WatchTime(j)
+		workflow.ClearJobTimeouts(t.Core(), j)
+		workflow.SetStartTime(t.Core(), j, due)
+		workflow.SetJobTimeouts(t.Core(), j)
 		t.SetTimer(due, record.DutyStart, record.TaskRef{Job: j.ID})
 	}
 	if len(k.merged) == mergedMax {
@@ -42,7 +47,7 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 	}
 	k.merged = append(k.merged, id)
 	t.setKey(h, k)
-	t.Saw(j)
+	t.MarkChanged(j)
 	return t.deduplicated(c, graph, j.ID), true
 }
 
@@ -65,7 +70,7 @@ func mergedHash(h record.KeyHash) record.KeyHash { return record.KeyHashOf("merg
 // rememberMerged moves the merged IDs of a debounce key to the second record, before the key is
 // released.
 func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
-	if len(k.merged) == 0 || !t.Since(kernel.VersionQueueRules) {
+	if len(k.merged) == 0 || !t.Since(meta.VersionQueueRules) {
 		return
 	}
 	h = mergedHash(h)
@@ -76,7 +81,7 @@ func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
 	}
 	past := &uniqueKey{
 		Holder: k.Holder, namespace: namespace, merged: merged[max(0, len(merged)-mergedMax):],
-		until: t.Now + kernel.UserKeyMS,
+		until: t.Now + submit.KeyTTLMS,
 	}
 	t.SetTimer(past.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
 	t.setKey(h, past)
@@ -85,7 +90,7 @@ func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
 // mergedEarlier looks up a submission's ID in the second record, and returns the job that it was
 // merged into.
 func (t Tx) mergedEarlier(h record.KeyHash, u *fsmpb.Unique, id record.JobID) (record.JobID, bool) {
-	if u.Mode == fsmpb.Unique_DEBOUNCE && t.Since(kernel.VersionQueueRules) {
+	if u.Mode == fsmpb.Unique_DEBOUNCE && t.Since(meta.VersionQueueRules) {
 		if past := t.key(mergedHash(h)); past != nil && slices.Contains(past.merged, id) {
 			return past.Holder, true
 		}

@@ -4,10 +4,12 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -20,18 +22,18 @@ import (
 
 // checkChild validates the key of a child job. It rejects a key that an ancestor has, because the
 // two would wait for each other.
-func (t Tx) checkChild(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *kernel.Refusal {
+func (t Tx) checkChild(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
 	u := o.Unique
 	if !queues(u) {
-		return kernel.Refuse(kernel.CodeInvalid, "the unique key of a child job needs the conflict policy wait")
+		return refusal.New(refusal.CodeInvalid, "the unique key of a child job needs the conflict policy wait")
 	}
 	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
 	h := UniqueHash(c.Namespace, g.Name, u)
-	for p := t.Lookup(o.Parent); p != nil; p = workflow.ParentOf(&t.Tx.Tx, p) {
-		t.Spend(kernel.KeyCost)
+	for p := t.Lookup(o.Parent); p != nil; p = workflow.ParentOf(t.Core(), p) {
+		t.Spend(txn.KeyCost)
 		if p.Opts.Unique != nil && t.hashOf(p) == h {
-			return kernel.Refuse(kernel.CodeConflict,
+			return refusal.New(refusal.CodeConflict,
 				"the child job would wait forever for the unique key %q, which its ancestor %s holds: remove the key from one of them", u.Key, p.ID)
 		}
 	}
@@ -41,7 +43,7 @@ func (t Tx) checkChild(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *kernel.Refusal 
 // MayRunBelow rejects running j again if it would run without a key that covers it: that of a job
 // above it which is queued, or of a child job above it which has released its key. j itself queues
 // for its own key, and MayRunAgain decides about an idle top-level job.
-func MayRunBelow(a manage.Ancestry, j, top *kernel.Job) *kernel.Refusal {
+func MayRunBelow(a manage.Ancestry, j, top *job.Job) *refusal.Refusal {
 	if !a.Since(meta.VersionKeyOrder) {
 		return nil
 	}
@@ -55,10 +57,10 @@ func MayRunBelow(a manage.Ancestry, j, top *kernel.Job) *kernel.Refusal {
 		switch {
 		case x.ID == j.ID || slices.Contains(covered, h):
 		case queued:
-			return kernel.Refuse(kernel.CodeExists,
+			return refusal.New(refusal.CodeExists,
 				"job %s is part of job %s, which is waiting for the unique key %q and resumes it then", j.ID, x.ID, x.Opts.Unique.Key)
 		case (x.ID != top.ID || top.Active(a)) && !holdsForFamily(a, h, x):
-			return kernel.Refuse(kernel.CodeConflict,
+			return refusal.New(refusal.CodeConflict,
 				"job %s is part of job %s, which runs under the unique key %q: retry that job or its compensation instead", j.ID, x.ID, x.Opts.Unique.Key)
 		}
 		covered = append(covered, h)
@@ -67,7 +69,7 @@ func MayRunBelow(a manage.Ancestry, j, top *kernel.Job) *kernel.Refusal {
 }
 
 // holdsForFamily reports whether a job is at work under its key, or its compensation job is.
-func holdsForFamily(a manage.Ancestry, h record.KeyHash, j *kernel.Job) bool {
+func holdsForFamily(a manage.Ancestry, h record.KeyHash, j *job.Job) bool {
 	if !j.State.Ended() {
 		return true
 	}
@@ -87,7 +89,7 @@ func locks(u *fsmpb.Unique, k *uniqueKey) bool {
 
 // stoppingBelow lists the jobs that run under the key of the ended job j, and of which a worker
 // still runs an attempt.
-func (t Tx) stoppingBelow(j *kernel.Job) []record.JobID {
+func (t Tx) stoppingBelow(j *job.Job) []record.JobID {
 	if g := j.Plan.Graph; !g.Parental() && !g.Compensable() && !j.Derived() {
 		if t.M.HasRevokedLease(j.ID) {
 			return []record.JobID{j.ID}
@@ -98,7 +100,7 @@ func (t Tx) stoppingBelow(j *kernel.Job) []record.JobID {
 	if of, ok := record.JobIDOf(j.Opts.UndoOf); ok {
 		root = of
 	}
-	return slices.DeleteFunc(manage.JobsWithRevokedLeases(&t.Tx.Tx), func(id record.JobID) bool { return id != j.ID && !t.below(id, root) })
+	return slices.DeleteFunc(manage.JobsWithRevokedLeases(t.Core()), func(id record.JobID) bool { return id != j.ID && !t.below(id, root) })
 }
 
 // below reports whether the job with the given ID is root, or runs under root's key.
@@ -137,6 +139,6 @@ func (t Tx) cancelingItems(root record.JobID, from int64) bool {
 			jobs = append(jobs, ref.Job)
 		}
 	})
-	t.Spend(len(jobs) * kernel.KeyCost)
+	t.Spend(len(jobs) * txn.KeyCost)
 	return n == maxTimersExamined || slices.ContainsFunc(jobs, func(id record.JobID) bool { return t.below(id, root) })
 }

@@ -6,13 +6,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // JobCreated makes a new job the holder of its key, or the job that waits for it. Precondition:
 // Admit has admitted the job.
-func (t Tx) JobCreated(j *kernel.Job) {
+func (t Tx) JobCreated(j *job.Job) {
 	u := j.Opts.Unique
 	if queues(u) {
 		t.acquireOrQueue(j)
@@ -29,7 +31,7 @@ func (t Tx) JobCreated(j *kernel.Job) {
 		k = &uniqueKey{since: t.Now}
 	}
 	k.Holder = j.ID
-	if u.Mode == fsmpb.Unique_THROTTLE && t.Since(kernel.VersionQueueRules) {
+	if u.Mode == fsmpb.Unique_THROTTLE && t.Since(meta.VersionQueueRules) {
 		k.namespace = j.Namespace
 	}
 	switch u.Mode {
@@ -52,7 +54,7 @@ func (t Tx) startPeriod(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 
 // JobDue is called when a job's start time has come. It releases a debounce key, and reports
 // whether the job must wait for the holder of its key.
-func (t Tx) JobDue(j *kernel.Job) (held bool) {
+func (t Tx) JobDue(j *job.Job) (held bool) {
 	u := j.Opts.Unique
 	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
 		_, held = placeOf(t, j)
@@ -71,7 +73,7 @@ func (t Tx) JobDue(j *kernel.Job) (held bool) {
 }
 
 // JobHeld reports whether a job is waiting for the holder of its key.
-func (t Tx) JobHeld(j *kernel.Job) bool {
+func (t Tx) JobHeld(j *job.Job) bool {
 	if u := j.Opts.Unique; u != nil && t.mayWait(u) {
 		k := t.key(t.hashOf(j))
 		return k != nil && k.Next == j.ID
@@ -82,7 +84,7 @@ func (t Tx) JobHeld(j *kernel.Job) bool {
 
 // JobStarted is called when a task of a job with a key is leased, or a step with child jobs starts.
 // The first call releases an UNTIL_START key, and protects a keep-latest job from being replaced.
-func (t Tx) JobStarted(j *kernel.Job) {
+func (t Tx) JobStarted(j *job.Job) {
 	if j.Begun {
 		return
 	}
@@ -108,7 +110,7 @@ func (t Tx) JobStarted(j *kernel.Job) {
 }
 
 // MayReopen rejects the retry of a job while another job holds its key.
-func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
+func MayReopen(r reader, j *job.Job, workflow string) *refusal.Refusal {
 	u := j.Opts.Unique
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return nil
@@ -117,9 +119,9 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	// case package undo rejects its retry.
 	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && (!k.Next.IsZero() || k.queue.count > 0)) {
 		if k.Holder == j.ID && k.Next.IsZero() {
-			return kernel.Refuse(kernel.CodeExists, "%d jobs are waiting for the unique key %q", k.queue.count, u.Key)
+			return refusal.New(refusal.CodeExists, "%d jobs are waiting for the unique key %q", k.queue.count, u.Key)
 		}
-		return kernel.Refuse(kernel.CodeExists,
+		return refusal.New(refusal.CodeExists,
 			"job %s has the unique key %q by now: let it end, or cancel it, before this one runs again",
 			k.claimant(), u.Key)
 	}
@@ -128,11 +130,11 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 
 // MayRunAgain rejects running the family of top again while another job holds its key or is next in
 // line for it. whole says that top itself is to run, which with the policy WAIT can queue instead.
-func MayRunAgain(r job.Reader, top *kernel.Job, whole bool) *kernel.Refusal {
+func MayRunAgain(r job.Reader, top *job.Job, whole bool) *refusal.Refusal {
 	u := top.Opts.Unique
 	if h := top.Opts.TopKey; len(h) == len(record.KeyHash{}) && (u == nil || record.KeyHash(h) != UniqueHash(top.Namespace, top.Plan.Graph.Name, u)) {
 		if k := readKey(r, record.KeyHash(h)); k != nil {
-			return kernel.Refuse(kernel.CodeExists,
+			return refusal.New(refusal.CodeExists,
 				"job %s holds the unique key of the purged job that job %s was part of: wait for it or cancel it, then retry", k.claimant(), top.ID)
 		}
 	}
@@ -143,7 +145,7 @@ func MayRunAgain(r job.Reader, top *kernel.Job, whole bool) *kernel.Refusal {
 		return no
 	}
 	if _, k := findKeyIn(r, top.Namespace, top.Plan.Graph.Name, top.Opts.Unique); k != nil && !k.Next.IsZero() {
-		return kernel.Refuse(kernel.CodeExists,
+		return refusal.New(refusal.CodeExists,
 			"job %s is next in line for the unique key %q: wait for it or cancel it, then retry", k.Next, top.Opts.Unique.Key)
 	}
 	return nil
@@ -151,7 +153,7 @@ func MayRunAgain(r job.Reader, top *kernel.Job, whole bool) *kernel.Refusal {
 
 // JobReopened reacquires the key for a job that is retried. Precondition: MayReopen has allowed the
 // retry.
-func (t Tx) JobReopened(j *kernel.Job) {
+func (t Tx) JobReopened(j *job.Job) {
 	j.Begun = false
 	if queues(j.Opts.Unique) {
 		t.acquireOrQueue(j)
@@ -162,13 +164,13 @@ func (t Tx) JobReopened(j *kernel.Job) {
 
 // FamilyResumed reacquires the key of an ended job for a member of its family that is retried
 // alone. The job has started by then, so a key with the scope UNTIL_START stays free.
-func (t Tx) FamilyResumed(top *kernel.Job) {
+func (t Tx) FamilyResumed(top *job.Job) {
 	if u := top.Opts.Unique; u.Mode != fsmpb.Unique_UNIQUE || u.Scope != fsmpb.Unique_UNTIL_START {
 		t.reacquire(top, u.Mode == fsmpb.Unique_KEEP_LATEST)
 	}
 }
 
-func (t Tx) reacquire(j *kernel.Job, started bool) {
+func (t Tx) reacquire(j *job.Job, started bool) {
 	u := j.Opts.Unique
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return
@@ -186,12 +188,12 @@ func (t Tx) reacquire(j *kernel.Job, started bool) {
 // mayWait reports whether the key's mode lets a job wait for the holder, as uniqueKey.Next.
 func (t Tx) mayWait(u *fsmpb.Unique) bool {
 	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
-		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(kernel.VersionSettled)
+		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(meta.VersionSettled)
 }
 
 // JobEnded releases the key of a job that has ended. If the job may need compensation, has retried
 // members or holds a lock, it leaves that to JobSettled.
-func (t Tx) JobEnded(j *kernel.Job) {
+func (t Tx) JobEnded(j *job.Job) {
 	t.leaveQueue(j)
 	u := j.Opts.Unique
 	h := t.hashOf(j)
@@ -201,15 +203,15 @@ func (t Tx) JobEnded(j *kernel.Job) {
 		k.Next = record.JobID{}
 		t.setKey(h, k)
 	case k.Holder != j.ID || k.draining || j.HasRetriedMembers(t) || locks(u, k):
-	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(kernel.VersionSettled):
+	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(meta.VersionSettled):
 		t.release(h, k)
 	}
 }
 
 // JobSettled releases the key of an ended job once its family is idle, if the job still holds
 // it.
-func (t Tx) JobSettled(j *kernel.Job) {
-	if !t.Since(kernel.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
+func (t Tx) JobSettled(j *job.Job) {
+	if !t.Since(meta.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		return
 	}
 	h := t.hashOf(j)
@@ -231,9 +233,9 @@ func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 	k = &uniqueKey{Holder: next.ID, queue: k.queue}
 	t.startPeriod(h, k, next.Opts.Unique)
 	t.setKey(h, k)
-	t.LimitTime(next) // the wait for the key does not count toward the job's timeout
-	if t.MayStart(next) {
-		t.Start(next)
+	workflow.SetRunTimeout(t.Core(), next) // the wait for the key does not count toward the job's timeout
+	if workflow.MayStart(t.Core(), next) {
+		workflow.Start(t.Core(), next)
 	}
 }
 
@@ -263,7 +265,7 @@ const (
 
 // beginDraining keeps the key of an ended job if a worker is still running that job, and reports
 // whether it did.
-func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
+func (t Tx) beginDraining(j *job.Job, h record.KeyHash, k *uniqueKey) bool {
 	u := j.Opts.Unique
 	var stopping []record.JobID
 	busy := false
@@ -273,8 +275,8 @@ func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 		cancels := j.State != record.JobSuccess || g.Races() || len(g.FunctionSteps()) > 0
 		busy = g.Parental() && cancels && t.cancelingItems(j.ID, t.Now+1) ||
 			(g.Parental() || j.Derived()) && compensations(t, h) > 0
-	case t.Since(kernel.VersionQueueRules) && t.mayWait(u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
-		stopping = manage.StoppingJobs(&t.Tx.Tx, j.ID)
+	case t.Since(meta.VersionQueueRules) && t.mayWait(u) && (u.Mode != fsmpb.Unique_KEEP_LATEST || k.started):
+		stopping = manage.StoppingJobs(t.Core(), j.ID)
 	}
 	if len(stopping) == 0 && !busy {
 		return false
@@ -290,7 +292,8 @@ func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 
 // stillDraining reports whether a worker still runs the ended holder of a key, or a child of it.
 func (t Tx) stillDraining(k *uniqueKey) bool {
-	return k.draining && (t.Draining(k.Holder) || slices.ContainsFunc(k.merged, t.Draining))
+	revoked := func(id record.JobID) bool { return workflow.HasRevokedAttempts(t.Core(), id) }
+	return k.draining && (revoked(k.Holder) || slices.ContainsFunc(k.merged, revoked))
 }
 
 func (t Tx) recheckDraining(h record.KeyHash, k *uniqueKey) {
@@ -310,7 +313,7 @@ func (k *uniqueKey) claimant() record.JobID {
 
 // HeldByOlder reports whether j is a keep-latest job whose key an older job holds. A redrive waits
 // for that job, so that the newest input runs last.
-func (t Tx) HeldByOlder(j *kernel.Job) bool {
+func (t Tx) HeldByOlder(j *job.Job) bool {
 	if j.Opts.Unique.GetMode() != fsmpb.Unique_KEEP_LATEST {
 		return false
 	}

@@ -3,7 +3,8 @@ package unique
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -37,7 +38,7 @@ func queues(u *fsmpb.Unique) bool { return u.GetOnConflict() == fsmpb.Unique_WAI
 
 // placeOf returns a job's place in the queue of its key. held is false unless the job is queued, or
 // has its turn.
-func placeOf(r reader, j *kernel.Job) (place uint64, held bool) {
+func placeOf(r reader, j *job.Job) (place uint64, held bool) {
 	if !queues(j.Opts.Unique) {
 		return 0, false
 	}
@@ -49,7 +50,7 @@ func placeOf(r reader, j *kernel.Job) (place uint64, held bool) {
 }
 
 // acquireOrQueue gives a new or retried job its key, or else the last place in the key's queue.
-func (t Tx) acquireOrQueue(j *kernel.Job) {
+func (t Tx) acquireOrQueue(j *job.Job) {
 	h := t.hashOf(j)
 	k := t.key(h)
 	switch {
@@ -64,21 +65,21 @@ func (t Tx) acquireOrQueue(j *kernel.Job) {
 		k.queue.first = max(k.queue.first, 1)
 		t.Set(keyQueued(h, k.queue.last), j.ID[:])
 		t.Set(keyPlace(j.ID), record.EncodeCount(k.queue.last))
-		t.Spend(2 * kernel.KeyCost)
+		t.Spend(2 * txn.KeyCost)
 	}
 	t.setKey(h, k)
 }
 
 // covers reports whether a job may run under the key as it is held now: the job has kept it for
 // its retried members, or compensates the holder.
-func (k *uniqueKey) covers(j *kernel.Job) bool {
+func (k *uniqueKey) covers(j *job.Job) bool {
 	return !k.draining && (k.Holder == j.ID || string(j.Opts.UndoOf) == string(k.Holder[:]))
 }
 
 // dequeue removes a place from a key's queue. The caller stores the key.
 func (t Tx) dequeue(h record.KeyHash, q *keyQueue, place uint64) {
 	t.Del(keyQueued(h, place))
-	t.Spend(2 * kernel.KeyCost)
+	t.Spend(2 * txn.KeyCost)
 	q.count--
 	switch {
 	case q.count == 0:
@@ -92,7 +93,7 @@ func (t Tx) dequeue(h record.KeyHash, q *keyQueue, place uint64) {
 }
 
 // leaveQueue is called when a job has ended. It removes the job from its key's queue.
-func (t Tx) leaveQueue(j *kernel.Job) {
+func (t Tx) leaveQueue(j *job.Job) {
 	place, held := placeOf(t, j)
 	if !held {
 		return
@@ -127,10 +128,10 @@ func (t Tx) FireTurn(id record.JobID) {
 		return
 	}
 	t.Del(keyPlace(id))
-	t.Saw(j)
-	t.LimitTime(j) // the wait for the key does not count toward the job's timeout
+	t.MarkChanged(j)
+	workflow.SetRunTimeout(t.Core(), j) // the wait for the key does not count toward the job's timeout
 	if !j.ByWall && (j.NotBefore == 0 || t.Get(record.KeyTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: id})) == nil) {
-		t.Start(j) // otherwise its start timer does that
+		workflow.Start(t.Core(), j) // otherwise its start timer does that
 	}
 }
 
@@ -143,7 +144,7 @@ type Line struct {
 
 // LineOf returns the queue of the key of a job, and reports whether the job waits for the key.
 // Precondition: the job has a unique key.
-func LineOf(r job.Reader, j *kernel.Job, workflow string) (l Line, waits bool) {
+func LineOf(r job.Reader, j *job.Job, workflow string) (l Line, waits bool) {
 	k := readKey(r, UniqueHash(j.Namespace, workflow, j.Opts.Unique))
 	if k == nil {
 		return l, false

@@ -10,6 +10,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -32,7 +35,7 @@ type families struct {
 	r       *rand.Rand
 	jobs    map[record.JobID]*member
 	ids     []record.JobID
-	running []kernel.Grant
+	running []txn.Grant
 }
 
 // owners maps each key that a job's tasks run under to the job that has it.
@@ -55,7 +58,7 @@ func (f *families) apply(cmds ...*fsmpb.Command) {
 		}
 	}
 	for _, id := range r.Touched {
-		j := kernel.ReadJob(f.M.Disk, id)
+		j := job.ReadJob(f.M.Disk, id)
 		if j != nil && f.jobs[id] == nil {
 			m := new(member)
 			copy(m.above[:], slices.Concat(j.Opts.Parent, j.Opts.UndoOf))
@@ -83,7 +86,7 @@ func (f *families) apply(cmds ...*fsmpb.Command) {
 					f.T.Fatalf("%s runs in the middle of %s under the key %s", owner, id, key)
 				}
 			}
-			j := kernel.ReadJob(f.M.Disk, owner)
+			j := job.ReadJob(f.M.Disk, owner)
 			f.jobs[owner].worked = j != nil && !j.State.Ended()
 		}
 		f.running = append(f.running, g)
@@ -129,7 +132,7 @@ func TestLock_RandomFamilies(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			f := &families{Harness: fsmtest.NewHarness(t), r: rand.New(rand.NewPCG(seed, 1)), jobs: map[record.JobID]*member{}}
 			f.M.Opts.CheckInvariants = seed%4 == 0
-			f.apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 50, "t", "u"))
+			f.apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 50, "t", "u"))
 			for n := range 150 {
 				f.step(fmt.Sprint("job", n), graphs, len(leaves))
 			}

@@ -10,6 +10,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -17,12 +20,12 @@ import (
 // line is a machine with one worker. Its tasks are known by their kind and input, as in "t 1".
 type line struct {
 	*fsmtest.Harness
-	running map[string]kernel.Grant
+	running map[string]txn.Grant
 }
 
 func newLine(t *testing.T) *line {
-	l := &line{Harness: fsmtest.NewHarness(t), running: map[string]kernel.Grant{}}
-	l.do(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 50, "t", "u"))
+	l := &line{Harness: fsmtest.NewHarness(t), running: map[string]txn.Grant{}}
+	l.do(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 50, "t", "u"))
 	return l
 }
 
@@ -30,7 +33,7 @@ func (l *line) do(cmds ...*fsmpb.Command) {
 	l.T.Helper()
 	r := l.Apply(cmds...)
 	for _, a := range r.Answers {
-		if a.Refusal != nil && a.Refusal.Code != kernel.CodeCanceled {
+		if a.Refusal != nil && a.Refusal.Code != refusal.CodeCanceled {
 			l.T.Fatal(a.Refusal)
 		}
 	}
@@ -59,7 +62,7 @@ func (l *line) runs(want ...string) {
 	}
 }
 
-func (l *line) take(name string) kernel.Grant {
+func (l *line) take(name string) txn.Grant {
 	l.T.Helper()
 	g, ok := l.running[name]
 	if !ok {
@@ -80,7 +83,7 @@ func (l *line) fail(name string) {
 	l.do(fsmtest.Failure(l.take(name), "no", true))
 }
 
-func (l *line) rejects(c *fsmpb.Command, code kernel.Code, text string) {
+func (l *line) rejects(c *fsmpb.Command, code refusal.Code, text string) {
 	l.T.Helper()
 	if r := l.Answer(c).Refusal; r == nil || r.Code != code || !strings.Contains(r.Message, text) {
 		l.T.Fatalf("got %v, want %s with %q", r, code, text)
@@ -215,14 +218,14 @@ func TestWait_WithOtherPolicies(t *testing.T) {
 	l.do(with("1", &fsmpb.Unique{}), with("2", &fsmpb.Unique{OnConflict: fsmpb.Unique_WAIT, PeriodMs: 10_000}),
 		with("3", &fsmpb.Unique{OnConflict: fsmpb.Unique_WAIT}))
 	l.Existing(with("x", &fsmpb.Unique{}), "1")
-	l.rejects(with("x", &fsmpb.Unique{OnConflict: fsmpb.Unique_REPLACE}), kernel.CodeExists, "2 jobs are waiting")
+	l.rejects(with("x", &fsmpb.Unique{OnConflict: fsmpb.Unique_REPLACE}), refusal.CodeExists, "2 jobs are waiting")
 	l.do(queued("4", one)) // the shared scope has other keys than the workflow
-	l.rejects(with("x", &fsmpb.Unique{OnConflict: fsmpb.Unique_REJECT, SharedScope: "locks"}), kernel.CodeExists, "holds the unique key")
+	l.rejects(with("x", &fsmpb.Unique{OnConflict: fsmpb.Unique_REJECT, SharedScope: "locks"}), refusal.CodeExists, "holds the unique key")
 	for _, u := range []*fsmpb.Unique{
 		{SharedScope: "locks"}, {SharedScope: "=one", OnConflict: fsmpb.Unique_WAIT}, {OnConflict: fsmpb.Unique_WAIT, Scope: fsmpb.Unique_UNTIL_START},
 		{OnConflict: fsmpb.Unique_WAIT, Mode: fsmpb.Unique_THROTTLE, PeriodMs: 1},
 	} {
-		l.rejects(with("x", u), kernel.CodeInvalid, "")
+		l.rejects(with("x", u), refusal.CodeInvalid, "")
 	}
 	l.succeed("t 1")
 	l.runs("t 2", "t 4")
@@ -231,8 +234,8 @@ func TestWait_WithOtherPolicies(t *testing.T) {
 
 func TestWait_IsRejectedBelowVersion6(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version5))
-	h.Refused(queued("1", fsmtest.OneStep(t, dag.Options{})), kernel.CodeInvalid)
+	h.Apply(kernel.FinishUpgrade(meta.Version5))
+	h.Refused(queued("1", fsmtest.OneStep(t, dag.Options{})), refusal.CodeInvalid)
 }
 
 func TestWait_AChildIsRetriedAloneOnlyUnderTheKey(t *testing.T) {
@@ -240,9 +243,9 @@ func TestWait_AChildIsRetriedAloneOnlyUnderTheKey(t *testing.T) {
 	l.do(queued("1", parentOf(t, one, dag.Options{})), queued("2", one))
 	child := l.running["t 1"].Task.Job
 	l.fail("t 1")
-	l.rejects(fsmtest.Retry(child), kernel.CodeExists, "cannot run now")
+	l.rejects(fsmtest.Retry(child), refusal.CodeExists, "cannot run now")
 	l.do(fsmtest.Retry(fsmtest.JobID("1")))
-	l.rejects(fsmtest.Retry(child), kernel.CodeExists, "is waiting for the unique key")
+	l.rejects(fsmtest.Retry(child), refusal.CodeExists, "is waiting for the unique key")
 	l.do(fsmtest.Cancel(fsmtest.JobID("1")))
 	l.succeed("t 2")
 
@@ -286,7 +289,7 @@ func TestLock_AGrandchildIsNotRetriedWithoutIt(t *testing.T) {
 	l.do(fsmtest.Submit("outer", parentOf(t, parentOf(t, fsmtest.OneStep(t, dag.Options{}), dag.Options{}), locked), "7"))
 	grandchild := l.running["t 7"].Task.Job
 	l.fail("t 7")
-	l.rejects(fsmtest.Retry(grandchild), kernel.CodeConflict, "runs under the unique key")
+	l.rejects(fsmtest.Retry(grandchild), refusal.CodeConflict, "runs under the unique key")
 	l.do(fsmtest.Retry(fsmtest.JobID("outer")))
 	l.runs("t 7")
 }
@@ -309,14 +312,14 @@ func TestLock_AChildWithItsAncestorsKeyOrNoneIsRejected(t *testing.T) {
 func drain(t *testing.T, n, keys int) (total, unrelated int) {
 	h, one := fsmtest.NewHarness(t), fsmtest.OneStep(t, dag.Options{})
 	h.M.Opts.CheckInvariants = false
-	var grants []kernel.Grant
+	var grants []txn.Grant
 	apply := func(cmds ...*fsmpb.Command) {
 		h.Now++
 		r := h.Accepted(h.Apply(cmds...))
 		h.Log, grants = nil, append(grants, r.Grants...)
 		total += r.Work.KeysRead + r.Work.KeysWritten + r.Work.Skipped + r.Work.Visits
 	}
-	apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 100, "t"), fsmtest.OpenWorker("other", 1, "u"))
+	apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 100, "t"), fsmtest.OpenWorker("other", 1, "u"))
 	for first := 0; first < n; first += 100 {
 		var cmds []*fsmpb.Command
 		for i := first; i < first+100; i++ {
@@ -382,8 +385,8 @@ func TestLock_ACompensationIsNeitherReplacedNorReturned(t *testing.T) {
 	l.succeed("t 2")
 	l.succeed("t 0")
 	l.runs("t 0") // in the compensation job of the first
-	l.rejects(submit("3", fsmpb.Unique_REPLACE), kernel.CodeExists, "as a compensation")
-	l.rejects(submit("3", fsmpb.Unique_EXISTING), kernel.CodeExists, "as a compensation")
+	l.rejects(submit("3", fsmpb.Unique_REPLACE), refusal.CodeExists, "as a compensation")
+	l.rejects(submit("3", fsmpb.Unique_EXISTING), refusal.CodeExists, "as a compensation")
 	l.succeed("t 0")
 	l.runs()
 	l.do(submit("3", fsmpb.Unique_EXISTING))

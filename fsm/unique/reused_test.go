@@ -5,6 +5,8 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -12,16 +14,16 @@ import (
 func TestReusedID_IsNotTheJobOfAnOlderKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		with func(*fsmpb.Command) *fsmpb.Command
-		code kernel.Code
+		code refusal.Code
 	}{
-		"idempotency key": {func(c *fsmpb.Command) *fsmpb.Command { c.GetSubmitJob().Key = "k"; return c }, kernel.CodeConflict},
+		"idempotency key": {func(c *fsmpb.Command) *fsmpb.Command { c.GetSubmitJob().Key = "k"; return c }, refusal.CodeConflict},
 		"throttle": {func(c *fsmpb.Command) *fsmpb.Command {
 			return fsmtest.Unique(c, &fsmpb.Unique{Mode: fsmpb.Unique_THROTTLE, Key: "k", PeriodMs: 60_000})
-		}, kernel.CodeExists},
+		}, refusal.CodeExists},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := fsmtest.NewHarness(t)
-			h.Apply(kernel.FinishUpgrade(kernel.Version))
+			h.Apply(kernel.FinishUpgrade(meta.Version))
 			submit := func(job string) *fsmpb.Command { return c.with(fsmtest.Submit(job, fsmtest.Chain(t, 1), `1`)) }
 			h.Created(submit("x"))
 			h.Existing(submit("while it runs"), "x")

@@ -15,6 +15,7 @@ package unique
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -24,7 +25,7 @@ type Tx struct {
 	*kernel.Tx
 	// Superseding is called before a job is canceled in favor of a later submission. It must be set
 	// for Admit.
-	Superseding func(old *kernel.Job, by record.JobID)
+	Superseding func(old *job.Job, by record.JobID)
 }
 
 // In returns t as this package's Tx.
@@ -154,7 +155,7 @@ func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool)
 }
 
 // hashOf returns the hash of the key that a job was submitted with.
-func (t Tx) hashOf(j *kernel.Job) record.KeyHash {
+func (t Tx) hashOf(j *job.Job) record.KeyHash {
 	return UniqueHash(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
 }
 
@@ -183,7 +184,7 @@ func KeyUnique(h record.KeyHash) []byte { return append(record.NewKey(record.Tag
 // holderIDReused reports whether the holder's ID now belongs to an unrelated job. That can happen
 // only to a throttle key, whose window outlives a purged job.
 func (t Tx) holderIDReused(h record.KeyHash, k *uniqueKey) bool {
-	if k.until == 0 || k.draining || !t.Since(kernel.VersionReusedIDs) {
+	if k.until == 0 || k.draining || !t.Since(meta.VersionReusedIDs) {
 		return false
 	}
 	j := t.Job(k.Holder)
@@ -198,7 +199,7 @@ func (t Tx) holderIDReused(h record.KeyHash, k *uniqueKey) bool {
 }
 
 // DropKeyOf ends the throttle window of a job whose namespace is being deleted.
-func (t Tx) DropKeyOf(j *kernel.Job) {
+func (t Tx) DropKeyOf(j *job.Job) {
 	h := t.hashOf(j)
 	if k := t.key(h); k != nil && j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		t.dropKey(h, k)

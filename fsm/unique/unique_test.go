@@ -8,6 +8,11 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -16,10 +21,10 @@ import (
 // an orphaned lock can block the key (docs/internals/rationale.md, sections 12 and 23).
 func TestUnique_KeyIsReleasedInTheEntryThatFinishesItsJob(t *testing.T) {
 	u := &fsmpb.Unique{Key: "k"}
-	for name, end := range map[string]func(kernel.Grant) *fsmpb.Command{
-		"success":  func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) },
-		"failure":  func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) },
-		"canceled": func(g kernel.Grant) *fsmpb.Command { return fsmtest.Cancel(g.Task.Job) },
+	for name, end := range map[string]func(txn.Grant) *fsmpb.Command{
+		"success":  func(g txn.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) },
+		"failure":  func(g txn.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) },
+		"canceled": func(g txn.Grant) *fsmpb.Command { return fsmtest.Cancel(g.Task.Job) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := fsmtest.NewHarness(t)
@@ -27,7 +32,7 @@ func TestUnique_KeyIsReleasedInTheEntryThatFinishesItsJob(t *testing.T) {
 			g := h.Created(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u)).Grants[0]
 			h.Existing(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), u), "a")
 			h.Refused(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`),
-				&fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_REJECT}), kernel.CodeExists)
+				&fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_REJECT}), refusal.CodeExists)
 			r := h.Apply(end(g), fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `3`), u))
 			if a := r.Answers[1]; a.Existing || a.Refusal != nil {
 				t.Fatalf("the key was not free: %+v", a)
@@ -104,13 +109,13 @@ func TestRetryJob_ReacquiresItsUniqueKeyOrIsRejected(t *testing.T) {
 	h.Created(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u))
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")))
 	h.Created(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `1`), u))
-	h.Refused(fsmtest.Retry(fsmtest.JobID("a")), kernel.CodeExists)
+	h.Refused(fsmtest.Retry(fsmtest.JobID("a")), refusal.CodeExists)
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("b")))
 	if a := h.Answer(fsmtest.Retry(fsmtest.JobID("a"))); a.Refusal != nil {
 		t.Fatal(a.Refusal)
 	}
 	h.Existing(fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `1`), u), "a")
-	h.Refused(fsmtest.Retry(fsmtest.JobID("b")), kernel.CodeExists)
+	h.Refused(fsmtest.Retry(fsmtest.JobID("b")), refusal.CodeExists)
 }
 
 func TestThrottle_OneJobPerPeriodRegardlessOfOutcome(t *testing.T) {
@@ -121,7 +126,7 @@ func TestThrottle_OneJobPerPeriodRegardlessOfOutcome(t *testing.T) {
 	h.Now += 999
 	h.Existing(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), u), "a")
 	u.OnConflict = fsmpb.Unique_REJECT
-	h.Refused(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), u), kernel.CodeExists)
+	h.Refused(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), u), refusal.CodeExists)
 	h.Now++
 	h.Created(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), u))
 }
@@ -168,7 +173,7 @@ func TestDebounce_LargeInputsAreReplacedWhole(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	u := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 1000}
 	big := func(name string) *fsmpb.Command {
-		cmds, v := fsmtest.Upload(name, []byte(`"`+strings.Repeat(name, kernel.ChunkBytes)+`"`))
+		cmds, v := fsmtest.Upload(name, []byte(`"`+strings.Repeat(name, job.ChunkBytes)+`"`))
 		h.Apply(cmds...)
 		c := fsmtest.Submit(name, fsmtest.Chain(t, 1), `1`)
 		c.GetSubmitJob().Input = v
@@ -237,7 +242,7 @@ func TestKeepLatest_TheOneThatWaitsMayBeCanceled(t *testing.T) {
 	g := h.Created(sub("a")).Grants[0]
 	h.Created(sub("b"))
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("b")))
-	h.Refused(fsmtest.Retry(fsmtest.JobID("b")), kernel.CodeExists)
+	h.Refused(fsmtest.Retry(fsmtest.JobID("b")), refusal.CodeExists)
 	h.Apply(fsmtest.Complete(g, `1`))
 	later := sub("c")
 	later.GetSubmitJob().NotBeforeMs = h.Now + 500
@@ -260,11 +265,11 @@ func TestUnique_NonsenseIsRefused(t *testing.T) {
 		{Key: "k", Mode: fsmpb.Unique_KEEP_LATEST, PeriodMs: 5},
 		{Key: "k", Mode: fsmpb.Unique_THROTTLE, PeriodMs: 5, OnConflict: fsmpb.Unique_REPLACE},
 	} {
-		h.Refused(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u), kernel.CodeInvalid)
+		h.Refused(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u), refusal.CodeInvalid)
 	}
 	c := fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`)
 	c.GetSubmitJob().NotBeforeMs = h.Now + 5
-	h.Refused(fsmtest.Unique(c, &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 5}), kernel.CodeInvalid)
+	h.Refused(fsmtest.Unique(c, &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 5}), refusal.CodeInvalid)
 	if h.M.State.JobsSubmitted != 0 {
 		t.Fatal("something was stored")
 	}
@@ -281,12 +286,12 @@ func TestUserKey_DeduplicatesFor24Hours(t *testing.T) {
 	}
 	h.Created(keyed("a", `1`))
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")), fsmtest.Purge(fsmtest.JobID("a")))
-	h.Now += kernel.UserKeyMS - 1
+	h.Now += submit.KeyTTLMS - 1
 	h.Existing(keyed("b", `1`), "a")
-	h.Refused(keyed("b", `2`), kernel.CodeConflict)
+	h.Refused(keyed("b", `2`), refusal.CodeConflict)
 	h.Now++
-	h.Created(keyed("b", `2`))    // after 24 h the key is free
-	h.Now += 3 * kernel.UserKeyMS // b is still running
+	h.Created(keyed("b", `2`))   // after 24 h the key is free
+	h.Now += 3 * submit.KeyTTLMS // b is still running
 	h.Existing(keyed("c", `2`), "b")
 	h.Reopen()
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("b")))
@@ -303,7 +308,7 @@ func TestUserKey_OfASubmissionThatWasMerged(t *testing.T) {
 	h.Existing(c, "a")
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")))
 	h.Existing(c, "a") // the same answer for 24 h, although a has ended
-	h.Now += kernel.UserKeyMS
+	h.Now += submit.KeyTTLMS
 	h.Created(c)
 }
 
@@ -339,10 +344,10 @@ func TestUnique_ByValue(t *testing.T) {
 	}
 	h.Created(derived("old", "b1", "", 0))
 	h.Created(derived("equal", "v", "", 0)) // its bytes are the canonical ones
-	h.Apply(kernel.FinishUpgrade(kernel.Version2))
+	h.Apply(kernel.FinishUpgrade(meta.Version2))
 	h.Existing(derived("a", "b1", "v", 0), "old")
 	h.Existing(derived("a", "v", "v", 0), "equal")
-	h.Refused(derived("a", "b1", "v", fsmpb.Unique_REJECT), kernel.CodeExists)
+	h.Refused(derived("a", "b1", "v", fsmpb.Unique_REJECT), refusal.CodeExists)
 	h.Created(derived("new", "b1", "v", fsmpb.Unique_REPLACE))
 	for _, name := range []string{"old", "equal"} {
 		if s := h.State(name); s != record.JobCanceled {
@@ -353,6 +358,6 @@ func TestUnique_ByValue(t *testing.T) {
 	h.Created(derived("other", "b2", "w", 0))
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("new")))
 	h.Created(derived("last", "b3", "v", 0))
-	h.Refused(fsmtest.Retry(fsmtest.JobID("new")), kernel.CodeExists)
+	h.Refused(fsmtest.Retry(fsmtest.JobID("new")), refusal.CodeExists)
 	h.Replay(3)
 }

@@ -8,8 +8,11 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -19,7 +22,7 @@ type ActivityView struct {
 	Detail   string
 	// Route, Step and Partition belong to the step that determines the activity. If there is no
 	// such step, Route and Partition are the job's first ones.
-	kernel.Route
+	meter.Route
 	Step, Partition      string
 	Attempt, MaxAttempts uint32
 	SinceMS, UntilMS     int64
@@ -33,12 +36,12 @@ type ActivityView struct {
 // for any), or all steps if none of those is active. It returns ErrNotFound for an unknown job.
 func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return a, kernel.ErrNotFound
+		return a, job.ErrNotFound
 	}
 	s := v.Summarizer().summarize(j)
-	throttles := map[uint32]kernel.Throttle{}
+	throttles := map[uint32]dispatch.Throttle{}
 	held := func(d *Doing) bool {
 		throttles[d.Step] = v.M.ThrottleOf(d.Route, d.Partition)
 		return throttles[d.Step].Held
@@ -57,22 +60,22 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 	case at >= 0:
 		d := &s.Doing[at]
 		a.Step, a.Partition = g.Steps[d.Step].Name, d.Partition
-		a.Route = cmp.Or(d.Route, kernel.Route{Namespace: j.Namespace, Queue: a.Queue})
+		a.Route = cmp.Or(d.Route, meter.Route{Namespace: j.Namespace, Queue: a.Queue})
 		v.describe(&a, j, g, d.Step, throttles[d.Step])
 	case a.Activity == ActivityPaused:
 		h := v.pauseState(j, g)
 		a.Step = h.At
 		a.SinceMS = h.SinceMS
-		a.Detail = "paused" + kernel.Because(h.Reason)
+		a.Detail = "paused" + refusal.ReasonSuffix(h.Reason)
 	case a.Activity == ActivityCompensating:
-		a.Job = kernel.UndoingOf(v.Disk, id).By
+		a.Job = job.ReadCompensation(v.Disk, id).By
 		a.Detail = "job " + a.Job.String() + " is running its compensation"
 	}
 	return a, nil
 }
 
 // describe adds the details of a step's activity.
-func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t kernel.Throttle) {
+func (v View) describe(a *ActivityView, j *job.Job, g *dag.Graph, i uint32, t dispatch.Throttle) {
 	s, tk := &g.Steps[i], &j.Steps[i].Task
 	group, seq := v.group(j, s, i), tk.Seq
 	if group != nil {
@@ -80,11 +83,11 @@ func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t
 	} else if s.Kind == dag.StepTask {
 		a.Attempt, a.MaxAttempts = tk.Attempts+1, s.Options.WithDefaults().Retry.WithDefaults().MaxAttempts
 		if tk.Tries > 0 {
-			a.LastError = kernel.Truncate(v.lastError(j.Ref(i)).GetMessage(), errorPrefixBytes)
+			a.LastError = refusal.Truncate(v.lastError(j.Ref(i)).GetMessage(), errorPrefixBytes)
 		}
 	}
 	if seq != 0 && a.Activity != ActivityRetry {
-		a.SinceMS = v.State.Shown(kernel.SinceMS(seq))
+		a.SinceMS = v.State.Shown(meta.SeqTimeMS(seq))
 	}
 	switch a.Activity {
 	case ActivityStarted:
@@ -95,7 +98,7 @@ func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t
 		a.Worker = v.worker(tk.Session)
 		a.Detail = "running on " + a.Worker
 		if b := v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {
-			a.SinceMS = v.State.Shown(kernel.DecodeLease(bytes.Clone(b)).GrantedMS)
+			a.SinceMS = v.State.Shown(dispatch.DecodeLease(bytes.Clone(b)).GrantedMS)
 		}
 	case ActivityRetry:
 		v.eachRetry(j, g, i, func(r RetryView) bool {
@@ -120,7 +123,7 @@ func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t
 }
 
 // describeWait adds the details of a WAITING or SCHEDULED step, using the texts of Explain.
-func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
+func (v View) describeWait(a *ActivityView, j *job.Job, i uint32) {
 	j.Plan = v.plan(j)
 	x := &explainer{v: v, j: j, step: i, sp: &j.Plan.Steps[i]}
 	switch tk := &j.Steps[i].Task; {
@@ -149,7 +152,7 @@ func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
 }
 
 func (v View) lastError(ref record.TaskRef) *fsmpb.Error {
-	return v.Disk.LastError(ref, record.KeyAttempt(ref, kernel.StepErrorNumber))
+	return v.Disk.LastError(ref, record.KeyAttempt(ref, job.StepErrorNumber))
 }
 
 // InputPreview returns up to n bytes from the start of a job's input, or "" if the input is a blob.
@@ -157,8 +160,8 @@ func (v View) InputPreview(id record.JobID, n int) (text string, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))
 	if b == nil {
-		return "", kernel.ErrNotFound
+		return "", job.ErrNotFound
 	}
-	inline := kernel.DecodeJob(id, b).InputOf(v.Disk, id).Inline
+	inline := job.DecodeJob(id, b).InputOf(v.Disk, id).Inline
 	return string(bytes.ToValidUTF8(inline[:min(len(inline), n)], nil)), nil
 }

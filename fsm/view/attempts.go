@@ -7,8 +7,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -22,9 +22,9 @@ type AttemptView struct {
 	Fence   record.Fence
 	Session uint64
 	Worker  string
-	BeganMS int64      // Unix ms, by the cluster's clock
-	EndedMS int64      // 0 while it runs
-	Why     kernel.End // how it ended; 0 while it runs
+	BeganMS int64          // Unix ms, by the cluster's clock
+	EndedMS int64          // 0 while it runs
+	Why     job.AttemptEnd // how it ended; 0 while it runs
 	Error   *fsmpb.Error
 
 	order uint32 // sort position among the attempts of its task
@@ -33,8 +33,8 @@ type AttemptView struct {
 // Sort positions of the successful and the running attempt, which have no attempt record. They come
 // after all attempts that have one.
 const (
-	orderSuccess = kernel.StepErrorNumber - 2
-	orderRunning = kernel.StepErrorNumber - 1
+	orderSuccess = job.StepErrorNumber - 2
+	orderRunning = job.StepErrorNumber - 1
 )
 
 // AttemptToken is a page token for a list of attempts. The zero value starts at the beginning.
@@ -65,16 +65,16 @@ type AttemptFilter struct {
 // on the last page.
 func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, limit int) (all []AttemptView, next AttemptToken, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, next, kernel.ErrNotFound
+		return nil, next, job.ErrNotFound
 	}
 	g := v.StoredGraph(j.Graph)
 	step := dag.StepID(0)
 	if f.Step != "" {
 		var ok bool
 		if step, ok = g.Lookup(f.Step); !ok {
-			return nil, next, kernel.ErrNotFound
+			return nil, next, job.ErrNotFound
 		}
 	}
 	l := attemptList{v: v, j: j, g: g, run: job.ReadRunInfo(v.Disk, id).Number, after: after, limit: limit + 1}
@@ -101,7 +101,7 @@ func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, lim
 // attempts after the token from each range, so their union contains the first limit overall.
 type attemptList struct {
 	v     View
-	j     *kernel.Job
+	j     *job.Job
 	g     *dag.Graph
 	run   uint64 // the number of the current run
 	after AttemptToken
@@ -172,25 +172,25 @@ func (l *attemptList) add(part byte, k, b []byte) bool {
 	switch part {
 	case record.PartAttempt:
 		_, a.order = record.ParseAttempt(k)
-		if a.order == kernel.StepErrorNumber {
+		if a.order == job.StepErrorNumber {
 			return false // the step's own error, which belongs to no attempt
 		}
-		h := kernel.DecodeAttempt(b)
+		h := job.DecodeAttempt(b)
 		a.fill(h.Run)
 		a.Fence = h.Fence
 		a.Why = h.Why
 		a.Error = h.Err
 	case record.PartResult:
-		r := kernel.DecodeResult(bytes.Clone(b))
+		r := job.DecodeResult(bytes.Clone(b))
 		if r.Dead {
 			return false
 		}
 		a.order = orderSuccess
 		a.Fence = r.Fence
-		a.Why = kernel.EndSuccess
+		a.Why = job.EndSuccess
 		a.fill(r.By)
 	case record.PartTask:
-		if !l.running(&a, kernel.DecodeTask(bytes.Clone(b))) {
+		if !l.running(&a, job.DecodeTask(bytes.Clone(b))) {
 			return false
 		}
 	}
@@ -211,7 +211,7 @@ func (l *attemptList) addPlain(f AttemptFilter, step uint32) {
 	}
 }
 
-func (l *attemptList) running(a *AttemptView, tk *kernel.Task) bool {
+func (l *attemptList) running(a *AttemptView, tk *job.Task) bool {
 	if tk.State != record.TaskStarted {
 		return false
 	}
@@ -222,7 +222,7 @@ func (l *attemptList) running(a *AttemptView, tk *kernel.Task) bool {
 	a.Session = tk.Session
 	a.Worker = l.v.worker(tk.Session)
 	if b := l.v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {
-		a.BeganMS = kernel.DecodeLease(b).GrantedMS
+		a.BeganMS = dispatch.DecodeLease(b).GrantedMS
 	}
 	return true
 }
@@ -237,7 +237,7 @@ func (l *attemptList) take(a AttemptView) bool {
 	return true
 }
 
-func (a *AttemptView) fill(r kernel.Run) {
+func (a *AttemptView) fill(r job.Run) {
 	a.Number = r.Number
 	a.Round = r.Round + 1
 	a.Session = r.Session

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/tasklog"
 )
@@ -14,14 +15,14 @@ import (
 // RefText formats a task reference. It writes "group" for the shard that stands for a whole map or
 // fold.
 func RefText(r record.TaskRef) string {
-	if r.Shard == kernel.GroupShard {
+	if r.Shard == meta.GroupShard {
 		return fmt.Sprintf("%s/%d/group", r.Job, r.Step)
 	}
 	return r.String()
 }
 
 // DumpJob writes a job, its steps and its tasks as text, for tests.
-func (v View) DumpJob(b *strings.Builder, j *kernel.Job) {
+func (v View) DumpJob(b *strings.Builder, j *job.Job) {
 	g := v.StoredGraph(j.Graph)
 	fmt.Fprintf(b, "job %s %s %s left %d\n", j.ID, g.Name, j.State, j.Left)
 	if j.Logged {
@@ -33,13 +34,13 @@ func (v View) DumpJob(b *strings.Builder, j *kernel.Job) {
 		fmt.Fprintf(b, "  step %s %s waiting %d", g.Step(dag.StepID(i)).Name, s.State, s.Waiting)
 		dumpTask(b, &s.Task)
 		if raw := v.Disk.Get(record.KeyGroup(j.ID, uint32(i))); raw != nil {
-			gr := kernel.DecodeGroup(raw)
+			gr := job.DecodeGroup(raw)
 			fmt.Fprintf(b, "    group next %d of %d total %d ok %d dead %d live %d queued %v\n",
 				gr.Next, gr.Limit, gr.Total, gr.Ok, gr.Dead, gr.Live, gr.Queued)
 		}
 		prefix := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), uint32(i))
 		v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, val []byte) bool {
-			tk := kernel.DecodeTask(bytes.Clone(val))
+			tk := job.DecodeTask(bytes.Clone(val))
 			fmt.Fprintf(b, "    task %d %s", record.ParseTaskPart(k).Shard, tk.State)
 			dumpTask(b, tk)
 			return true
@@ -47,7 +48,7 @@ func (v View) DumpJob(b *strings.Builder, j *kernel.Job) {
 	}
 }
 
-func dumpTask(b *strings.Builder, t *kernel.Task) {
+func dumpTask(b *strings.Builder, t *job.Task) {
 	if t.Attempts > 0 || t.Crashes > 0 {
 		fmt.Fprintf(b, " attempts %d crashes %d", t.Attempts, t.Crashes)
 	}

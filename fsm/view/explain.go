@@ -8,7 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -84,16 +85,16 @@ type Explanation struct {
 // timers act on. It returns ErrNotFound for an unknown job, step or item.
 func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanation, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return e, kernel.ErrNotFound
+		return e, job.ErrNotFound
 	}
 	j.Plan = v.plan(j)
 	i, ok := j.Plan.Graph.Lookup(step)
 	if step == "" {
 		i = v.mostRelevantStep(j, func(dag.StepID) bool { return true })
 	} else if !ok {
-		return e, kernel.ErrNotFound
+		return e, job.ErrNotFound
 	}
 	x := &explainer{v: v, j: j, step: uint32(i), sp: &j.Plan.Steps[i]}
 	x.e = Explanation{Job: id, Workflow: j.Plan.Graph.Name, JobState: j.State, Step: x.sp.Step.Name, State: j.Steps[i].State}
@@ -106,7 +107,7 @@ func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanatio
 	}
 	switch {
 	case x.sp.Plain() && shard != nil && *shard != 0:
-		return e, kernel.ErrNotFound
+		return e, job.ErrNotFound
 	case x.sp.Plain():
 		x.task(j.Ref(x.step), &j.Steps[i].Task)
 	case shard == nil:
@@ -128,7 +129,7 @@ var stepRelevance = []record.TaskState{
 
 // mostRelevantStep returns the candidate that best explains a job's state: the step that failed it,
 // or else a retrying, queued or running one, or else one that waits for something else.
-func (v View) mostRelevantStep(j *kernel.Job, candidate func(dag.StepID) bool) (best dag.StepID) {
+func (v View) mostRelevantStep(j *job.Job, candidate func(dag.StepID) bool) (best dag.StepID) {
 	bestRank := math.MaxInt
 	for i := range dag.StepID(len(j.Steps)) {
 		if !candidate(i) {
@@ -142,7 +143,7 @@ func (v View) mostRelevantStep(j *kernel.Job, candidate func(dag.StepID) bool) (
 }
 
 // relevance returns a step's rank for mostRelevantStep; lower is better.
-func (v View) relevance(j *kernel.Job, i dag.StepID) int {
+func (v View) relevance(j *job.Job, i dag.StepID) int {
 	of := func(s record.TaskState) int { return 2 * slices.Index(stepRelevance, s) }
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
 	switch {
@@ -163,9 +164,9 @@ func (v View) relevance(j *kernel.Job, i dag.StepID) int {
 // explainer collects the reasons for one task.
 type explainer struct {
 	v    View
-	j    *kernel.Job
+	j    *job.Job
 	step uint32
-	sp   *kernel.StepPlan
+	sp   *job.StepPlan
 	item bool // the task is one item of the step
 	e    Explanation
 }
@@ -186,7 +187,7 @@ func (x *explainer) jobEnded() {
 }
 
 // task explains a task that has a record.
-func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
+func (x *explainer) task(ref record.TaskRef, tk *job.Task) {
 	x.e.State, x.e.Shard = tk.State, ref.Shard
 	switch tk.State {
 	case record.TaskBlocked:
@@ -214,7 +215,7 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 			Text: fmt.Sprintf("the task is dead after %d attempts and %d worker crashes%s", tk.Attempts, tk.Crashes, x.lastError(ref)),
 		})
 	case record.TaskCanceled:
-		x.add(Reason{Why: WhyCanceled, Text: "the task was canceled" + kernel.Because(x.j.EndReason(x.j.Plan.Graph))})
+		x.add(Reason{Why: WhyCanceled, Text: "the task was canceled" + refusal.ReasonSuffix(x.j.EndReason(x.j.Plan.Graph))})
 	case record.TaskSkipped:
 		text := "the job finished before the step could start"
 		if !x.j.Failed && x.j.Reason == "" {
@@ -237,7 +238,7 @@ func (x *explainer) paused() {
 	}
 	x.add(Reason{
 		Why:     WhyJobPaused,
-		Text:    text + kernel.Because(h.Reason) + "; resume it with `fanfold job resume " + x.j.ID.String() + "`",
+		Text:    text + refusal.ReasonSuffix(h.Reason) + "; resume it with `fanfold job resume " + x.j.ID.String() + "`",
 		SinceMS: h.SinceMS,
 	})
 }

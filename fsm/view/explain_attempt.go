@@ -5,25 +5,26 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // retry explains a task that waits out a delay after an attempt.
-func (x *explainer) retry(ref record.TaskRef, tk *kernel.Task) { x.add(x.retryReason(ref, tk)) }
+func (x *explainer) retry(ref record.TaskRef, tk *job.Task) { x.add(x.retryReason(ref, tk)) }
 
-func (x *explainer) retryReason(ref record.TaskRef, tk *kernel.Task) Reason {
+func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 	r := Reason{Why: WhyRetry, Text: "the task snoozed itself", UntilMS: x.v.State.Shown(tk.Due)}
 	b := x.v.Disk.Get(record.KeyAttempt(ref, tk.Tries))
 	if b == nil {
 		return r
 	}
-	a := kernel.DecodeAttempt(bytes.Clone(b))
+	a := job.DecodeAttempt(bytes.Clone(b))
 	if a.Fence.Compare(tk.Fence) < 0 { // the latest attempt has no record, which is true only of a snooze
 		return r
 	}
 	r.Worker, r.SinceMS = a.Worker, x.v.State.Shown(a.Ended)
-	if a.Why == kernel.EndWorkerLost {
+	if a.Why == job.EndWorkerLost {
 		r.Text = "its worker " + a.Worker + " was lost; waiting to run again"
 	} else {
 		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry", tk.Attempts, x.sp.Retry.MaxAttempts, a.Worker, x.lastError(ref))
@@ -32,18 +33,18 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *kernel.Task) Reason {
 }
 
 // running explains a task that a worker holds.
-func (x *explainer) running(tk *kernel.Task) { x.add(x.runningReason(tk)) }
+func (x *explainer) running(tk *job.Task) { x.add(x.runningReason(tk)) }
 
-func (x *explainer) runningReason(tk *kernel.Task) Reason {
+func (x *explainer) runningReason(tk *job.Task) Reason {
 	r := Reason{Why: WhyRunning, Session: tk.Session, Fence: tk.Fence, Queue: x.sp.Opts.Queue}
-	s := new(kernel.Session)
+	s := new(dispatch.Session)
 	if b := x.v.Disk.Get(record.KeySession(tk.Session)); b != nil { // a quarantined job may name one that has ended
-		s = kernel.DecodeSession(tk.Session, b)
+		s = dispatch.DecodeSession(tk.Session, b)
 	}
 	r.Worker = s.Worker
 	r.Text = fmt.Sprintf("attempt %d is running on worker %s", tk.Attempts+1, r.Worker)
 	if b := x.v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {
-		l := kernel.DecodeLease(bytes.Clone(b))
+		l := dispatch.DecodeLease(bytes.Clone(b))
 		r.SinceMS, r.UntilMS = x.v.State.Shown(l.GrantedMS), x.v.State.Shown(l.LimitMS)
 		if x.v.prefetched(s, l.Queue, tk.Fence) {
 			r.Text = fmt.Sprintf("attempt %d was prefetched by worker %s, and waits there for a free slot", tk.Attempts+1, r.Worker)
@@ -59,14 +60,14 @@ func (x *explainer) runningReason(tk *kernel.Task) Reason {
 
 // prefetched reports whether a lease is beyond its session's slots. A worker starts tasks in the
 // order of their leases.
-func (v View) prefetched(s *kernel.Session, queue uint32, f record.Fence) bool {
+func (v View) prefetched(s *dispatch.Session, queue uint32, f record.Fence) bool {
 	g := s.Group(queue)
 	if g == nil || s.Shared > 0 {
 		return false
 	}
 	var earlier uint32
 	v.Disk.Scan(record.KeyLease(s.ID, record.Fence{}), record.KeyLease(s.ID, f), func(_, b []byte) bool {
-		if kernel.DecodeLease(b).Queue == queue {
+		if dispatch.DecodeLease(b).Queue == queue {
 			earlier++
 		}
 		return earlier < g.Slots

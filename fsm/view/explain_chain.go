@@ -1,7 +1,7 @@
 package view
 
 import (
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -26,7 +26,7 @@ func (v View) Chain(id record.JobID, step string, shard *uint64) ([]Explanation,
 	chain, seen := []Explanation{e}, map[blocker]bool{{id, e.Step}: shard == nil} // an item may wait for the rest of its step
 	for !e.next.job.IsZero() {
 		last := &chain[len(chain)-1]
-		if e, err = v.Explain(e.next.job, e.next.step, nil); err == kernel.ErrNotFound {
+		if e, err = v.Explain(e.next.job, e.next.step, nil); err == job.ErrNotFound {
 			break // it was purged, and the last link says what that means
 		} else if err != nil {
 			return nil, err

@@ -5,7 +5,6 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/undo"
 )
@@ -22,7 +21,7 @@ func (x *explainer) child(sinceMS int64) {
 	switch ended := x.v.hasEnded(r.Job); {
 	case !ended:
 		r.Text = "waiting for child job " + r.Job.String()
-	case kernel.Unsettled(x.v.Disk, r.Job):
+	case job.Unsettled(x.v.Disk, r.Job):
 		r.Text = "waiting for the compensation of child job " + r.Job.String()
 	case x.j.State == record.JobPaused:
 		r.Text = "child job " + r.Job.String() + " has finished"
@@ -36,7 +35,7 @@ func (x *explainer) child(sinceMS int64) {
 // hasEnded reports whether a job has finished or was purged.
 func (v View) hasEnded(id record.JobID) bool {
 	b := v.Disk.Get(record.KeyJob(id))
-	return b == nil || kernel.DecodeJob(id, b).State.Ended()
+	return b == nil || job.DecodeJob(id, b).State.Ended()
 }
 
 // children explains a step that runs a child job for each item by its first unfinished child, which
@@ -103,19 +102,19 @@ func (x *explainer) firstCompensatedChild(m *children.Many) (id record.JobID, it
 
 // compensation explains the compensation of a job that has ended.
 func (x *explainer) compensation() {
-	u := kernel.UndoingOf(x.v.Disk, x.j.ID)
+	u := job.ReadCompensation(x.v.Disk, x.j.ID)
 	if u == nil || u.State == 0 {
 		return
 	}
 	r := Reason{Why: WhyJobEnded, Job: u.By}
 	switch {
-	case u.State == kernel.UndoDone:
+	case u.State == job.CompensationDone:
 		r.Text = "its compensation has finished"
 		x.add(r)
 		return
-	case u.State == kernel.UndoStuck && u.By.IsZero():
+	case u.State == job.CompensationStuck && u.By.IsZero():
 		r.Text = "its compensation FAILED: " + u.Why
-	case u.State == kernel.UndoStuck:
+	case u.State == job.CompensationStuck:
 		r.Text = "its compensation FAILED: " + u.Why + "; resume it with `fanfold job retry " + u.By.String() + "`"
 	default:
 		r.Text = "job " + u.By.String() + " is running its compensation"
@@ -146,8 +145,8 @@ func (x *explainer) losers() bool {
 	if !x.j.Plan.Graph.Compensable() {
 		return false
 	}
-	u := kernel.UndoingOf(x.v.Disk, x.j.ID)
-	if u == nil || u.State != kernel.UndoRuns {
+	u := job.ReadCompensation(x.v.Disk, x.j.ID)
+	if u == nil || u.State != job.CompensationRunning {
 		return false
 	}
 	x.waitFor(Reason{Why: WhyWaiting, Text: "waiting for job " + u.By.String() + ", which compensates the losing branch of a race", Job: u.By})

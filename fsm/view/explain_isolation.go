@@ -4,24 +4,24 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // isolated explains a task that waits for a trial because it may have crashed workers.
-func (x *explainer) isolated(ref record.TaskRef, tk *kernel.Task) {
+func (x *explainer) isolated(ref record.TaskRef, tk *job.Task) {
 	// Task.Crashes omits the losses that did not count toward the crash limit.
 	var losses uint32
 	low := record.KeyAttempts(ref)
 	x.v.Disk.Scan(low, record.PrefixEnd(low), func(_, b []byte) bool {
-		if a := kernel.DecodeAttempt(b); a.Why == kernel.EndWorkerLost && a.Err.GetType() == "fanfold.WorkerLost" && a.Round == x.j.Round {
+		if a := job.DecodeAttempt(b); a.Why == job.EndWorkerLost && a.Err.GetType() == "fanfold.WorkerLost" && a.Round == x.j.Round {
 			losses++
 		}
 		return true
 	})
 	times := fmt.Sprintf("%d times", losses)
-	if tk.Tries > kernel.AttemptsKept {
+	if tk.Tries > job.AttemptsKept {
 		times = fmt.Sprintf("at least %d times", max(losses, tk.Crashes))
 	} else if losses == 1 {
 		times = "once"
@@ -40,7 +40,7 @@ func (x *explainer) isolatedItems() {
 	var read, n int
 	low := record.BigEndian.AppendUint32(record.KeyData(x.j.ID, record.PartTask), x.step)
 	x.v.Disk.Scan(low, record.PrefixEnd(low), func(_, b []byte) bool {
-		if tk := kernel.DecodeTask(slices.Clone(b)); tk.State == record.TaskPending && tk.AwaitsTrial() {
+		if tk := job.DecodeTask(slices.Clone(b)); tk.State == record.TaskPending && tk.AwaitsTrial() {
 			n++
 		}
 		read++

@@ -6,7 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -18,16 +18,16 @@ func (x *explainer) group() {
 		x.task(x.j.Ref(x.step), &s.Task)
 		return
 	}
-	g := kernel.DecodeGroup(b)
+	g := job.DecodeGroup(b)
 	if g.Queued {
-		x.pending(record.TaskRef{Job: x.j.ID, Step: x.step, Shard: kernel.GroupShard})
+		x.pending(record.TaskRef{Job: x.j.ID, Step: x.step, Shard: meta.GroupShard})
 	} else if g.Waiting() > 0 && x.j.State != record.JobPaused {
 		x.parallel(g)
 	}
 	x.live(g)
 }
 
-func (x *explainer) parallel(g *kernel.Group) {
+func (x *explainer) parallel(g *job.Group) {
 	x.add(Reason{Why: WhyParallel, Text: fmt.Sprintf("%d items of the step are active, which is its MaxParallel limit", g.Live)})
 }
 
@@ -37,7 +37,7 @@ const maxItemsRead = 2000
 // liveItem is a task of a map or fold. A nil task means that none was found.
 type liveItem struct {
 	ref  record.TaskRef
-	task *kernel.Task
+	task *job.Task
 }
 
 // examples returns the step's tasks that have run longest, failed most often, and waited longest.
@@ -48,7 +48,7 @@ func (x *explainer) examples() (running, retrying, queued liveItem) {
 		if job.TaskStateOf(b).Ended() {
 			return read < aheadMax
 		}
-		item := liveItem{record.ParseTaskPart(k), kernel.DecodeTask(slices.Clone(b))}
+		item := liveItem{record.ParseTaskPart(k), job.DecodeTask(slices.Clone(b))}
 		switch tk := item.task; {
 		case tk.State == record.TaskStarted && (running.task == nil || tk.Fence.Compare(running.task.Fence) < 0):
 			running = item
@@ -63,7 +63,7 @@ func (x *explainer) examples() (running, retrying, queued liveItem) {
 }
 
 // live explains the tasks of a map or fold that have already been created, each state by one task.
-func (x *explainer) live(g *kernel.Group) {
+func (x *explainer) live(g *job.Group) {
 	queues := g.Live > g.Held+g.Retry && x.j.State != record.JobPaused
 	if queues && g.Crash > 0 {
 		x.isolatedItems()
@@ -126,14 +126,14 @@ func (x *explainer) shard(n uint64) error {
 	s, ref := &x.j.Steps[x.step], record.TaskRef{Job: x.j.ID, Step: x.step, Shard: n}
 	x.e.Shard, x.item = n, true
 	if b := x.v.Disk.Get(record.KeyTask(ref)); b != nil {
-		tk := kernel.DecodeTask(slices.Clone(b))
+		tk := job.DecodeTask(slices.Clone(b))
 		if !x.v.showRequeued(x.j, ref, tk) {
 			x.task(ref, tk)
 			return nil
 		}
 	}
 	if b := x.j.ResultOf(x.v.Disk, ref); b != nil {
-		if r := kernel.DecodeResult(slices.Clone(b)); r.Dead {
+		if r := job.DecodeResult(slices.Clone(b)); r.Dead {
 			if tk := x.v.failedItem(x.j, ref); tk != nil {
 				x.task(ref, tk)
 				return nil
@@ -152,13 +152,13 @@ func (x *explainer) shard(n uint64) error {
 		x.e.Shard = n
 		return nil
 	}
-	g := kernel.DecodeGroup(b)
+	g := job.DecodeGroup(b)
 	at := n
 	if x.sp.Step.Kind == dag.StepFold {
 		node := dag.NodeOf(n)
 		tree := g.Tree(&x.sp.Opts)
 		if node.Level < 1 || node.Level > tree.Levels() || node.Index >= max(1, tree.Width(node.Level)) {
-			return kernel.ErrNotFound
+			return job.ErrNotFound
 		}
 		if node.Level > 1 || g.Limit == 0 {
 			x.e.State = record.TaskBlocked
@@ -167,7 +167,7 @@ func (x *explainer) shard(n uint64) error {
 		}
 		at = node.Index
 	} else if n >= g.Total {
-		return kernel.ErrNotFound
+		return job.ErrNotFound
 	}
 	x.e.State = record.TaskPending
 	if s.State.Ended() {
@@ -179,7 +179,7 @@ func (x *explainer) shard(n uint64) error {
 	switch {
 	case s.State.Ended():
 	case g.Queued:
-		x.pending(record.TaskRef{Job: x.j.ID, Step: x.step, Shard: kernel.GroupShard})
+		x.pending(record.TaskRef{Job: x.j.ID, Step: x.step, Shard: meta.GroupShard})
 	case g.Waiting() > 0 && x.j.State != record.JobPaused:
 		x.parallel(g)
 		x.follow(blocker{x.j.ID, x.sp.Step.Name})

@@ -8,7 +8,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -45,7 +46,7 @@ func (x *explainer) pending(ref record.TaskRef) {
 }
 
 func (x *explainer) kindOf(ref record.TaskRef) string {
-	if s := x.sp.Step; s.Kind == dag.StepFold && s.Merge != "" && ref.Shard != kernel.GroupShard && dag.NodeOf(ref.Shard).Level > 1 {
+	if s := x.sp.Step; s.Kind == dag.StepFold && s.Merge != "" && ref.Shard != meta.GroupShard && dag.NodeOf(ref.Shard).Level > 1 {
 		return s.Merge
 	}
 	return x.sp.Step.Task
@@ -138,9 +139,9 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 
 // sessionsOffering lists the sessions that have registered a task. It reads the leases of no others.
 func (v View) sessionsOffering(namespace, task string) (all []SessionView) {
-	var queues map[uint32]*kernel.Queue
+	var queues map[uint32]*dispatch.Queue
 	for k, b := range v.Disk.ScanTag(record.TagSession) {
-		s := kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), slices.Clone(b))
+		s := dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), slices.Clone(b))
 		if s.Namespace == namespace && offers(s, task) {
 			if queues == nil {
 				queues = v.QueuesByID()
@@ -151,7 +152,7 @@ func (v View) sessionsOffering(namespace, task string) (all []SessionView) {
 	return all
 }
 
-func offers(s *kernel.Session, task string) bool {
+func offers(s *dispatch.Session, task string) bool {
 	return slices.ContainsFunc(s.Kinds, func(k *fsmpb.TaskKind) bool { return k.GetName() == task })
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -42,7 +43,7 @@ func (x *explainer) dependencies() (r Reason, waits bool) {
 	const maxNames = 20 // a step can wait for thousands
 	var texts []string
 	for _, d := range x.j.Plan.Graph.Dependencies(dag.StepID(x.step)) {
-		if s := x.j.Steps[d].State; !kernel.Done(s) {
+		if s := x.j.Steps[d].State; !job.IsDone(s) {
 			name := x.j.Plan.Graph.Step(d).Name
 			r.Steps = append(r.Steps, name)
 			texts = append(texts, name+" ("+s.String()+")")
@@ -110,8 +111,8 @@ func (x *explainer) deferred(next string) {
 }
 
 // waiting says which signal or child job a step waits for.
-func (x *explainer) waiting(tk *kernel.Task) {
-	since := x.v.State.Shown(kernel.SinceMS(tk.Seq))
+func (x *explainer) waiting(tk *job.Task) {
+	since := x.v.State.Shown(meta.SeqTimeMS(tk.Seq))
 	switch x.sp.Step.Kind {
 	case dag.StepCompensate:
 		x.compensatingChildren(since)
@@ -126,7 +127,7 @@ func (x *explainer) waiting(tk *kernel.Task) {
 	}
 }
 
-func (x *explainer) signal(tk *kernel.Task, sinceMS int64) {
+func (x *explainer) signal(tk *job.Task, sinceMS int64) {
 	if x.j.GuardClosed(x.j.Plan.Graph, x.step) {
 		x.add(Reason{Why: WhyWaiting, Text: "another branch of its race was chosen; it takes no signal and ends with the race"})
 		return
@@ -141,7 +142,7 @@ func (x *explainer) signal(tk *kernel.Task, sinceMS int64) {
 // subjectHint returns the text that names the step's subject, which is at JSON pointer at in its
 // input.
 func (x *explainer) subjectHint(at string) string {
-	doc := &limitedBuffer{left: kernel.InlineMax}
+	doc := &limitedBuffer{left: job.MaxInline}
 	if err := x.v.TaskInput(doc, x.j.Ref(x.step)); err != nil {
 		return ""
 	}

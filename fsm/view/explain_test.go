@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -16,7 +17,7 @@ func TestExplain_HasAReasonForAnItemOfAMapThatLostARace(t *testing.T) {
 		fast := b.Task("fast", dag.Step{Task: "t", Input: dag.Input()})
 		b.Output(b.Task("last", dag.Step{Task: "nobody", Input: b.Some("first", []dag.Expr{slow, fast}, dag.Options{})}))
 	})
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 1, "t"))
 	h.Apply(fsmtest.Complete(h.Apply(fsmtest.Submit("a", g, `[1,2]`)).Grants[0], `1`))
 	v := h.M.View()
 	defer v.Close()

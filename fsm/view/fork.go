@@ -9,8 +9,10 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -33,11 +35,11 @@ type forkDoc struct {
 // step name, override those of earlier steps, and a non-nil input overrides the job's input.
 func (v View) Fork(id record.JobID, from string, input []byte, results map[string][]byte) (f *Fork, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
-	if r := kernel.RefuseDamaged(j); r != nil && from != "" {
+	if r := job.RefuseDamaged(j); r != nil && from != "" {
 		return nil, r
 	}
 	p, err := v.planFork(j, from, input != nil, results)
@@ -75,7 +77,7 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	}
 	rest, err := g.Fork(p.reused, func(d dag.StepID) bool { return p.leftOut[d] }, o.GetForkTakes())
 	if err != nil {
-		return nil, kernel.Refuse(kernel.CodeInvalid, "job %s: %v", id, err)
+		return nil, refusal.New(refusal.CodeInvalid, "job %s: %v", id, err)
 	}
 	f.Graph = dag.Encode(rest)
 	var all bytes.Buffer
@@ -87,8 +89,8 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 }
 
 // forkDoc collects the old job's input and the results that the fork reuses.
-func (v View) forkDoc(j *kernel.Job, p *forkPlan, results map[string][]byte) (doc *forkDoc, err error) {
-	b := &limitedBuffer{left: kernel.ForkMax}
+func (v View) forkDoc(j *job.Job, p *forkPlan, results map[string][]byte) (doc *forkDoc, err error) {
+	b := &limitedBuffer{left: manage.MaxForkBytes}
 	read := func(render func(io.Writer) error) ([]byte, error) {
 		b.Buffer = bytes.Buffer{}
 		err := render(b)
@@ -131,35 +133,35 @@ func (v View) forkDoc(j *kernel.Job, p *forkPlan, results map[string][]byte) (do
 }
 
 func noSuchStep(id record.JobID, name string) error {
-	return kernel.Refuse(kernel.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", id, name)
+	return refusal.New(refusal.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", id, name)
 }
 
 // mayReuse rejects reusing the result of a step that is being compensated, or still may be.
 // Otherwise the new job could ship an order that the old one refunds.
-func (v View) mayReuse(j *kernel.Job, step string) error {
+func (v View) mayReuse(j *job.Job, step string) error {
 	if !j.State.Ended() {
-		return kernel.Refuse(kernel.CodeConflict,
+		return refusal.New(refusal.CodeConflict,
 			"job %s has not ended, and compensates step %s if it fails: cancel it or wait for it first, or fork from an earlier step",
 			j.ID, step)
 	}
-	switch u := kernel.UndoingOf(v.Disk, j.ID); {
-	case u == nil || u.State != kernel.UndoRuns && u.State != kernel.UndoStuck:
+	switch u := job.ReadCompensation(v.Disk, j.ID); {
+	case u == nil || u.State != job.CompensationRunning && u.State != job.CompensationStuck:
 	case u.Partial && j.State == record.JobSuccess && !u.Requested: // only race losers are affected
-	case u.State == kernel.UndoRuns:
-		return kernel.Refuse(kernel.CodeConflict, "job %s is compensating step %s of job %s: fork when it has finished", u.By, step, j.ID)
+	case u.State == job.CompensationRunning:
+		return refusal.New(refusal.CodeConflict, "job %s is compensating step %s of job %s: fork when it has finished", u.By, step, j.ID)
 	case u.By.IsZero() || v.Disk.Get(record.KeyJob(u.By)) == nil: // there is no compensation job to retry
-		return kernel.Refuse(kernel.CodeConflict,
+		return refusal.New(refusal.CodeConflict,
 			"step %s of job %s could not be compensated: %s. Fork from an earlier step, or give its result",
 			step, j.ID, u.Why)
 	default:
-		return kernel.Refuse(kernel.CodeConflict,
+		return refusal.New(refusal.CodeConflict,
 			"step %s of job %s was not compensated: retry the compensation job %s first", step, j.ID, u.By)
 	}
 	parent, ok := record.JobIDOf(j.Opts.Parent)
 	if !ok || j.State != record.JobSuccess {
 		return nil
 	}
-	p := kernel.ReadJob(v.Disk, parent)
+	p := job.ReadJob(v.Disk, parent)
 	at := record.TaskRef{Job: parent, Step: j.Opts.ParentStep, Shard: j.Opts.ParentItem}
 	if p == nil || !bytes.Equal(v.Disk.Get(record.KeyChild(at)), j.ID[:]) {
 		return nil
@@ -179,9 +181,9 @@ type limitedBuffer struct {
 func (b *limitedBuffer) Write(p []byte) (int, error) {
 	b.left -= len(p)
 	if b.left < 0 {
-		return 0, kernel.Refuse(kernel.CodeTooLarge,
+		return 0, refusal.New(refusal.CodeTooLarge,
 			"a fork takes over at most %d MiB of input and results: fork from an earlier step, or have tasks return references to large values",
-			kernel.ForkMax>>20)
+			manage.MaxForkBytes>>20)
 	}
 	return b.Buffer.Write(p)
 }

@@ -4,7 +4,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -23,7 +24,7 @@ func (p *forkPlan) reused(i dag.StepID) bool { return p.actions[i] == dag.RerunK
 
 // planFork applies dag.Graph.Rerun to a fork. The flag newInput says whether the fork has a
 // different input.
-func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[string][]byte) (*forkPlan, error) {
+func (v View) planFork(j *job.Job, from string, newInput bool, results map[string][]byte) (*forkPlan, error) {
 	g := v.StoredGraph(j.Graph)
 	start, ok := g.Lookup(from)
 	if from != "" && !ok {
@@ -40,7 +41,7 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 			continue
 		}
 		if later[i] {
-			return nil, kernel.Refuse(kernel.CodeInvalid,
+			return nil, refusal.New(refusal.CodeInvalid,
 				"step %s runs in the new job: give results only of steps that do not come after %q",
 				g.Steps[i].Name, from)
 		}
@@ -88,8 +89,8 @@ func (p *forkPlan) omitLeftRunning() {
 
 // inherit pins a decision that the fork does not make again. The pinned expression is first(value,
 // original), so that a fork of the fork can restore the original.
-func (p *forkPlan) inherit(d *kernel.Decision, forked, mayChange bool) {
-	key, original := kernel.DecisionKey(&dag.Condition{Of: *d.Of}), *d.Of
+func (p *forkPlan) inherit(d *job.Decision, forked, mayChange bool) {
+	key, original := job.DecisionKey(&dag.Condition{Of: *d.Of}), *d.Of
 	if forked && original.Op == dag.OpFirst && len(original.Any) == 2 && original.Any[0].Op == dag.OpConst {
 		original, mayChange = original.Any[1], true
 	}
@@ -108,14 +109,14 @@ func (p *forkPlan) inherit(d *kernel.Decision, forked, mayChange bool) {
 
 // decideAgainAt reopens the decisions that control the fork's first step, for a fork with changed
 // values. A decision stays fixed if the fork reuses a result that was produced under it.
-func (p *forkPlan) decideAgainAt(start dag.StepID, decisions []*kernel.Decision) error {
+func (p *forkPlan) decideAgainAt(start dag.StepID, decisions []*job.Decision) error {
 	for _, d := range decisions {
 		if d.Value == nil || !slices.Contains(d.Steps, start) {
 			continue
 		}
 		kept := slices.IndexFunc(d.Steps, p.reused)
 		if kept >= 0 && p.history[start].NotTaken {
-			return kernel.Refuse(kernel.CodeConflict,
+			return refusal.New(refusal.CodeConflict,
 				"step %s is on a branch that was not taken, and the fork would keep step %s of the other branch: fork from %[2]s to decide again",
 				p.graph.Step(start).Name, p.graph.Step(d.Steps[kept]).Name)
 		}
@@ -147,7 +148,7 @@ func (p *forkPlan) pinnedGraph() *dag.Graph {
 		onlyFinally = onlyFinally && (s.Finally || p.reused(id) || p.leftOut[i])
 		s.When = slices.Clone(s.When)
 		for c := range s.When {
-			of, ok := p.decidedBy[kernel.DecisionKey(&s.When[c])]
+			of, ok := p.decidedBy[job.DecisionKey(&s.When[c])]
 			if !ok {
 				continue
 			}

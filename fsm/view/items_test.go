@@ -5,6 +5,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
@@ -19,7 +20,7 @@ func TestView_FailedItemsAreCountedAndListedAlike(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := fsmtest.NewHarness(t)
-			h.Apply(kernel.FinishUpgrade(kernel.Version))
+			h.Apply(kernel.FinishUpgrade(meta.Version))
 			h.Apply(fsmtest.OpenWorker("w", 5, "t"))
 			id := fsmtest.JobID("a")
 			grants := h.Apply(fsmtest.Submit("a", fsmtest.Build(t, "m", func(b *dag.Builder) {

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -30,7 +30,7 @@ type JobView struct {
 	Unique       *batches.UniqueView // its unique key; nil if none
 	Batch        record.BatchID      // zero if none
 	Headers      map[string]string
-	Undo         *kernel.Undoing   // its compensation; nil if none
+	Undo         *job.Compensation // its compensation; nil if none
 	UndoScope    UndoScope         // what that compensation leaves out
 	UndoOf       record.JobID      // the job that this one compensates; zero if none
 	Run          uint64            // how often it has continued as new
@@ -96,9 +96,9 @@ type Having map[string]string
 // Job returns a job, or ErrNotFound.
 func (v View) Job(id record.JobID) (view *JobView, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return v.job(j), nil
 }
@@ -141,7 +141,7 @@ func (v View) JobsThat(
 		ok = it.SeekLT(record.KeyJob(after))
 	}
 	for ; ok; ok = it.Prev() {
-		j := kernel.DecodeJob(record.ParseJobKey(it.Key()), bytes.Clone(it.Value()))
+		j := job.DecodeJob(record.ParseJobKey(it.Key()), bytes.Clone(it.Value()))
 		if f.Namespace != "" && f.Namespace != j.Namespace || f.State != 0 && f.State != j.State ||
 			f.Scheduled && !j.Waits(&v.State) || !f.Fits(j.Opts.GetAttributes()) ||
 			!f.PartOf.IsZero() && !bytes.Equal(f.PartOf[:], j.Opts.GetParent()) {
@@ -158,12 +158,12 @@ func (v View) JobsThat(
 		if len(jobs) == limit {
 			return jobs, jobs[limit-1].ID, nil
 		}
-		jobs = append(jobs, v.job(kernel.ReadJob(v.Disk, j.ID)))
+		jobs = append(jobs, v.job(job.ReadJob(v.Disk, j.ID)))
 	}
 	return jobs, record.JobID{}, nil
 }
 
-func (v View) job(j *kernel.Job) *JobView {
+func (v View) job(j *job.Job) *JobView {
 	g := v.StoredGraph(j.Graph)
 	view := &JobView{
 		ID: j.ID, Namespace: j.Namespace, Workflow: g.Name, State: j.State, Key: j.Key,
@@ -180,7 +180,7 @@ func (v View) job(j *kernel.Job) *JobView {
 	view.ForkStep = j.Opts.GetForkStep()
 	v.setParent(view, j.Opts)
 	if g.Compensable() {
-		if u := kernel.UndoingOf(v.Disk, j.ID); u != nil && u.State != 0 {
+		if u := job.ReadCompensation(v.Disk, j.ID); u != nil && u.State != 0 {
 			view.Undo, view.UndoScope = u, v.undoScope(j, g, u)
 		}
 	}
@@ -194,7 +194,7 @@ func (v View) job(j *kernel.Job) *JobView {
 		view.Signals, view.Next = signals.Of(v.View).Buffered(j.ID)
 	}
 	if g.Again != nil {
-		run := kernel.TurnOf(v.Disk, j.ID)
+		run := job.ReadRunInfo(v.Disk, j.ID)
 		view.Run, view.RunSinceMS = run.Number, v.State.Shown(run.SinceMS)
 	}
 	for i := range j.Steps {
@@ -210,7 +210,7 @@ func (v View) setParent(view *JobView, o *fsmpb.JobOptions) {
 	}
 	view.PartOf, view.PartItem = record.JobID(o.GetParent()), o.GetParentItem()
 	if b := v.Disk.Get(record.KeyJob(view.PartOf)); b != nil {
-		if g := v.StoredGraph(kernel.GraphOf(b)); int(o.GetParentStep()) < g.Len() {
+		if g := v.StoredGraph(job.GraphOf(b)); int(o.GetParentStep()) < g.Len() {
 			view.PartStep = g.Step(dag.StepID(o.GetParentStep())).Name
 		}
 	}
@@ -218,14 +218,14 @@ func (v View) setParent(view *JobView, o *fsmpb.JobOptions) {
 
 // due returns a task's due time as wall time. A start time that follows the wall clock is stored
 // that way already; any other is converted.
-func (v View) due(j *kernel.Job, s *dag.Step, tk *kernel.Task) int64 {
+func (v View) due(j *job.Job, s *dag.Step, tk *job.Task) int64 {
 	if j.ByWall || s.Until != nil && tk.State == record.TaskScheduled && !j.Waits(&v.State) {
 		return tk.Due
 	}
 	return v.State.Shown(tk.Due)
 }
 
-func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
+func (v View) step(j *job.Job, g *dag.Graph, i uint32) StepView {
 	s, gs := &j.Steps[i], g.Step(dag.StepID(i))
 	view := StepView{
 		Name: gs.Name, Kind: string(gs.Kind), Task: gs.What(), Function: gs.Function(), State: s.State,
@@ -250,7 +250,7 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 		view.Total = 0
 		return view
 	}
-	gr := kernel.DecodeGroup(b)
+	gr := job.DecodeGroup(b)
 	view.Total = gr.Total
 	if gs.Kind == dag.StepFold {
 		view.Total = nodeCount(gr.Tree(&gs.Options))
@@ -265,7 +265,7 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 	}
 	view.Pending = view.Total - min(view.Total, gr.Ok+view.Dead+view.Discarded+view.Started+view.Retrying)
 	if gs.Kind == dag.StepMap {
-		sp := kernel.StepPlan{Step: gs, Opts: gs.Options.WithDefaults()}
+		sp := job.StepPlan{Step: gs, Opts: gs.Options.WithDefaults()}
 		view.MaxParallel, view.Tolerate = gr.MaxParallel(&sp), gr.Tolerate(&sp)
 	}
 	if s.State == record.TaskSuccess {
@@ -277,7 +277,7 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 	return view
 }
 
-func (v View) plainStep(view *StepView, g *dag.Graph, ref record.TaskRef, s *kernel.Step) {
+func (v View) plainStep(view *StepView, g *dag.Graph, ref record.TaskRef, s *job.Step) {
 	switch s.State {
 	case record.TaskSuccess:
 		view.Succeeded = 1
@@ -308,7 +308,7 @@ func nodeCount(t dag.Tree) (n uint64) {
 
 // childProgress returns the progress of a running step that has a child job for each item, and nil
 // for any other step.
-func (v View) childProgress(j *kernel.Job, s *dag.Step, i uint32) *children.Many {
+func (v View) childProgress(j *job.Job, s *dag.Step, i uint32) *children.Many {
 	if s.Kind != dag.StepJobs || j.Steps[i].State != record.TaskWaiting {
 		return nil
 	}
@@ -317,7 +317,7 @@ func (v View) childProgress(j *kernel.Job, s *dag.Step, i uint32) *children.Many
 
 // pauseState returns a job's current pause and the steps before which it will pause, or nil if
 // there are neither.
-func (v View) pauseState(j *kernel.Job, g *dag.Graph) *HaltView {
+func (v View) pauseState(j *job.Job, g *dag.Graph) *HaltView {
 	h := j.HaltOf(v.Disk)
 	if h == nil {
 		return nil
@@ -338,15 +338,15 @@ func (v View) Step(id record.JobID, name string) (step uint32, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))
 	if b == nil {
-		return 0, kernel.ErrNotFound
+		return 0, job.ErrNotFound
 	}
-	g := v.StoredGraph(kernel.GraphOf(b))
+	g := v.StoredGraph(job.GraphOf(b))
 	if name == "" && g.Len() == 1 {
 		return 0, nil
 	}
 	i, ok := g.Lookup(name)
 	if !ok {
-		return 0, kernel.ErrNotFound
+		return 0, job.ErrNotFound
 	}
 	return uint32(i), nil
 }
@@ -357,6 +357,6 @@ func (v View) endReason(id record.JobID) string {
 	if b == nil {
 		return ""
 	}
-	j := kernel.DecodeJob(id, bytes.Clone(b))
+	j := job.DecodeJob(id, bytes.Clone(b))
 	return j.EndReason(v.StoredGraph(j.Graph))
 }

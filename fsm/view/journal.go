@@ -6,7 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -104,7 +104,7 @@ func (v View) JournalValue(w io.Writer, id record.JobID, step string, n uint64) 
 	}
 	value := job.ReadEntry(v.Disk, j.Ref(i), n).Value
 	if value.Size() == 0 {
-		return kernel.Refuse(kernel.CodeNotFound, "entry %d of job %s has no value", n, id)
+		return refusal.New(refusal.CodeNotFound, "entry %d of job %s has no value", n, id)
 	}
 	doc := job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: id, Graph: g}.Value(value)
 	_, err = io.Copy(w, io.NewSectionReader(doc, 0, doc.Size()))
@@ -112,13 +112,13 @@ func (v View) JournalValue(w io.Writer, id record.JobID, step string, n uint64) 
 }
 
 func noSuchEntry(id record.JobID, n uint64) error {
-	return kernel.Refuse(kernel.CodeNotFound, "the journal of job %s has no entry %d", id, n)
+	return refusal.New(refusal.CodeNotFound, "the journal of job %s has no entry %d", id, n)
 }
 
 // function finds the named step of a job, or its first function if the name is "".
-func (v View) function(id record.JobID, step string) (j *kernel.Job, g *dag.Graph, i uint32, err error) {
-	if j = kernel.ReadJob(v.Disk, id); j == nil {
-		return nil, nil, 0, kernel.ErrNotFound
+func (v View) function(id record.JobID, step string) (j *job.Job, g *dag.Graph, i uint32, err error) {
+	if j = job.ReadJob(v.Disk, id); j == nil {
+		return nil, nil, 0, job.ErrNotFound
 	}
 	g = v.StoredGraph(j.Graph)
 	n, ok := g.Lookup(step)
@@ -126,17 +126,17 @@ func (v View) function(id record.JobID, step string) (j *kernel.Job, g *dag.Grap
 	case step == "" && len(all) > 0:
 		return j, g, uint32(all[0]), nil
 	case step == "":
-		return nil, nil, 0, kernel.Refuse(kernel.CodeNotFound, "job %s has no durable function, and so no journal", id)
+		return nil, nil, 0, refusal.New(refusal.CodeNotFound, "job %s has no durable function, and so no journal", id)
 	case !ok:
 		return nil, nil, 0, noSuchStep(id, step)
 	case !g.Step(n).Function():
-		return nil, nil, 0, kernel.Refuse(kernel.CodeNotFound, "step %s of job %s is not a durable function, and so has no journal", step, id)
+		return nil, nil, 0, refusal.New(refusal.CodeNotFound, "step %s of job %s is not a durable function, and so has no journal", step, id)
 	}
 	return j, g, uint32(n), nil
 }
 
 // function explains a durable function that is suspended.
-func (x *explainer) function(tk *kernel.Task, sinceMS int64) {
+func (x *explainer) function(tk *job.Task, sinceMS int64) {
 	w := job.WaitOf(x.v.Disk, x.j.Ref(x.step))
 	r := Reason{Why: WhyWaiting, Text: w.Text, SinceMS: sinceMS, UntilMS: x.v.State.Shown(tk.Due), Job: w.Child}
 	if w.Child.IsZero() {

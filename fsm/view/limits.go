@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -29,7 +29,7 @@ func (v View) LimitsAt(namespace string, wallMS int64) (all []LimitView, err err
 	now := v.NowMS() + max(0, wallMS-v.WallMS())
 	names := v.limitInputs()
 	v.Disk.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(k, b []byte) bool {
-		if l := kernel.DecodeLimit(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); namespace == "" || l.Namespace == namespace {
+		if l := dispatch.DecodeLimit(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); namespace == "" || l.Namespace == namespace {
 			v.loadUsage(l, names)
 			all = append(all, v.limit(l, now))
 		}
@@ -38,7 +38,7 @@ func (v View) LimitsAt(namespace string, wallMS int64) (all []LimitView, err err
 	return all, nil
 }
 
-func (v View) limit(l *kernel.Limit, now int64) LimitView {
+func (v View) limit(l *dispatch.Limit, now int64) LimitView {
 	view := LimitView{Limit: l.Proto()}
 	for _, s := range l.States {
 		view.Held += s.Held
@@ -59,28 +59,28 @@ func (v View) limit(l *kernel.Limit, now int64) LimitView {
 
 // limitInputs holds the records that are needed to compute the usage of limits.
 type limitInputs struct {
-	queues map[uint32]*kernel.Queue
-	kinds  map[uint32]*kernel.Kind
-	leases []*kernel.Lease
+	queues map[uint32]*dispatch.Queue
+	kinds  map[uint32]*dispatch.Kind
+	leases []*dispatch.Lease
 }
 
 func (v View) limitInputs() limitInputs {
-	n := limitInputs{queues: v.QueuesByID(), kinds: make(map[uint32]*kernel.Kind)}
+	n := limitInputs{queues: v.QueuesByID(), kinds: make(map[uint32]*dispatch.Kind)}
 	v.Disk.Scan([]byte{record.TagKind}, []byte{record.TagKind + 1}, func(k, b []byte) bool {
 		id := record.BigEndian.Uint32(k[1:])
-		n.kinds[id] = kernel.DecodeKind(id, bytes.Clone(b))
+		n.kinds[id] = dispatch.DecodeKind(id, bytes.Clone(b))
 		return true
 	})
 	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(_, b []byte) bool {
-		n.leases = append(n.leases, kernel.DecodeLease(bytes.Clone(b)))
+		n.leases = append(n.leases, dispatch.DecodeLease(bytes.Clone(b)))
 		return true
 	})
 	return n
 }
 
 // loadUsage rebuilds l.States from the store, to match what the state machine has in memory.
-func (v View) loadUsage(l *kernel.Limit, n limitInputs) {
-	l.States = make(map[string]*kernel.Limiter)
+func (v View) loadUsage(l *dispatch.Limit, n limitInputs) {
+	l.States = make(map[string]*dispatch.Limiter)
 	switch l.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
 		for _, x := range n.leases {
@@ -92,7 +92,7 @@ func (v View) loadUsage(l *kernel.Limit, n limitInputs) {
 		prefix := record.KeyLimiter(l.ID, "")
 		v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 			s := l.State(string(k[5:]))
-			s.Tat, s.N = kernel.DecodeRate(b)
+			s.Tat, s.N = dispatch.DecodeRate(b)
 			return true
 		})
 	case fsmpb.LimitKind_LIMIT_KIND_WINDOW:
@@ -100,7 +100,7 @@ func (v View) loadUsage(l *kernel.Limit, n limitInputs) {
 		v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 			_, name, ms := record.ParseBegan(k)
 			s := l.State(name)
-			s.Times = append(s.Times, kernel.Began{Ms: ms, N: kernel.DecodeBegan(b)})
+			s.Times = append(s.Times, dispatch.WindowBucket{Ms: ms, N: dispatch.DecodeWindowCount(b)})
 			s.Total += s.Times[len(s.Times)-1].N
 			return true
 		})
@@ -109,7 +109,7 @@ func (v View) loadUsage(l *kernel.Limit, n limitInputs) {
 
 func (v View) partName(id uint64) string {
 	if b := v.Disk.Get(record.KeyPartition(id)); b != nil {
-		return kernel.DecodePartition(id, b).Name
+		return dispatch.DecodePartition(id, b).Name
 	}
 	return ""
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -43,7 +43,7 @@ func (v View) LongAttempts(namespace string, beforeMS int64) (all []LongAttempt,
 	defer record.Catch(&err)
 	var found []LongAttempt
 	for k, b := range v.Disk.ScanTag(record.TagSession) {
-		if s := kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b)); s.Namespace == namespace {
+		if s := dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b)); s.Namespace == namespace {
 			stuck, long := v.longAttemptsOf(s, beforeMS)
 			all, found = append(all, stuck...), append(found, long...)
 		}
@@ -61,7 +61,7 @@ func (v View) LongAttempts(namespace string, beforeMS int64) (all []LongAttempt,
 	sampled := 0
 	for i := range all {
 		a := &all[i]
-		a.Subject, a.Task = v.subject(a.ref), kernel.DecodeKind(a.kind, v.Disk.MustGet(record.KeyKind(a.kind))).Name
+		a.Subject, a.Task = v.subject(a.ref), dispatch.DecodeKind(a.kind, v.Disk.MustGet(record.KeyKind(a.kind))).Name
 		if a.Shard != nil && dag.NodeOf(a.ref.Shard).Level == 0 && !a.TimedOut && sampled < maxSampledMaps {
 			a.Siblings, a.SiblingMS = v.siblingTimes(a.ref)
 			sampled++
@@ -72,15 +72,15 @@ func (v View) LongAttempts(namespace string, beforeMS int64) (all []LongAttempt,
 
 // longAttemptsOf returns the oldest timed-out attempt of a session, if any, and its other attempts
 // that started before a wall time.
-func (v View) longAttemptsOf(s *kernel.Session, beforeMS int64) (stuck, long []LongAttempt) {
+func (v View) longAttemptsOf(s *dispatch.Session, beforeMS int64) (stuck, long []LongAttempt) {
 	held := map[uint32]uint32{} // by queue
-	v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) {
+	v.EachLease(s.ID, func(_ record.Fence, l *dispatch.Lease) {
 		held[l.Queue]++
 		a := LongAttempt{Worker: s.Worker, SinceMS: v.State.Shown(l.GrantedMS), Like: 1, ref: l.Ref, kind: l.Kind}
 		switch g := s.Group(l.Queue); {
-		case l.Revoked && l.Cause == kernel.CauseTimeout && len(stuck) > 0:
+		case l.Revoked && l.Cause == job.CauseTimeout && len(stuck) > 0:
 			stuck[0].Like++
-		case l.Revoked && l.Cause == kernel.CauseTimeout:
+		case l.Revoked && l.Cause == job.CauseTimeout:
 			a.TimedOut = true
 			stuck = append(stuck, a)
 		case a.SinceMS >= beforeMS, s.Shared == 0 && g != nil && held[l.Queue] > g.Slots:
@@ -96,7 +96,7 @@ func (v View) longAttemptsOf(s *kernel.Session, beforeMS int64) (stuck, long []L
 
 func (v View) finishedMS(id record.JobID) int64 {
 	if b := v.Disk.Get(record.KeyJob(id)); b != nil {
-		return v.State.Shown(kernel.DecodeJob(id, b).FinishedMS)
+		return v.State.Shown(job.DecodeJob(id, b).FinishedMS)
 	}
 	return 0
 }
@@ -106,7 +106,7 @@ func (v View) siblingTimes(item record.TaskRef) (n int, p90MS int64) {
 	var took []int64
 	read, low := 0, job.KeyStepPart(item.Job, record.PartResult, item.Step)
 	v.Disk.Scan(low, record.PrefixEnd(low), func(_, b []byte) bool {
-		if r := kernel.DecodeResult(b); !r.Dead && r.By.Began != 0 {
+		if r := job.DecodeResult(b); !r.Dead && r.By.Began != 0 {
 			took = append(took, r.By.Ended-r.By.Began)
 		}
 		read++

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -31,14 +33,14 @@ func (v View) Queue(namespace, name string) (QueueView, error) {
 			return q, nil
 		}
 	}
-	return QueueView{}, kernel.ErrNotFound
+	return QueueView{}, job.ErrNotFound
 }
 
 // QueuesByID reads all queue records.
-func (v View) QueuesByID() map[uint32]*kernel.Queue {
-	all := make(map[uint32]*kernel.Queue)
+func (v View) QueuesByID() map[uint32]*dispatch.Queue {
+	all := make(map[uint32]*dispatch.Queue)
 	v.Disk.Scan([]byte{record.TagQueue}, []byte{record.TagQueue + 1}, func(k, b []byte) bool {
-		q := kernel.DecodeQueue(record.BigEndian.Uint32(k[1:]), b)
+		q := dispatch.DecodeQueue(record.BigEndian.Uint32(k[1:]), b)
 		all[q.ID] = q
 		return true
 	})
@@ -83,7 +85,7 @@ func (v View) Queues() (all []QueueView, err error) {
 	return all, nil
 }
 
-func queueView(q *kernel.Queue) *QueueView {
+func queueView(q *dispatch.Queue) *QueueView {
 	v := &QueueView{
 		Namespace: q.Namespace, Name: q.Name, Pending: q.Pending, Started: q.Started, Paused: q.Paused,
 		AgeingMS: q.Ageing(), Weights: q.Weights,
@@ -95,12 +97,12 @@ func queueView(q *kernel.Queue) *QueueView {
 }
 
 // Backlog counts the waiting tasks of each route, as their queues count them. It reads every job.
-func (v View) Backlog() (routes map[kernel.Route]int64, err error) {
+func (v View) Backlog() (routes map[meter.Route]int64, err error) {
 	defer record.Catch(&err)
-	routes = map[kernel.Route]int64{}
+	routes = map[meter.Route]int64{}
 	z := v.Summarizer()
 	v.Disk.Scan([]byte{record.TagJob}, []byte{record.TagJob + 1}, func(k, b []byte) bool {
-		j := kernel.DecodeJob(record.ParseJobKey(k), b)
+		j := job.DecodeJob(record.ParseJobKey(k), b)
 		if j.State != record.JobRunning {
 			return true
 		}
@@ -142,7 +144,7 @@ type QueueJobs struct {
 }
 
 // queueJobs returns the job counts and the operator settings of a queue.
-func (v View) queueJobs(q *kernel.Queue) QueueJobs {
+func (v View) queueJobs(q *dispatch.Queue) QueueJobs {
 	out := QueueJobs{
 		Unfinished: Tally{q.Live.Jobs, q.Live.Bytes}, Success: Tally{q.Ended[0].Jobs, q.Ended[0].Bytes},
 		Failure: Tally{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: Tally{q.Ended[2].Jobs, q.Ended[2].Bytes},
@@ -151,7 +153,7 @@ func (v View) queueJobs(q *kernel.Queue) QueueJobs {
 	if b == nil {
 		return out
 	}
-	c := kernel.DecodeControl(bytes.Clone(b))
+	c := dispatch.DecodeQueueSettings(bytes.Clone(b))
 	out.Draining = c.Draining
 	out.Purging = c.PurgeSeq != 0
 	out.Purged = c.Purged
@@ -166,7 +168,7 @@ func (v View) queueJobs(q *kernel.Queue) QueueJobs {
 func (v View) Budget() (b Budget, used Tally, err error) {
 	defer record.Catch(&err)
 	if raw := v.Disk.Get(record.KeyControl(0)); raw != nil {
-		c := kernel.DecodeControl(bytes.Clone(raw))
+		c := dispatch.DecodeQueueSettings(bytes.Clone(raw))
 		b = Budget{c.Budget.Jobs, c.Budget.Bytes}
 	}
 	for _, q := range v.QueuesByID() {

@@ -2,7 +2,10 @@ package view
 
 import (
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -30,17 +33,17 @@ const maxChildSteps = 1000
 // knows.
 func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, false, kernel.UnknownJob(id[:]).Refusal
+		return nil, false, txn.UnknownJob(id[:]).Refusal
 	}
 	if r := v.MayRetry(id); r != nil {
 		return nil, false, r
 	}
-	if v.M.Version() < kernel.VersionRerun {
-		return nil, false, kernel.Refuse(kernel.CodeConflict,
+	if v.M.Version() < meta.VersionRerun {
+		return nil, false, refusal.New(refusal.CodeConflict,
 			"a retry can be previewed from cluster version %d: run `fanfold cluster upgrade finish` when all nodes are upgraded",
-			kernel.VersionRerun)
+			meta.VersionRerun)
 	}
 	p := retryPlanner{v: v, left: maxChildSteps}
 	plan = p.plan(j)
@@ -54,7 +57,7 @@ type retryPlanner struct {
 	partial bool
 }
 
-func (p *retryPlanner) plan(j *kernel.Job) []RerunStep {
+func (p *retryPlanner) plan(j *job.Job) []RerunStep {
 	disk := p.v.Disk
 	g := p.v.StoredGraph(j.Graph)
 	history := j.History(disk, g)
@@ -71,7 +74,7 @@ func (p *retryPlanner) plan(j *kernel.Job) []RerunStep {
 		switch g.Steps[i].Kind {
 		case dag.StepMap:
 			if b := disk.Get(record.KeyGroup(j.ID, uint32(i))); b != nil {
-				group := kernel.DecodeGroup(b)
+				group := job.DecodeGroup(b)
 				step.ItemsKept, step.Items = group.Ok, group.Total
 			}
 		case dag.StepJob, dag.StepExpand:
@@ -88,7 +91,7 @@ func (p *retryPlanner) follow(step *RerunStep, link []byte) {
 	if !ok {
 		return
 	}
-	child := kernel.ReadJob(p.v.Disk, id)
+	child := job.ReadJob(p.v.Disk, id)
 	if child == nil {
 		step.Resumes, step.Why = false, "its child job was deleted"
 		return

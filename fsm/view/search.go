@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -33,7 +34,7 @@ func (v View) EachKnown(after record.JobID, f func(*Known) bool) (err error) {
 	}
 	var k Known
 	for ; ok; ok = it.Prev() {
-		j := kernel.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
+		j := job.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
 		k.ID, k.Graph = j.ID, j.Graph
 		k.Text = lower(v.appendSearchText(k.Text[:0], j))
 		if !f(&k) {
@@ -43,7 +44,7 @@ func (v View) EachKnown(after record.JobID, f func(*Known) bool) (err error) {
 	return nil
 }
 
-func (v View) appendSearchText(to []byte, j *kernel.Job) []byte {
+func (v View) appendSearchText(to []byte, j *job.Job) []byte {
 	add := func(text string) {
 		if text != "" {
 			to = append(append(to, text...), 0)
@@ -72,7 +73,7 @@ func (v View) appendSearchText(to []byte, j *kernel.Job) []byte {
 	known := func(ref record.TaskRef) {
 		if last := v.Disk.LastError(ref, record.PrefixEnd(record.KeyAttempts(ref))); last != nil {
 			add(last.GetType())
-			add(kernel.Truncate(last.GetMessage(), errorPrefixBytes))
+			add(refusal.Truncate(last.GetMessage(), errorPrefixBytes))
 		}
 	}
 	if j.Failed {

@@ -6,8 +6,9 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -50,7 +51,7 @@ type QueueSlots struct {
 
 func (v View) worker(session uint64) string {
 	if b := v.Disk.Get(record.KeySession(session)); b != nil {
-		return kernel.DecodeSession(session, b).Worker
+		return dispatch.DecodeSession(session, b).Worker
 	}
 	return ""
 }
@@ -60,7 +61,7 @@ func (v View) Sessions() (all []SessionView, err error) {
 	defer record.Catch(&err)
 	queues := v.QueuesByID()
 	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(k, b []byte) bool {
-		all = append(all, v.session(kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b)), queues))
+		all = append(all, v.session(dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b)), queues))
 		return true
 	})
 	return all, nil
@@ -71,21 +72,21 @@ func (v View) Session(id uint64) (s SessionView, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeySession(id))
 	if b == nil {
-		return s, kernel.ErrNotFound
+		return s, job.ErrNotFound
 	}
-	return v.session(kernel.DecodeSession(id, b), v.QueuesByID()), nil
+	return v.session(dispatch.DecodeSession(id, b), v.QueuesByID()), nil
 }
 
-func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) SessionView {
+func (v View) session(s *dispatch.Session, queues map[uint32]*dispatch.Queue) SessionView {
 	view := SessionView{
 		ID: s.ID, Namespace: s.Namespace, Worker: s.Worker, Kinds: s.Kinds, Labels: s.Labels,
 		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared,
 		Strict: s.Strict, Version: s.Version, Key: s.Key,
 	}
 	used := make(map[uint32]uint32)
-	v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) {
+	v.EachLease(s.ID, func(_ record.Fence, l *dispatch.Lease) {
 		used[l.Queue]++
-		if l.Revoked && l.Cause == kernel.CauseTimeout {
+		if l.Revoked && l.Cause == job.CauseTimeout {
 			view.Stuck++
 		}
 	})
@@ -97,24 +98,24 @@ func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) Sessio
 }
 
 // EachLease calls f for each lease of a session, oldest first.
-func (v View) EachLease(session uint64, f func(record.Fence, *kernel.Lease)) {
+func (v View) EachLease(session uint64, f func(record.Fence, *dispatch.Lease)) {
 	low := record.KeySession(session)
 	low[0] = record.TagLease
 	v.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
 		_, fence := record.ParseLease(k)
-		f(fence, kernel.DecodeLease(b))
+		f(fence, dispatch.DecodeLease(b))
 		return true
 	})
 }
 
 // Leases lists what a session holds: the attempts that it should run, and the revoked attempts that
 // still occupy a slot.
-func (v View) Leases(session uint64) (grants []kernel.Grant, revokes []kernel.Revoke, err error) {
+func (v View) Leases(session uint64) (grants []txn.Grant, revokes []txn.Revoke, err error) {
 	defer record.Catch(&err)
 	queues, overlaps := v.QueuesByID(), overlapRules{v: v}
-	v.EachLease(session, func(f record.Fence, l *kernel.Lease) {
+	v.EachLease(session, func(f record.Fence, l *dispatch.Lease) {
 		if l.Revoked {
-			revokes = append(revokes, kernel.Revoke{Session: session, Fence: f, Task: l.Ref, Cause: l.Cause, Reason: v.endReason(l.Ref.Job)})
+			revokes = append(revokes, txn.Revoke{Session: session, Fence: f, Task: l.Ref, Cause: l.Cause, Reason: v.endReason(l.Ref.Job)})
 			return
 		}
 		grants = append(grants, v.grant(session, f, l, queues[l.Queue].Name, &overlaps))
@@ -122,13 +123,13 @@ func (v View) Leases(session uint64) (grants []kernel.Grant, revokes []kernel.Re
 	return grants, revokes, nil
 }
 
-func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue string, overlaps *overlapRules) kernel.Grant {
-	j := kernel.ReadJob(v.Disk, l.Ref.Job)
+func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue string, overlaps *overlapRules) txn.Grant {
+	j := job.ReadJob(v.Disk, l.Ref.Job)
 	g := v.StoredGraph(j.Graph)
 	s := g.Step(dag.StepID(l.Ref.Step))
 	kind, tk := s.Task, &j.Steps[l.Ref.Step].Task
 	if !s.Single() {
-		tk = kernel.DecodeTask(v.Disk.MustGet(record.KeyTask(l.Ref)))
+		tk = job.DecodeTask(v.Disk.MustGet(record.KeyTask(l.Ref)))
 		if s.Kind == dag.StepFold && s.Merge != "" && dag.NodeOf(l.Ref.Shard).Level > 1 {
 			kind = s.Merge
 		}
@@ -137,7 +138,7 @@ func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue strin
 	if s.Function() {
 		journal = job.ReadExcerpt(v.Disk, l.Ref)
 	}
-	return kernel.Grant{
+	return txn.Grant{
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
 		Attempt: tk.Attempts + 1, Crashes: tk.Crashes,
 		TimeoutMS: s.Options.TimeoutMS, HardTimeoutMS: s.Options.HardTimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
@@ -161,14 +162,14 @@ func (v View) RunningOn(session uint64, limit int) (all []RunningView, err error
 	low := record.KeySession(session)
 	low[0] = record.TagLease
 	v.Disk.Scan(low, record.PrefixEnd(low), func(_, b []byte) bool {
-		l := kernel.DecodeLease(bytes.Clone(b))
+		l := dispatch.DecodeLease(bytes.Clone(b))
 		r := RunningView{
-			Ref: l.Ref, SinceMS: v.State.Shown(l.GrantedMS), Revoked: l.Revoked, Stuck: l.Revoked && l.Cause == kernel.CauseTimeout,
-			Queue: kernel.DecodeQueue(l.Queue, v.Disk.MustGet(record.KeyQueue(l.Queue))).Name,
-			Task:  kernel.DecodeKind(l.Kind, v.Disk.MustGet(record.KeyKind(l.Kind))).Name,
+			Ref: l.Ref, SinceMS: v.State.Shown(l.GrantedMS), Revoked: l.Revoked, Stuck: l.Revoked && l.Cause == job.CauseTimeout,
+			Queue: dispatch.DecodeQueue(l.Queue, v.Disk.MustGet(record.KeyQueue(l.Queue))).Name,
+			Task:  dispatch.DecodeKind(l.Kind, v.Disk.MustGet(record.KeyKind(l.Kind))).Name,
 		}
-		if job := v.Disk.Get(record.KeyJob(l.Ref.Job)); job != nil {
-			if g := v.StoredGraph(kernel.GraphOf(job)); int(l.Ref.Step) < g.Len() {
+		if jobID := v.Disk.Get(record.KeyJob(l.Ref.Job)); jobID != nil {
+			if g := v.StoredGraph(job.GraphOf(jobID)); int(l.Ref.Step) < g.Len() {
 				r.Step = g.Steps[l.Ref.Step].Name
 			}
 		}
@@ -183,21 +184,21 @@ func (v View) Announced(session uint64) bool {
 	var err error
 	defer record.Catch(&err) // report false on error: announcing again is harmless
 	b := v.Disk.Get(record.KeySession(session))
-	return b != nil && kernel.DecodeSession(session, b).Announced
+	return b != nil && dispatch.DecodeSession(session, b).Announced
 }
 
 // SlotHolders lists the sessions that could run a step of a job, and the attempts that occupy the
 // slots in which it could run. Prefetched attempts are left out.
 func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fences []record.Fence, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, nil, kernel.ErrNotFound
+		return nil, nil, job.ErrNotFound
 	}
 	plan := v.plan(j)
 	i, ok := plan.Graph.Lookup(step)
 	if !ok {
-		return nil, nil, kernel.ErrNotFound
+		return nil, nil, job.ErrNotFound
 	}
 	sp := &plan.Steps[i]
 	version := j.Opts.GetVersion()
@@ -211,7 +212,7 @@ func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fenc
 		}
 		sessions = append(sessions, s.ID)
 		left := s.Queues[at].Slots
-		v.EachLease(s.ID, func(f record.Fence, l *kernel.Lease) {
+		v.EachLease(s.ID, func(f record.Fence, l *dispatch.Lease) {
 			if s.Shared > 0 {
 				fences = append(fences, f)
 			} else if queues[l.Queue].Name == sp.Opts.Queue && left > 0 {
@@ -235,7 +236,7 @@ func (v View) Pulses() (all []Pulse, err error) {
 	defer record.Catch(&err)
 	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, b []byte) bool {
 		session, f := record.ParseLease(k)
-		if l := kernel.DecodeLease(b); l.PulseMS > 0 && !l.Revoked {
+		if l := dispatch.DecodeLease(b); l.PulseMS > 0 && !l.Revoked {
 			all = append(all, Pulse{session, f, l.Ref, l.PulseMS})
 		}
 		return true

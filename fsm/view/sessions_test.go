@@ -12,6 +12,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -22,19 +24,19 @@ func TestLeases_RepeatTheGrantsOfApply(t *testing.T) {
 	unset := []string{"Schedule", "TickMS", "Undone", "Journal", "Crashes", "Saved", "Open"}
 	seen := map[string]bool{}
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 100, "t", "u"))
+	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 100, "t", "u"))
 	graphs := append(fsmtest.Graphs(t), fsmtest.Choosing(t), fsmtest.OneStep(t, dag.Options{HardTimeoutMS: 200}))
 	for i, g := range graphs {
 		submit := fsmtest.With(fsmtest.Submit(fmt.Sprint(i), g, `[1,2]`), &fsmpb.JobOptions{Headers: map[string]string{"a": "b"}})
 		for grants := h.Apply(submit).Grants; len(grants) > 0; {
 			first := grants[0]
 			held := h.GrantsOf(t, first.Session)
-			at := slices.IndexFunc(held, func(g kernel.Grant) bool { return g.Fence == first.Fence })
+			at := slices.IndexFunc(held, func(g txn.Grant) bool { return g.Fence == first.Fence })
 			if at < 0 { // it has lost a race
 				grants = grants[1:]
 				continue
 			}
-			if diff := cmp.Diff(first, held[at], cmpopts.IgnoreFields(kernel.Grant{}, inputs...)); diff != "" {
+			if diff := cmp.Diff(first, held[at], cmpopts.IgnoreFields(txn.Grant{}, inputs...)); diff != "" {
 				t.Errorf("%s, step %s (-Apply +Leases):\n%s", g.Name, first.Step, diff)
 			}
 			for field, value := range reflect.ValueOf(first).Fields() {
@@ -43,7 +45,7 @@ func TestLeases_RepeatTheGrantsOfApply(t *testing.T) {
 			grants = append(grants[1:], h.Apply(fsmtest.Complete(first, `[1,2]`)).Grants...)
 		}
 	}
-	for field := range reflect.TypeFor[kernel.Grant]().Fields() {
+	for field := range reflect.TypeFor[txn.Grant]().Fields() {
 		if !seen[field.Name] && !slices.Contains(inputs, field.Name) && !slices.Contains(unset, field.Name) {
 			t.Errorf("no grant had %s, so it was not compared", field.Name)
 		}

@@ -5,7 +5,8 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -19,7 +20,7 @@ type RevokedLease struct {
 // RevokedLeases lists the revoked leases of all sessions. It reads every lease.
 func (v View) RevokedLeases() (all []RevokedLease) {
 	for k, b := range v.Disk.ScanTag(record.TagLease) {
-		if l := kernel.DecodeLease(bytes.Clone(b)); l.Revoked {
+		if l := dispatch.DecodeLease(bytes.Clone(b)); l.Revoked {
 			session, fence := record.ParseLease(k)
 			all = append(all, RevokedLease{Ref: l.Ref, Session: session, Fence: fence})
 		}
@@ -46,7 +47,7 @@ func (v View) awaitedStop(compensated record.JobID) (r Reason, waits bool) {
 	l := awaited[0]
 	r = Reason{Why: WhyWaiting, Job: l.Ref.Job, Worker: v.worker(l.Session), Session: l.Session, Fence: l.Fence}
 	what := "job " + l.Ref.Job.String()
-	if j := kernel.ReadJob(v.Disk, l.Ref.Job); j != nil && int(l.Ref.Step) < len(j.Steps) {
+	if j := job.ReadJob(v.Disk, l.Ref.Job); j != nil && int(l.Ref.Step) < len(j.Steps) {
 		step := v.StoredGraph(j.Graph).Step(dag.StepID(l.Ref.Step))
 		what, r.SinceMS = "step "+step.Name+" of "+what, v.State.Shown(j.FinishedMS)
 		if !step.Single() {
@@ -63,7 +64,7 @@ func (v View) awaitedStop(compensated record.JobID) (r Reason, waits bool) {
 // compensationHeld returns the reason why a compensation job has not started, if it waits for a
 // worker.
 func (v View) compensationHeld(id record.JobID) (r Reason, held bool) {
-	by := kernel.ReadJob(v.Disk, id)
+	by := job.ReadJob(v.Disk, id)
 	if by == nil {
 		return r, false
 	}
@@ -72,7 +73,7 @@ func (v View) compensationHeld(id record.JobID) (r Reason, held bool) {
 		return r, false
 	}
 	for i := range by.Steps {
-		if s := by.Steps[i].State; s != record.TaskBlocked && !kernel.Done(s) {
+		if s := by.Steps[i].State; s != record.TaskBlocked && !job.IsDone(s) {
 			return r, false
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -40,10 +41,10 @@ func ParseActivity(name string) (Activity, bool) {
 // Doing is one activity of a step. A map can have several at once. The activity is never THROTTLED,
 // because throttling changes independently of the job; Summary.Current derives it.
 type Doing struct {
-	kernel.Route // has no queue or task if the step needs no worker
-	Activity     Activity
-	Partition    string
-	Step         uint32
+	meter.Route // has no queue or task if the step needs no worker
+	Activity    Activity
+	Partition   string
+	Step        uint32
 }
 
 // Summary holds the fields of a job that filters and counts need.
@@ -54,8 +55,8 @@ type Summary struct {
 	Whole                 Activity // PAUSED or COMPENSATING, which override the activities of the steps
 	Errors                bool     // the job or one of its attempts has failed
 	CreatedMS, FinishedMS int64
-	Partition             string         // the job's, or that of its first step with PartitionBy
-	Routes                []kernel.Route // the distinct routes of all steps; shared and read-only
+	Partition             string        // the job's, or that of its first step with PartitionBy
+	Routes                []meter.Route // the distinct routes of all steps; shared and read-only
 	Doing                 []Doing
 }
 
@@ -99,8 +100,8 @@ type shapeKey struct {
 // shape caches what all jobs with one graph and namespace have in common.
 type shape struct {
 	graph  *dag.Graph
-	steps  []kernel.Route
-	routes []kernel.Route
+	steps  []meter.Route
+	routes []meter.Route
 	keyed  int // index of the first plain step with PartitionBy, or -1
 }
 
@@ -109,7 +110,7 @@ const (
 	maxShapes = 1024
 	// maxKeyedInput limits how much input is read to find the partition of a task that is not
 	// queued.
-	maxKeyedInput = kernel.InlineMax
+	maxKeyedInput = job.MaxInline
 )
 
 // Summarizer returns a reader of summaries.
@@ -118,9 +119,9 @@ func (v View) Summarizer() *Summarizer { return &Summarizer{v: v, shapes: map[sh
 // Of returns the summary of a job, or ErrNotFound.
 func (z *Summarizer) Of(id record.JobID) (s *Summary, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(z.v.Disk, id)
+	j := job.ReadJob(z.v.Disk, id)
 	if j == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return z.summarize(j), nil
 }
@@ -158,31 +159,31 @@ func (z *Summarizer) These(ids []record.JobID, f func(record.JobID, *Summary)) (
 }
 
 func (z *Summarizer) decode(id record.JobID, b []byte) *Summary {
-	return z.summarize(z.withAllSteps(kernel.DecodeJob(id, b)))
+	return z.summarize(z.withAllSteps(job.DecodeJob(id, b)))
 }
 
 // withAllSteps returns j with all of its steps loaded. A large job stores its later steps in
 // separate records.
-func (z *Summarizer) withAllSteps(j *kernel.Job) *kernel.Job {
+func (z *Summarizer) withAllSteps(j *job.Job) *job.Job {
 	if n := len(j.Steps); n > 0 && j.Steps[n-1].State == 0 {
-		return kernel.ReadJob(z.v.Disk, j.ID)
+		return job.ReadJob(z.v.Disk, j.ID)
 	}
 	return j
 }
 
-func (z *Summarizer) shape(j *kernel.Job) *shape {
+func (z *Summarizer) shape(j *job.Job) *shape {
 	key := shapeKey{j.Graph, j.Namespace}
 	if sh := z.shapes[key]; sh != nil {
 		return sh
 	}
 	g := z.v.StoredGraph(j.Graph)
-	sh, seen := &shape{graph: g, steps: make([]kernel.Route, g.Len()), keyed: -1}, map[kernel.Route]bool{}
+	sh, seen := &shape{graph: g, steps: make([]meter.Route, g.Len()), keyed: -1}, map[meter.Route]bool{}
 	for i := range g.Steps {
 		s := &g.Steps[i]
 		if s.Waits() {
 			continue
 		}
-		r := kernel.Route{Namespace: j.Namespace, Queue: s.Options.WithDefaults().Queue, Task: s.Task}
+		r := meter.Route{Namespace: j.Namespace, Queue: s.Options.WithDefaults().Queue, Task: s.Task}
 		sh.steps[i] = r
 		for _, r.Task = range [...]string{s.Task, s.Merge} {
 			if r.Task != "" && !seen[r] {
@@ -200,7 +201,7 @@ func (z *Summarizer) shape(j *kernel.Job) *shape {
 	return sh
 }
 
-func (z *Summarizer) summarize(j *kernel.Job) *Summary {
+func (z *Summarizer) summarize(j *job.Job) *Summary {
 	v := z.v
 	sh := z.shape(j)
 	s := &z.summary
@@ -215,7 +216,7 @@ func (z *Summarizer) summarize(j *kernel.Job) *Summary {
 	if j.State == record.JobPaused {
 		s.Whole = ActivityPaused
 	} else if sh.graph.Compensable() {
-		if u := kernel.UndoingOf(v.Disk, j.ID); u != nil && u.State == kernel.UndoRuns {
+		if u := job.ReadCompensation(v.Disk, j.ID); u != nil && u.State == job.CompensationRunning {
 			s.Whole = ActivityCompensating
 		}
 	}
@@ -242,7 +243,7 @@ var stepActivities = [record.TaskUndone + 1]Activity{
 	record.TaskRetry: ActivityRetry, record.TaskWaiting: ActivityWaiting,
 }
 
-func (z *Summarizer) addDoing(j *kernel.Job, sh *shape, i uint32) {
+func (z *Summarizer) addDoing(j *job.Job, sh *shape, i uint32) {
 	s := &z.summary
 	d := Doing{Route: sh.steps[i], Activity: stepActivities[j.Steps[i].State], Partition: s.Partition, Step: i}
 	if d.Activity == 0 {
@@ -265,22 +266,22 @@ func (z *Summarizer) addDoing(j *kernel.Job, sh *shape, i uint32) {
 }
 
 // runnable returns how many tasks of a map or fold its queue counts as waiting.
-func runnable(g *kernel.Group) uint64 { return g.Waiting() + uint64(g.Live-g.Held-g.Retry) }
+func runnable(g *job.Group) uint64 { return g.Waiting() + uint64(g.Live-g.Held-g.Retry) }
 
 // group returns the progress of a running map or fold step, and nil for any other step.
-func (v View) group(j *kernel.Job, s *dag.Step, i uint32) *kernel.Group {
+func (v View) group(j *job.Job, s *dag.Step, i uint32) *job.Group {
 	if state := j.Steps[i].State; s.Single() || state != record.TaskPending && state != record.TaskStarted {
 		return nil
 	}
 	if b := v.Disk.Get(record.KeyGroup(j.ID, i)); b != nil {
-		return kernel.DecodeGroup(b)
+		return job.DecodeGroup(b)
 	}
 	return nil
 }
 
 // partitionOf returns the fairness key of a step's tasks, or the job's if the step's is not known
 // yet.
-func (v View) partitionOf(j *kernel.Job, g *dag.Graph, i uint32) string {
+func (v View) partitionOf(j *job.Job, g *dag.Graph, i uint32) string {
 	s, tk := &g.Steps[i], &j.Steps[i]
 	switch {
 	case s.Options.PartitionBy == "" || !s.Single():
@@ -296,7 +297,7 @@ func (v View) partitionOf(j *kernel.Job, g *dag.Graph, i uint32) string {
 }
 
 // hasFailed reports whether an attempt of a step has failed or lost its worker.
-func (v View) hasFailed(j *kernel.Job, s *dag.Step, i uint32) (failed bool) {
+func (v View) hasFailed(j *job.Job, s *dag.Step, i uint32) (failed bool) {
 	tk := &j.Steps[i]
 	if s.Single() {
 		return tk.Crashes > 0 || tk.Tries > 0 && (tk.Attempts > 1 || tk.Attempts == 1 && tk.State != record.TaskSuccess)
@@ -304,8 +305,8 @@ func (v View) hasFailed(j *kernel.Job, s *dag.Step, i uint32) (failed bool) {
 	prefix := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartAttempt), i)
 	seen := 0
 	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(_, b []byte) bool {
-		failed, seen = kernel.DecodeAttempt(b).Why <= kernel.EndWorkerLost, seen+1
-		return !failed && seen < kernel.AttemptsKept
+		failed, seen = job.DecodeAttempt(b).Why <= job.EndWorkerLost, seen+1
+		return !failed && seen < job.AttemptsKept
 	})
 	return failed
 }

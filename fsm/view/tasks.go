@@ -5,7 +5,8 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -24,14 +25,14 @@ func (v View) Saved(ref record.TaskRef) (all []SavedView, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(ref.Job))
 	if b == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
-	if g := v.StoredGraph(kernel.GraphOf(b)); int(ref.Step) >= g.Len() {
-		return nil, kernel.ErrNotFound
+	if g := v.StoredGraph(job.GraphOf(b)); int(ref.Step) >= g.Len() {
+		return nil, job.ErrNotFound
 	}
 	prefix := record.KeyTaskPart(record.PartSaved, ref)
 	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
-		s := kernel.DecodeSaved(bytes.Clone(b))
+		s := job.DecodeCheckpoint(bytes.Clone(b))
 		all = append(all, SavedView{Slot: record.BigEndian.Uint32(k[30:]), Name: s.Name, Data: s.Data})
 		return true
 	})
@@ -71,7 +72,7 @@ func (v View) itemError(g *dag.Graph, ref record.TaskRef) *TaskError {
 	if g.Step(dag.StepID(ref.Step)).Single() {
 		return v.taskError(g, ref)
 	}
-	return v.errorBefore(g, ref, record.KeyAttempt(ref, kernel.StepErrorNumber))
+	return v.errorBefore(g, ref, record.KeyAttempt(ref, job.StepErrorNumber))
 }
 
 // errorScanner finds the last errors of tasks that are visited in ascending order. It remembers the
@@ -121,18 +122,18 @@ func (v View) Tasks(
 	id record.JobID, step string, state record.TaskState, after record.TaskRef, limit int,
 ) (tasks []TaskView, next record.TaskRef, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, record.TaskRef{}, kernel.ErrNotFound
+		return nil, record.TaskRef{}, job.ErrNotFound
 	}
 	g := v.StoredGraph(j.Graph)
 	if _, ok := g.Lookup(step); step != "" && !ok {
-		return nil, record.TaskRef{}, kernel.ErrNotFound
+		return nil, record.TaskRef{}, job.ErrNotFound
 	}
 	var last record.TaskRef
 	failures := errorScanner{v: v, g: g}
 	full := false
-	add := func(ref record.TaskRef, tk *kernel.Task) bool {
+	add := func(ref record.TaskRef, tk *job.Task) bool {
 		name := g.Step(dag.StepID(ref.Step)).Name
 		if step != "" && step != name || state != 0 && state != tk.State || !after.Job.IsZero() && ref.Compare(after) <= 0 {
 			return true
@@ -177,7 +178,7 @@ func (v View) Tasks(
 			from = record.KeyTaskPart(record.PartTask, record.TaskRef{Job: id, Step: after.Step, Shard: after.Shard})
 		}
 		v.Disk.Scan(from, record.PrefixEnd(prefix), func(k, b []byte) bool {
-			ref, tk := record.ParseTaskPart(k), kernel.DecodeTask(bytes.Clone(b))
+			ref, tk := record.ParseTaskPart(k), job.DecodeTask(bytes.Clone(b))
 			v.showRequeued(j, ref, tk)
 			return before(ref) && add(ref, tk)
 		})
@@ -201,7 +202,7 @@ type RetryView struct {
 // EachRetry calls f for the tasks of a job that are in RETRY, until f returns false.
 func (v View) EachRetry(id record.JobID, f func(RetryView) bool) (err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil || j.State != record.JobRunning {
 		return nil
 	}
@@ -214,13 +215,13 @@ func (v View) EachRetry(id record.JobID, f func(RetryView) bool) (err error) {
 	return nil
 }
 
-func (v View) eachRetry(j *kernel.Job, g *dag.Graph, i uint32, f func(RetryView) bool) (more bool) {
+func (v View) eachRetry(j *job.Job, g *dag.Graph, i uint32, f func(RetryView) bool) (more bool) {
 	s := &g.Steps[i]
-	visit := func(ref record.TaskRef, tk *kernel.Task) bool {
+	visit := func(ref record.TaskRef, tk *job.Task) bool {
 		e := v.lastError(ref)
 		return f(RetryView{
 			Queue: s.Options.WithDefaults().Queue, Task: s.Task, Attempts: tk.Attempts, DueMS: v.State.Shown(tk.Due),
-			Fingerprint: kernel.Fingerprint(e), ErrorType: e.GetType(), Message: kernel.Truncate(e.GetMessage(), errorPrefixBytes),
+			Fingerprint: job.Fingerprint(e), ErrorType: e.GetType(), Message: refusal.Truncate(e.GetMessage(), errorPrefixBytes),
 		})
 	}
 	if tk := &j.Steps[i].Task; s.Single() {
@@ -233,7 +234,7 @@ func (v View) eachRetry(j *kernel.Job, g *dag.Graph, i uint32, f func(RetryView)
 	left, prefix := group.Retry, record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), i)
 	more = true
 	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
-		if tk := kernel.DecodeTask(bytes.Clone(b)); tk.State == record.TaskRetry {
+		if tk := job.DecodeTask(bytes.Clone(b)); tk.State == record.TaskRetry {
 			left, more = left-1, visit(record.ParseTaskPart(k), tk)
 		}
 		return more && left > 0

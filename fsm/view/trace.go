@@ -7,7 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -39,9 +39,9 @@ type ChildTrace struct {
 // Trace returns a StepTrace for each step of a job's current run, or ErrNotFound.
 func (v View) Trace(id record.JobID) (steps []StepTrace, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, id)
+	j := job.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	g := v.StoredGraph(j.Graph)
 	budget := uint64(maxTracedItems)
@@ -61,7 +61,7 @@ func (v View) Trace(id record.JobID) (steps []StepTrace, err error) {
 				break
 			}
 			limit := max(budget, sampledItems)
-			if kernel.DecodeGroup(b).Ok >= limit {
+			if job.DecodeGroup(b).Ok >= limit {
 				limit = sampledItems
 			}
 			attempts := v.stepAttempts(j, g, ref.Step, int(limit))
@@ -77,7 +77,7 @@ func (v View) Trace(id record.JobID) (steps []StepTrace, err error) {
 
 // stepAttempts returns at least the first limit attempts of a step. Unlike Attempts, it does not
 // decode the job again.
-func (v View) stepAttempts(j *kernel.Job, g *dag.Graph, step uint32, limit int) []AttemptView {
+func (v View) stepAttempts(j *job.Job, g *dag.Graph, step uint32, limit int) []AttemptView {
 	l := attemptList{v: v, j: j, g: g, limit: limit}
 	f := AttemptFilter{Step: g.Steps[step].Name}
 	l.scan(record.PartResult, f, step)
@@ -110,12 +110,12 @@ func (t *StepTrace) span(attempts []AttemptView) {
 }
 
 // traceWait traces a step that waits for a signal, a race or child jobs.
-func (v View) traceWait(t *StepTrace, j *kernel.Job, s *dag.Step, ref record.TaskRef) {
+func (v View) traceWait(t *StepTrace, j *job.Job, s *dag.Step, ref record.TaskRef) {
 	if seq := j.Steps[ref.Step].Seq; seq != 0 {
-		t.BeganMS = v.State.Shown(kernel.SinceMS(seq))
+		t.BeganMS = v.State.Shown(meta.SeqTimeMS(seq))
 	}
 	if b := j.ResultOf(v.Disk, ref); b != nil {
-		t.EndedMS = v.State.Shown(kernel.DecodeResult(bytes.Clone(b)).By.Ended)
+		t.EndedMS = v.State.Shown(job.DecodeResult(bytes.Clone(b)).By.Ended)
 	}
 	if !s.Child() {
 		return
@@ -155,12 +155,12 @@ func (v View) traceWait(t *StepTrace, j *kernel.Job, s *dag.Step, ref record.Tas
 
 // childAt reads a child job of a step. It returns nil if the job was purged, even if another job
 // now has its ID.
-func (v View) childAt(c ChildTrace, step record.TaskRef) *kernel.Job {
+func (v View) childAt(c ChildTrace, step record.TaskRef) *job.Job {
 	b := v.Disk.Get(record.KeyJob(c.ID))
 	if b == nil {
 		return nil
 	}
-	child := kernel.DecodeJob(c.ID, bytes.Clone(b))
+	child := job.DecodeJob(c.ID, bytes.Clone(b))
 	step.Shard = c.Item
 	if place, _ := child.PlaceInParent(); place != step {
 		return nil
@@ -185,20 +185,20 @@ func (v View) StepInput(w io.Writer, id record.JobID, step uint32) error {
 func (v View) ItemInput(w io.Writer, ref record.TaskRef, stop func() error) error {
 	return v.withSource(ref.Job, ref.Step, func(src job.Source, s *dag.Step) error {
 		if b := v.Disk.Get(record.KeyTask(ref)); b != nil {
-			return src.WriteTaskInput(w, ref, kernel.DecodeTask(bytes.Clone(b)))
+			return src.WriteTaskInput(w, ref, job.DecodeTask(bytes.Clone(b)))
 		}
 		b := v.Disk.Get(record.KeyGroup(ref.Job, ref.Step))
 		if b == nil {
-			return kernel.ErrNotFound
+			return job.ErrNotFound
 		}
-		group, node := kernel.DecodeGroup(b), dag.NodeOf(ref.Shard)
-		position, tk := ref.Shard, new(kernel.Task)
+		group, node := job.DecodeGroup(b), dag.NodeOf(ref.Shard)
+		position, tk := ref.Shard, new(job.Task)
 		switch {
 		case s.Kind == dag.StepMap && position >= group.Total:
-			return kernel.ErrNotFound
+			return job.ErrNotFound
 		case s.Kind == dag.StepMap:
 		case src.ResultOf(v.Disk, ref) == nil:
-			return kernel.ErrNotFound
+			return job.ErrNotFound
 		case node.Level == 1 && group.Limit > 0:
 			position = node.Index
 		default: // its input is the results of other tasks
@@ -222,9 +222,9 @@ func (v View) ItemResult(w io.Writer, ref record.TaskRef) error {
 	return v.withSource(ref.Job, ref.Step, func(src job.Source, _ *dag.Step) error {
 		b := src.ResultOf(v.Disk, ref)
 		if b == nil {
-			return kernel.ErrNotFound
+			return job.ErrNotFound
 		}
-		doc := src.Value(kernel.DecodeResult(bytes.Clone(b)).Value)
+		doc := src.Value(job.DecodeResult(bytes.Clone(b)).Value)
 		_, err := io.Copy(w, io.NewSectionReader(doc, 0, doc.Size()))
 		return err
 	})
@@ -235,7 +235,7 @@ func (v View) ItemResult(w io.Writer, ref record.TaskRef) error {
 func (v View) InputChanged(id record.JobID) (changed bool, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))
-	return b != nil && kernel.DecodeJob(id, bytes.Clone(b)).InputChanged, nil
+	return b != nil && job.DecodeJob(id, bytes.Clone(b)).InputChanged, nil
 }
 
 // withSource calls f with the values of a job and one of its steps.
@@ -243,12 +243,12 @@ func (v View) withSource(id record.JobID, step uint32, f func(job.Source, *dag.S
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))
 	if b == nil {
-		return kernel.ErrNotFound
+		return job.ErrNotFound
 	}
-	j := kernel.DecodeJob(id, bytes.Clone(b))
+	j := job.DecodeJob(id, bytes.Clone(b))
 	g := v.StoredGraph(j.Graph)
 	if int(step) >= g.Len() {
-		return kernel.ErrNotFound
+		return job.ErrNotFound
 	}
 	return f(job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: id, Graph: g}, &g.Steps[step])
 }

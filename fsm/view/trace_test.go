@@ -11,6 +11,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
@@ -24,9 +27,9 @@ func numbers(n int) string {
 	return strings.ReplaceAll(fmt.Sprint(list), " ", ",")
 }
 
-func startTraced(t *testing.T, slots uint32, input string, build func(b *dag.Builder)) (*fsmtest.Harness, *kernel.Result) {
+func startTraced(t *testing.T, slots uint32, input string, build func(b *dag.Builder)) (*fsmtest.Harness, *txn.Result) {
 	h := fsmtest.NewHarness(t)
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Apply(fsmtest.OpenWorker("w", slots, "t", "sum"))
 	return h, h.Apply(fsmtest.Submit("a", fsmtest.Build(t, "a", build), input))
 }
@@ -53,7 +56,7 @@ func TestTrace_ValuesAreThoseThatWorkersSaw(t *testing.T) {
 		b.Output(b.Fold("streamed", dag.Step{Task: "sum", Input: items, Options: dag.Options{FanIn: 3}}))
 	})
 	inputs, results := map[record.TaskRef]string{}, map[record.TaskRef]string{}
-	h.Run(t, r, func(g kernel.Grant, in string) *fsmpb.Command {
+	h.Run(t, r, func(g txn.Grant, in string) *fsmpb.Command {
 		c := fsmtest.Work(g, in)
 		inputs[g.Task], results[g.Task] = in, string(c.GetCompleteTask().GetResult().GetInline())
 		return c
@@ -77,7 +80,7 @@ func TestTrace_ValuesAreThoseThatWorkersSaw(t *testing.T) {
 		t.Errorf("%d tasks ran", len(inputs))
 	}
 	item := record.TaskRef{Job: fsmtest.JobID("a"), Step: 1, Shard: 12}
-	if err := v.ItemInput(io.Discard, item, proceed); !errors.Is(err, kernel.ErrNotFound) {
+	if err := v.ItemInput(io.Discard, item, proceed); !errors.Is(err, job.ErrNotFound) {
 		t.Errorf("an item beyond the end: %v", err)
 	}
 	item.Shard = 11

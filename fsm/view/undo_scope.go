@@ -5,7 +5,6 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -25,7 +24,7 @@ const (
 	maxScopeSiblings = 8
 )
 
-func (v View) undoScope(j *kernel.Job, g *dag.Graph, u *kernel.Undoing) UndoScope {
+func (v View) undoScope(j *job.Job, g *dag.Graph, u *job.Compensation) UndoScope {
 	if u.Partial { // it covers only the losers of a race
 		return UndoScope{}
 	}
@@ -43,7 +42,7 @@ type scopeWalk struct {
 }
 
 // visit examines j. If j is a sample of many siblings, it assumes whatever their graph allows.
-func (w *scopeWalk) visit(j *kernel.Job, g *dag.Graph, sample bool) {
+func (w *scopeWalk) visit(j *job.Job, g *dag.Graph, sample bool) {
 	if slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Compensable() }) {
 		w.earlierRuns = w.earlierRuns || g.Again != nil && (sample || job.ReadRunInfo(w.v.Disk, j.ID).Number > 0)
 		w.compensates = w.compensates || sample
@@ -61,12 +60,12 @@ func (w *scopeWalk) visit(j *kernel.Job, g *dag.Graph, sample bool) {
 
 // plansUndo reports whether the unfinished compensation job of a job with graph g has a step that
 // is not a finally step.
-func (w *scopeWalk) plansUndo(g *dag.Graph, u *kernel.Undoing) bool {
+func (w *scopeWalk) plansUndo(g *dag.Graph, u *job.Compensation) bool {
 	b := w.v.Disk.Get(record.KeyJob(u.By))
 	if b == nil {
 		return u.State != 0
 	}
-	return u.State != 0 && slices.ContainsFunc(w.v.StoredGraph(kernel.GraphOf(b)).Steps, func(s dag.Step) bool {
+	return u.State != 0 && slices.ContainsFunc(w.v.StoredGraph(job.GraphOf(b)).Steps, func(s dag.Step) bool {
 		i, ok := g.Lookup(s.Name)
 		return !ok || !g.Step(i).Finally // the steps that compensate a function have names of their own
 	})
@@ -88,7 +87,7 @@ func (w *scopeWalk) visitChildren(step record.TaskRef, sample bool) {
 			return
 		}
 		w.left--
-		if child := kernel.ReadJob(w.v.Disk, id); child != nil {
+		if child := job.ReadJob(w.v.Disk, id); child != nil {
 			w.visit(child, w.v.StoredGraph(child.Graph), sample)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -27,7 +27,7 @@ func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse,
 		version string
 	}
 	groups := make(map[key]*InUse)
-	next, err := v.eachUnfinished(namespace, workflow, record.JobID{}, false, over, func(j *kernel.Job, g *dag.Graph) bool {
+	next, err := v.eachUnfinished(namespace, workflow, record.JobID{}, false, over, func(j *job.Job, g *dag.Graph) bool {
 		k := key{j.Graph, j.Opts.GetVersion()}
 		u := groups[k]
 		if u == nil {
@@ -53,7 +53,7 @@ func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse,
 func (v View) BoundTo(
 	namespace, workflow, version string, after record.JobID, limit int, over func() bool,
 ) (ids []record.JobID, next record.JobID, err error) {
-	next, err = v.eachUnfinished(namespace, workflow, after, true, over, func(j *kernel.Job, _ *dag.Graph) bool {
+	next, err = v.eachUnfinished(namespace, workflow, after, true, over, func(j *job.Job, _ *dag.Graph) bool {
 		if j.Opts.GetVersion() == version {
 			ids = append(ids, j.ID)
 		}
@@ -66,7 +66,7 @@ func (v View) BoundTo(
 // returns true. It returns the ID at which to continue, or zero at the end. If rerunnable is set,
 // it includes the ended jobs that may be retried.
 func (v View) eachUnfinished(
-	namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*kernel.Job, *dag.Graph) bool,
+	namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*job.Job, *dag.Graph) bool,
 ) (next record.JobID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
@@ -76,10 +76,10 @@ func (v View) eachUnfinished(
 		ok = it.SeekLT(record.KeyJob(after))
 	}
 	for n := 1; ok; ok = it.Prev() {
-		j := kernel.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
+		j := job.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
 		if (!j.State.Ended() || rerunnable) && j.Namespace == namespace {
 			g := v.StoredGraph(j.Graph)
-			if (workflow == "" || g.Name == workflow) && (!j.State.Ended() || kernel.MayRunAgain(v.Disk, j)) && !f(j, g) {
+			if (workflow == "" || g.Name == workflow) && (!j.State.Ended() || job.MayRunAgain(v.Disk, j)) && !f(j, g) {
 				return j.ID, nil
 			}
 		}

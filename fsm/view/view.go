@@ -12,6 +12,7 @@ import (
 	"io"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -32,9 +33,9 @@ func (v View) JobGraph(w io.Writer, id record.JobID) (err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))
 	if b == nil {
-		return kernel.ErrNotFound
+		return job.ErrNotFound
 	}
-	_, err = w.Write(dag.Encode(v.StoredGraph(kernel.GraphOf(b))))
+	_, err = w.Write(dag.Encode(v.StoredGraph(job.GraphOf(b))))
 	return err
 }
 
@@ -49,7 +50,7 @@ func (v View) StepResult(w io.Writer, id record.JobID, step string) error {
 	return v.M.Render(w, v.Disk, id, func(g *dag.Graph) (*dag.Expr, error) {
 		i, ok := g.Lookup(step)
 		if !ok {
-			return nil, kernel.ErrNotFound
+			return nil, job.ErrNotFound
 		}
 		return g.ResultOf(i), nil
 	})
@@ -63,13 +64,13 @@ func (v View) TaskInput(w io.Writer, ref record.TaskRef) (err error) {
 
 // plan builds a private plan of a job's graph for readers. It has the steps and their options, but
 // not the numeric IDs of queues and kinds, and it is not shared with the state machine's goroutine.
-func (v View) plan(j *kernel.Job) *kernel.Plan {
+func (v View) plan(j *job.Job) *job.Plan {
 	g := v.StoredGraph(j.Graph)
-	p := &kernel.Plan{Graph: g, Steps: make([]kernel.StepPlan, g.Len())}
+	p := &job.Plan{Graph: g, Steps: make([]job.StepPlan, g.Len())}
 	for i := range p.Steps {
 		s := &g.Steps[i]
 		o := s.Options.WithDefaults()
-		p.Steps[i] = kernel.StepPlan{Step: s, Opts: o, Retry: o.Retry.WithDefaults(), Priority: o.Priority}
+		p.Steps[i] = job.StepPlan{Step: s, Opts: o, Retry: o.Retry.WithDefaults(), Priority: o.Priority}
 	}
 	return p
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -28,13 +29,13 @@ func (v View) subject(ref record.TaskRef) Subject {
 		if b == nil {
 			break
 		}
-		j := kernel.DecodeJob(id, b)
+		j := job.DecodeJob(id, b)
 		g := v.StoredGraph(j.Graph)
 		s.Top, s.TopWorkflow = id, g.Name
 		if depth == 0 && int(ref.Step) < g.Len() {
 			step := g.Step(dag.StepID(ref.Step))
 			s.Workflow, s.Step = g.Name, step.Name
-			if !step.Single() && ref.Shard != kernel.GroupShard {
+			if !step.Single() && ref.Shard != meta.GroupShard {
 				s.Shard, s.Item = &ref.Shard, itemName(step, ref.Shard)
 			}
 		}
@@ -87,23 +88,23 @@ const (
 // the backlog.
 func (v View) WaitingRoutes(namespace string) (all []WaitingRoute, err error) {
 	defer record.Catch(&err)
-	var sessions []*kernel.Session
+	var sessions []*dispatch.Session
 	for k, b := range v.Disk.ScanTag(record.TagSession) {
-		s := kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b))
+		s := dispatch.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b))
 		if s.Namespace == namespace && !s.Draining && s.SilenceMS(v.NowMS()) < awayMS {
 			sessions = append(sessions, s)
 		}
 	}
 	for k, b := range v.Disk.ScanTag(record.TagQueue) {
-		if q := kernel.DecodeQueue(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); q.Namespace == namespace && q.Pending > 0 {
-			serving := slices.DeleteFunc(slices.Clone(sessions), func(s *kernel.Session) bool { return s.Group(q.ID) == nil })
+		if q := dispatch.DecodeQueue(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); q.Namespace == namespace && q.Pending > 0 {
+			serving := slices.DeleteFunc(slices.Clone(sessions), func(s *dispatch.Session) bool { return s.Group(q.ID) == nil })
 			all = append(all, v.waitingIn(q, serving)...)
 		}
 	}
 	return all, nil
 }
 
-func (v View) waitingIn(q *kernel.Queue, sessions []*kernel.Session) (all []WaitingRoute) {
+func (v View) waitingIn(q *dispatch.Queue, sessions []*dispatch.Session) (all []WaitingRoute) {
 	low := record.BigEndian.AppendUint32(record.NewKey(record.TagRunnable), q.ID)
 	it := v.Disk.Iter(low, record.PrefixEnd(low))
 	defer func() { record.Must(it.Close()) }()
@@ -118,7 +119,7 @@ func (v View) waitingIn(q *kernel.Queue, sessions []*kernel.Session) (all []Wait
 			}
 			at := record.ParseRunnable(it.Key())
 			ref, _ := record.ParseRef(it.Value())
-			v.addLane(&r, q, WaitingTask{SinceMS: v.State.Shown(kernel.SinceMS(at.Seq)), Partition: v.partName(at.Part), ref: ref})
+			v.addLane(&r, q, WaitingTask{SinceMS: v.State.Shown(meta.SeqTimeMS(at.Seq)), Partition: v.partName(at.Part), ref: ref})
 			ok = it.SeekGE(record.PrefixEnd(record.KeyLane(q.ID, kind, at.Part, at.Prio)))
 		}
 		for _, t := range []*WaitingTask{&r.Free, &r.Throttled} {
@@ -134,10 +135,10 @@ func (v View) waitingIn(q *kernel.Queue, sessions []*kernel.Session) (all []Wait
 	return all
 }
 
-func (v View) waitingRoute(q *kernel.Queue, laneKind uint32, sessions []*kernel.Session) WaitingRoute {
+func (v View) waitingRoute(q *dispatch.Queue, laneKind uint32, sessions []*dispatch.Session) WaitingRoute {
 	kind, version, isolated := dispatch.SplitLaneKind(v.Disk, laneKind)
 	r := WaitingRoute{
-		Queue: q.Name, Task: kernel.DecodeKind(kind, v.Disk.MustGet(record.KeyKind(kind))).Name, Version: version,
+		Queue: q.Name, Task: dispatch.DecodeKind(kind, v.Disk.MustGet(record.KeyKind(kind))).Name, Version: version,
 		Isolated: isolated, QueueWorkers: len(sessions),
 	}
 	for _, s := range sessions {
@@ -149,9 +150,9 @@ func (v View) waitingRoute(q *kernel.Queue, laneKind uint32, sessions []*kernel.
 }
 
 // addLane keeps the first task of a lane if it is the route's oldest of its sort.
-func (v View) addLane(r *WaitingRoute, q *kernel.Queue, t WaitingTask) {
+func (v View) addLane(r *WaitingRoute, q *dispatch.Queue, t WaitingTask) {
 	oldest := &r.Free
-	if held := v.M.ThrottleOf(kernel.Route{Namespace: q.Namespace, Queue: q.Name, Task: r.Task}, t.Partition); held.Held {
+	if held := v.M.ThrottleOf(meter.Route{Namespace: q.Namespace, Queue: q.Name, Task: r.Task}, t.Partition); held.Held {
 		oldest, t.Limit = &r.Throttled, throttleText(held, r.Task, t.Partition)
 	}
 	if oldest.SinceMS == 0 || t.SinceMS < oldest.SinceMS {
@@ -159,7 +160,7 @@ func (v View) addLane(r *WaitingRoute, q *kernel.Queue, t WaitingTask) {
 	}
 }
 
-func throttleText(t kernel.Throttle, task, partition string) string {
+func throttleText(t dispatch.Throttle, task, partition string) string {
 	if t.Limit == nil {
 		return "a handler of task " + task + " reported a rate limit" + inPartition(partition)
 	}
@@ -174,7 +175,7 @@ func (v View) countWaiting(prefix []byte) (tasks uint64, more bool) {
 			return false
 		}
 		read++
-		if ref, _ := record.ParseRef(b); ref.Shard == kernel.GroupShard {
+		if ref, _ := record.ParseRef(b); ref.Shard == meta.GroupShard {
 			tasks += job.DecodeGroup(v.Disk.MustGet(record.KeyGroup(ref.Job, ref.Step))).Waiting()
 		} else {
 			tasks++

@@ -7,7 +7,9 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -38,25 +40,25 @@ type LimitFull struct {
 const aheadMax = 10_000
 
 // WhyNot returns why a task is not running, or ErrNotFound if the task has no record. To ask about
-// the next item of a map, which has no record yet, pass the shard kernel.GroupShard. Shard 0 means
+// the next item of a map, which has no record yet, pass the shard meta.GroupShard. Shard 0 means
 // the same while item 0 has no record.
 func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	defer record.Catch(&err)
-	j := kernel.ReadJob(v.Disk, ref.Job)
+	j := job.ReadJob(v.Disk, ref.Job)
 	if j == nil || int(ref.Step) >= len(j.Steps) {
-		return w, kernel.ErrNotFound
+		return w, job.ErrNotFound
 	}
 	sp := &v.plan(j).Steps[ref.Step]
 	w = WhyNot{Queue: sp.Opts.Queue, Kind: sp.Step.Task, Partition: j.Opts.Partition, Priority: j.Priority(sp) - 1}
 	at := v.positionOf(j, sp, ref)
 	if at == nil {
-		return w, kernel.ErrNotFound
+		return w, job.ErrNotFound
 	}
 	w.State = at.state
 	if w.State != record.TaskPending {
 		return w, nil
 	}
-	if sp.Step.Merge != "" && at.ref.Shard != kernel.GroupShard && dag.NodeOf(at.ref.Shard).Level > 1 {
+	if sp.Step.Merge != "" && at.ref.Shard != meta.GroupShard && dag.NodeOf(at.ref.Shard).Level > 1 {
 		w.Kind = sp.Step.Merge
 	}
 	if sp.Plain() || at.part != 0 {
@@ -64,7 +66,7 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	}
 	n := v.limitInputs()
 	q, k := n.find(j.Namespace, w.Queue, w.Kind)
-	w.SinceMS, w.QueuePaused = v.State.Shown(kernel.SinceMS(at.seq)), q != nil && q.Paused
+	w.SinceMS, w.QueuePaused = v.State.Shown(meta.SeqTimeMS(at.seq)), q != nil && q.Paused
 	if q == nil || k == nil {
 		return w, nil
 	}
@@ -92,28 +94,28 @@ type queuePosition struct {
 	part  uint64
 }
 
-func (v View) positionOf(j *kernel.Job, sp *kernel.StepPlan, ref record.TaskRef) *queuePosition {
+func (v View) positionOf(j *job.Job, sp *job.StepPlan, ref record.TaskRef) *queuePosition {
 	st := &j.Steps[ref.Step].Task
 	if sp.Plain() {
 		return &queuePosition{ref, st.State, st.Seq, st.Part}
 	}
 	var seq, part uint64
 	if b := v.Disk.Get(record.KeyGroup(j.ID, ref.Step)); b != nil {
-		gr := kernel.DecodeGroup(bytes.Clone(b))
+		gr := job.DecodeGroup(bytes.Clone(b))
 		seq, part = gr.Seq, gr.Part
 	}
 	if b := v.Disk.Get(record.KeyTask(ref)); b != nil {
-		tk := kernel.DecodeTask(bytes.Clone(b))
+		tk := job.DecodeTask(bytes.Clone(b))
 		return &queuePosition{ref, tk.State, tk.ItemSeq(seq), tk.Part}
 	}
-	if ref.Shard != 0 && ref.Shard != kernel.GroupShard {
+	if ref.Shard != 0 && ref.Shard != meta.GroupShard {
 		return nil
 	}
-	ref.Shard = kernel.GroupShard
+	ref.Shard = meta.GroupShard
 	return &queuePosition{ref, st.State, seq, part}
 }
 
-func (n limitInputs) find(namespace, queueName, kindName string) (q *kernel.Queue, k *kernel.Kind) {
+func (n limitInputs) find(namespace, queueName, kindName string) (q *dispatch.Queue, k *dispatch.Kind) {
 	for _, x := range n.queues { // Order-independent: at most one matches.
 		if x.Namespace == namespace && x.Name == queueName {
 			q = x
@@ -128,16 +130,16 @@ func (n limitInputs) find(namespace, queueName, kindName string) (q *kernel.Queu
 }
 
 // workersFor counts the sessions that could run a task, and their slots.
-func (v View) workersFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, version string) {
+func (v View) workersFor(w *WhyNot, q *dispatch.Queue, k *dispatch.Kind, version string) {
 	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(key, b []byte) bool {
-		s := kernel.DecodeSession(record.BigEndian.Uint64(key[1:]), bytes.Clone(b))
+		s := dispatch.DecodeSession(record.BigEndian.Uint64(key[1:]), bytes.Clone(b))
 		g := s.Group(q.ID)
 		if g == nil || s.Namespace != q.Namespace || version != "" && s.Version != version || !offers(s, k.Name) {
 			return true
 		}
 		w.Workers++
 		slots, used := uint64(g.Slots), uint64(0)
-		v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) {
+		v.EachLease(s.ID, func(_ record.Fence, l *dispatch.Lease) {
 			if l.Queue == q.ID || s.Shared > 0 {
 				used++
 			}
@@ -154,14 +156,14 @@ func (v View) workersFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, version str
 }
 
 // limitsFor finds the limits and the handler pause that hold back a task.
-func (v View) limitsFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, n limitInputs) {
+func (v View) limitsFor(w *WhyNot, q *dispatch.Queue, k *dispatch.Kind, n limitInputs) {
 	if b := v.Disk.Get(record.KeyPause(k.ID, w.Partition)); b != nil {
-		if until := kernel.DecodePause(b); until > v.State.NowMS {
+		if until := dispatch.DecodePause(b); until > v.State.NowMS {
 			w.PausedUntil = v.State.Shown(until)
 		}
 	}
 	v.Disk.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(key, b []byte) bool {
-		l := kernel.DecodeLimit(record.BigEndian.Uint32(key[1:]), bytes.Clone(b))
+		l := dispatch.DecodeLimit(record.BigEndian.Uint32(key[1:]), bytes.Clone(b))
 		if !l.Bounds(q, k) {
 			return true
 		}

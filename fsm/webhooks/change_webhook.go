@@ -4,7 +4,8 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -14,26 +15,26 @@ import (
 // resuming are idempotent, but each test sends another delivery.
 //
 // Refusals: NOT_FOUND, INVALID.
-func (t Tx) ChangeWebhook(c *fsmpb.ChangeWebhook) kernel.Answer {
+func (t Tx) ChangeWebhook(c *fsmpb.ChangeWebhook) txn.Answer {
 	ns := c.GetName().GetNamespace()
 	switch k := c.GetName().GetKind().(type) {
 	case *fsmpb.WebhookName_Source:
 		s := t.source(ns, k.Source)
 		if s == nil {
-			return kernel.Answer{Refusal: noSource(ns, k.Source)}
+			return txn.Answer{Refusal: noSource(ns, k.Source)}
 		}
 		return t.changeSource(s, c.Change)
 	case *fsmpb.WebhookName_Endpoint:
 		p := t.hooks().byName[ns][k.Endpoint]
 		if p == nil {
-			return kernel.Answer{Refusal: noEndpoint(ns, k.Endpoint)}
+			return txn.Answer{Refusal: noEndpoint(ns, k.Endpoint)}
 		}
 		return t.changeEndpoint(p, c.Change)
 	}
-	return kernel.No(kernel.CodeInvalid, "specify a webhook source or a webhook endpoint")
+	return txn.Reject(refusal.CodeInvalid, "specify a webhook source or a webhook endpoint")
 }
 
-func (t Tx) changeSource(s *hookSource, change fsmpb.WebhookChange) kernel.Answer {
+func (t Tx) changeSource(s *hookSource, change fsmpb.WebhookChange) txn.Answer {
 	switch change {
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE:
 		t.Del(keySource(s.namespace, s.name))
@@ -41,26 +42,26 @@ func (t Tx) changeSource(s *hookSource, change fsmpb.WebhookChange) kernel.Answe
 			t.Unrefer(s.graph)
 		}
 		t.hooks().sources--
-		return kernel.Answer{}
+		return txn.Answer{}
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_PAUSE:
 		s.paused = true
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_RESUME:
 		s.paused = false
 	default:
-		return kernel.No(kernel.CodeInvalid, "a webhook source can be paused, resumed and deleted")
+		return txn.Reject(refusal.CodeInvalid, "a webhook source can be paused, resumed and deleted")
 	}
 	t.setSource(s)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
-func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) kernel.Answer {
+func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) txn.Answer {
 	switch change {
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE:
 		t.hooks().remove(p)
 		t.Del(keyEndpoint(p.namespace, p.name))
 		t.DropPrefix(keyDeliveries(p.id))
 		t.Result.Webhooks = true
-		return kernel.Answer{}
+		return txn.Answer{}
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_PAUSE:
 		p.paused = true
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_RESUME:
@@ -70,18 +71,18 @@ func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) kernel.A
 		t.Result.Webhooks = true
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_TEST:
 		if p.disabled != "" {
-			return kernel.No(kernel.CodeConflict, "the endpoint is disabled (%s): resume it first", p.disabled)
+			return txn.Reject(refusal.CodeConflict, "the endpoint is disabled (%s): resume it first", p.disabled)
 		}
 		ref := t.deliver(p, EventTest, record.JobID{}, eventBody(EventTest, t.Wall, eventData{Namespace: p.namespace, Endpoint: p.name}))
 		if ref == (record.DeliveryRef{}) {
-			return kernel.No(kernel.CodeTooLarge, "the endpoint has %d pending deliveries, the maximum", PendingMax)
+			return txn.Reject(refusal.CodeTooLarge, "the endpoint has %d pending deliveries, the maximum", PendingMax)
 		}
-		return kernel.Answer{Delivery: ref}
+		return txn.Answer{Delivery: ref}
 	default:
-		return kernel.No(kernel.CodeInvalid, "a webhook endpoint can be paused, resumed, tested and deleted")
+		return txn.Reject(refusal.CodeInvalid, "a webhook endpoint can be paused, resumed, tested and deleted")
 	}
 	t.hooks().touch(p)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // RemoveSome deletes at most the given number of a namespace's sources and endpoints, and returns
@@ -97,7 +98,7 @@ func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
 	}
 	names = names[:min(len(names), limit)]
 	for _, name := range names {
-		t.Spend(4 * kernel.KeyCost)
+		t.Spend(4 * txn.KeyCost)
 		t.ChangeWebhook(&fsmpb.ChangeWebhook{Name: name, Change: fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE})
 	}
 	return len(names)

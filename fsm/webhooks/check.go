@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -13,7 +13,7 @@ import (
 // sources, and the counters and indexes of endpoints.
 func (c Checker) Check() {
 	m := c.M
-	hooks := m.FeatureMemory(kernel.MemoryWebhooks).(*hooks)
+	hooks := m.FeatureMemory(txn.MemoryWebhooks).(*hooks)
 	sources, receipts := 0, map[uint64]uint64{}
 	m.Stored().Scan([]byte{record.TagReceipt}, []byte{record.TagReceipt + 1}, func(k, b []byte) bool {
 		r := decodeReceipt(b)

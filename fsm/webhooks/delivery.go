@@ -4,7 +4,8 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -240,15 +241,15 @@ const statusGone = 410
 // disables the endpoint, whose other deliveries stay pending.
 //
 // Refusals: STALE (the attempt was already reported, or the delivery has ended or was deleted).
-func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
+func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) txn.Answer {
 	p := t.hooks().byID[c.GetDelivery().GetEndpoint()]
 	d := t.delivery(deliveryRefOf(c.Delivery))
 	if p == nil || d == nil || d.state != DeliveryPending || c.Attempt != d.attempts+1 {
-		return kernel.No(kernel.CodeStale, "this attempt was already reported, or the delivery has finished")
+		return txn.Reject(refusal.CodeStale, "this attempt was already reported, or the delivery has finished")
 	}
 	t.removePending(p, d)
 	d.attempts++
-	d.status, d.err = c.Status, kernel.Truncate(c.Error, deliveryErrorMax)
+	d.status, d.err = c.Status, refusal.Truncate(c.Error, deliveryErrorMax)
 	p.lastStatus = d.status
 	p.lastError = d.err
 	p.lastMS = t.Now
@@ -258,25 +259,25 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 		p.notBefore = 0
 		t.Counters().Deliveries++
 		t.addEnded(p, d, DeliveryDelivered)
-		return kernel.Answer{}
+		return txn.Answer{}
 	}
 	t.Counters().DeliveryFailures++
 	if c.Status == statusGone {
 		p.disabled = fmt.Sprintf("it answered 410 Gone at %s", Stamp(t.Wall))
 		p.failed++
 		t.addEnded(p, d, DeliveryFailed)
-		return kernel.Answer{}
+		return txn.Answer{}
 	}
 	if after := min(c.RetryAfterMs, retryAfterMaxMS); after > 0 {
 		p.notBefore = max(p.notBefore, t.Now+after)
 	}
 	if next := d.retryMS(t.Now, c.RetryAfterMs); next > 0 {
 		t.addPending(p, d, next)
-		return kernel.Answer{}
+		return txn.Answer{}
 	}
 	p.failed++
 	t.addEnded(p, d, DeliveryFailed)
-	return kernel.Answer{}
+	return txn.Answer{}
 }
 
 // ReplayDelivery sends deliveries again, for Client.ReplayDelivery: either one delivery in any
@@ -284,30 +285,30 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 // becomes due at once, and restarts its backoff.
 //
 // Refusals: NOT_FOUND, CONFLICT (the endpoint is disabled).
-func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) kernel.Answer {
+func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) txn.Answer {
 	p := t.hooks().byName[c.Namespace][c.Endpoint]
 	if c.Delivery != nil {
 		p = t.hooks().byID[c.Delivery.Endpoint]
 	}
 	switch {
 	case p == nil || p.namespace != c.Namespace:
-		return kernel.Answer{Refusal: noEndpoint(c.Namespace, c.Endpoint)}
+		return txn.Answer{Refusal: noEndpoint(c.Namespace, c.Endpoint)}
 	case p.disabled != "":
-		return kernel.No(kernel.CodeConflict, "the endpoint %q is disabled (%s): resume it first", p.name, p.disabled)
+		return txn.Reject(refusal.CodeConflict, "the endpoint %q is disabled (%s): resume it first", p.name, p.disabled)
 	case c.Delivery == nil:
 		return t.replayFailed(p, t.Clock().Elapsed(c.SinceMs))
 	}
 	d := t.delivery(deliveryRefOf(c.Delivery))
 	if d == nil {
-		return kernel.No(kernel.CodeNotFound,
+		return txn.Reject(refusal.CodeNotFound,
 			"there is no such delivery: `fanfold webhook delivery list ENDPOINT` lists the last %d finished deliveries and all pending ones",
 			EndedMax)
 	}
 	t.replay(p, d)
-	return kernel.Answer{Delivery: d.ref, Count: 1}
+	return txn.Answer{Delivery: d.ref, Count: 1}
 }
 
-func (t Tx) replayFailed(p *hookEndpoint, since int64) kernel.Answer {
+func (t Tx) replayFailed(p *hookEndpoint, since int64) txn.Answer {
 	var failed []*delivery
 	t.Ascend(keyEnded(p.id, p.head), keyEnded(p.id, p.tail), 0, func(_, b []byte) { // at most EndedMax
 		if d := t.delivery(record.DeliveryRef{Endpoint: p.id, Seq: record.BigEndian.Uint64(b)}); d.state == DeliveryFailed && d.createdMS >= since {
@@ -317,7 +318,7 @@ func (t Tx) replayFailed(p *hookEndpoint, since int64) kernel.Answer {
 	for _, d := range failed {
 		t.replay(p, d)
 	}
-	return kernel.Answer{Count: uint32(len(failed))}
+	return txn.Answer{Count: uint32(len(failed))}
 }
 
 func (t Tx) replay(p *hookEndpoint, d *delivery) {

@@ -6,12 +6,12 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/portable"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // JobEnded creates a delivery for each endpoint that subscribes to the end of a job.
-func (t Tx) JobEnded(j *kernel.Job) {
+func (t Tx) JobEnded(j *job.Job) {
 	all := t.hooks().ordered[j.Namespace]
 	if len(all) == 0 {
 		return
@@ -41,19 +41,19 @@ func (t Tx) JobEnded(j *kernel.Job) {
 
 // failure returns the error with which the given task failed its job.
 func (t Tx) failure(at record.TaskRef) *fsmpb.Error {
-	b := t.Get(record.KeyAttempt(at, kernel.StepErrorNumber))
+	b := t.Get(record.KeyAttempt(at, job.StepErrorNumber))
 	if tk := t.Task(t.Job(at.Job), at); b == nil && tk != nil {
 		b = t.Get(record.KeyAttempt(at, tk.Tries))
 	}
 	if b == nil {
 		return nil
 	}
-	return kernel.DecodeAttempt(b).Err
+	return job.DecodeAttempt(b).Err
 }
 
 // TaskDead creates a delivery for each endpoint that subscribes to the death of a task. The job
 // itself may continue.
-func (t Tx) TaskDead(j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmpb.Error) {
+func (t Tx) TaskDead(j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
 	var body []byte
 	for _, p := range t.hooks().ordered[j.Namespace] {
 		if !p.wants(EventTaskDead, j.Plan.Graph.Name) {
@@ -94,7 +94,7 @@ type eventError struct {
 	Shard   uint64 `json:"shard,omitempty"`
 }
 
-func errorOf(j *kernel.Job, at record.TaskRef, e *fsmpb.Error) *eventError {
+func errorOf(j *job.Job, at record.TaskRef, e *fsmpb.Error) *eventError {
 	step := j.Plan.Graph.Step(dag.StepID(at.Step)).Name
 	return &eventError{Type: e.GetType(), Message: e.GetMessage(), Step: step, Shard: at.Shard}
 }

@@ -1,10 +1,13 @@
 package webhooks
 
-import "github.com/fanfold/fanfold/fsm/kernel"
+import (
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
 
 // SkipPlaces inserts a gap of n positions into an endpoint's list of ended deliveries.
 func SkipPlaces(m *kernel.Machine, endpoint string, n uint64) {
-	hooks := m.Memory[kernel.MemoryWebhooks].(*hooks)
+	hooks := m.Memory[txn.MemoryWebhooks].(*hooks)
 	p := hooks.byName["default"][endpoint]
 	p.tail += n
 	hooks.touch(p)

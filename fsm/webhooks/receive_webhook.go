@@ -7,7 +7,11 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/signals"
 )
@@ -27,18 +31,18 @@ const (
 //
 // Refusals: NOT_FOUND, WEBHOOK_PAUSED, INVALID, TOO_LARGE, and those of SubmitJob. Quotas and
 // drained queues apply, but with extra headroom.
-func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
+func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) txn.Answer {
 	s := t.source(c.Namespace, c.Source)
 	switch {
 	case s == nil:
-		return kernel.Answer{Refusal: noSource(c.Namespace, c.Source)}
+		return txn.Answer{Refusal: noSource(c.Namespace, c.Source)}
 	case s.paused:
-		return kernel.No(kernel.CodeWebhookPaused, "the webhook source %q is paused: send again later", s.name)
-	case !kernel.ValidName(c.Delivery):
-		return kernel.No(kernel.CodeInvalid, "a delivery id must be 1 to 255 bytes, without control characters")
+		return txn.Reject(refusal.CodeWebhookPaused, "the webhook source %q is paused: send again later", s.name)
+	case !refusal.ValidName(c.Delivery):
+		return txn.Reject(refusal.CodeInvalid, "a delivery id must be 1 to 255 bytes, without control characters")
 	}
 	if c.Bare != (s.signal != "") {
-		return kernel.No(kernel.CodeWebhookPaused, "the webhook source %q was changed a moment ago: send again", s.name)
+		return txn.Reject(refusal.CodeWebhookPaused, "the webhook source %q was changed a moment ago: send again", s.name)
 	}
 	if s.signal != "" {
 		return t.sendAsSignal(s, c)
@@ -47,17 +51,17 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 	if b := t.Get(keyReceipt(hash)); b != nil {
 		s.duplicates++
 		t.setSource(s)
-		return kernel.Answer{Job: decodeReceipt(b).job, Existing: true}
+		return txn.Answer{Job: decodeReceipt(b).job, Existing: true}
 	}
 	if s.receipts >= receiptsMax {
-		return kernel.No(kernel.CodeTooLarge,
+		return txn.Reject(refusal.CodeTooLarge,
 			"the webhook source %q has stored %d message ids, the maximum: send again later", s.name, receiptsMax)
 	}
-	from := kernel.OfCaller
-	if t.Since(kernel.VersionWebhookHeadroom) {
-		from = kernel.OfMessage
+	from := txn.FromCaller
+	if t.Since(meta.VersionWebhookHeadroom) {
+		from = txn.FromWebhook
 	}
-	a := kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
+	a := submit.SubmitJob(t.Core(), &fsmpb.SubmitJob{
 		Job: c.Job, Namespace: s.namespace, Graph: t.MustGet(record.KeyGraph(s.graph)), Input: c.Input,
 		RetainMs: s.retainMS, Options: s.options,
 	}, from)
@@ -78,21 +82,21 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 // graph, the signal goes to the job whose unique key is that subject, and starts the job if
 // necessary. The delivery ID becomes the signal's deduplication key, which is kept as long as a
 // receipt.
-func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
+func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) txn.Answer {
 	doc := c.Input.GetInline()
-	if c.Input.GetBlob() != nil || len(doc) > kernel.InlineMax {
-		return kernel.No(kernel.CodeTooLarge, "this source turns messages into signals, which are limited to %d bytes", kernel.InlineMax)
+	if c.Input.GetBlob() != nil || len(doc) > job.MaxInline {
+		return txn.Reject(refusal.CodeTooLarge, "this source turns messages into signals, which are limited to %d bytes", job.MaxInline)
 	}
 	subject := dag.PartitionOf(doc, s.subjectPointer)
-	t.Spend(len(doc) / kernel.WritePerCost)
+	t.Spend(len(doc) / txn.WriteBytesPerCost)
 	if subject == "" {
-		return kernel.No(kernel.CodeInvalid,
+		return txn.Reject(refusal.CodeInvalid,
 			"the message has no string or number at %s, where the source %q expects the signal's subject",
 			s.subjectPointer, s.name)
 	}
 	signal := &fsmpb.SendSignal{Namespace: s.namespace, Name: s.signal, Subject: subject, Value: doc, Key: c.Delivery, By: s.name}
 	if s.makesJobs() {
-		o, err := kernel.ParseOptions(s.options)
+		o, err := job.ParseOptions(s.options)
 		record.Must(err)
 		o = proto.Clone(o).(*fsmpb.JobOptions)
 		o.Unique = &fsmpb.Unique{Key: subject}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -254,7 +256,7 @@ func (t Tx) Flush() {
 // Load reads the endpoints into memory and counts the sources.
 func Load(m *kernel.Machine) {
 	hooks := newHooks()
-	m.SetFeatureMemory(kernel.MemoryWebhooks, hooks)
+	m.SetFeatureMemory(txn.MemoryWebhooks, hooks)
 	m.Stored().Scan([]byte{record.TagSource}, []byte{record.TagSource + 1}, func(_, _ []byte) bool {
 		hooks.sources++
 		return true
@@ -266,7 +268,7 @@ func Load(m *kernel.Machine) {
 	})
 }
 
-func (t Tx) hooks() *hooks { return t.M.FeatureMemory(kernel.MemoryWebhooks).(*hooks) }
+func (t Tx) hooks() *hooks { return t.M.FeatureMemory(txn.MemoryWebhooks).(*hooks) }
 
 func (t Tx) source(namespace, name string) *hookSource {
 	if b := t.Get(keySource(namespace, name)); b != nil {
@@ -277,13 +279,13 @@ func (t Tx) source(namespace, name string) *hookSource {
 
 func (t Tx) setSource(s *hookSource) { t.Set(keySource(s.namespace, s.name), s.encode()) }
 
-func noSource(namespace, name string) *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeNotFound,
+func noSource(namespace, name string) *refusal.Refusal {
+	return refusal.New(refusal.CodeNotFound,
 		"there is no webhook source %q in namespace %s: `fanfold webhook source list` lists them", name, namespace)
 }
 
-func noEndpoint(namespace, name string) *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeNotFound,
+func noEndpoint(namespace, name string) *refusal.Refusal {
+	return refusal.New(refusal.CodeNotFound,
 		"there is no webhook endpoint %q in namespace %s: `fanfold webhook endpoint list` lists them", name, namespace)
 }
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -61,7 +61,7 @@ func (v View) Source(namespace, name string) (s *SourceView, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(keySource(namespace, name))
 	if b == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return v.source(decodeSource(namespace, name, b)), nil
 }
@@ -132,7 +132,7 @@ func (v View) deliveryView(d *delivery) *DeliveryView {
 func (v View) endpoint(namespace, name string) (*hookEndpoint, error) {
 	b := v.Disk.Get(keyEndpoint(namespace, name))
 	if b == nil {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return decodeEndpoint(namespace, name, b), nil
 }
@@ -146,7 +146,7 @@ func (v View) Delivery(namespace, endpoint string, r record.DeliveryRef) (d *Del
 	}
 	b := v.Disk.Get(keyDelivery(r))
 	if b == nil || p.id != r.Endpoint {
-		return nil, kernel.ErrNotFound
+		return nil, job.ErrNotFound
 	}
 	return v.deliveryView(decodeDelivery(r, b)), nil
 }

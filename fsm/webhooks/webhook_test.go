@@ -9,6 +9,8 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/webhooks"
@@ -94,7 +96,7 @@ func TestReportDelivery_IsTriedForThreeDaysAndThenGivenUp(t *testing.T) {
 		h.Accepted(h.Apply(fsmtest.ReportOf(d, 500, 0)))
 	}
 	d := h.Deliveries("e")[0]
-	if r := h.Apply(fsmtest.ReportOf(d, 200, 0)); r.Answers[0].Refusal == nil || r.Answers[0].Refusal.Code != kernel.CodeStale {
+	if r := h.Apply(fsmtest.ReportOf(d, 200, 0)); r.Answers[0].Refusal == nil || r.Answers[0].Refusal.Code != refusal.CodeStale {
 		t.Fatal("a report of a delivery that is over was taken")
 	}
 	h.Accepted(h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{ReplayDelivery: &fsmpb.ReplayDelivery{Namespace: "default", Endpoint: "e"}}}))
@@ -165,7 +167,7 @@ func TestDelivery_PendingOnesAreBounded(t *testing.T) {
 	for range webhooks.PendingMax / 5000 {
 		h.Accepted(h.Apply(slices.Repeat([]*fsmpb.Command{test}, 5000)...))
 	}
-	if r := h.Apply(test).Answers[0].Refusal; r == nil || r.Code != kernel.CodeTooLarge {
+	if r := h.Apply(test).Answers[0].Refusal; r == nil || r.Code != refusal.CodeTooLarge {
 		t.Fatalf("a delivery above the bound was answered %v", r)
 	}
 	if n := h.Endpoint("e").Dropped; n != 1 {
@@ -260,18 +262,18 @@ func TestReceiveWebhook_AMessageIsOneSignal(t *testing.T) {
 	source := fsmtest.SetSource("s", fsmtest.Chain(t, 1), "one")
 	what := source.GetSetWebhook().Source
 	what.Graph, what.Signal, what.About = nil, "go", "/data/order"
-	h.Refused(source, kernel.CodeInvalid) // the cluster version does not support signals yet
-	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	h.Refused(source, refusal.CodeInvalid) // the cluster version does not support signals yet
+	h.Apply(kernel.FinishUpgrade(meta.Version))
 	h.Accepted(h.Apply(fsmtest.SetSource("s", fsmtest.Chain(t, 1), "one")))
 	message := func(id, doc string) *fsmpb.Command {
 		c := fsmtest.Receive("s", id, "x")
 		c.GetReceiveWebhook().Input, c.GetReceiveWebhook().Bare = fsmtest.Inline(doc), true
 		return c
 	}
-	h.Refused(message("m0", `{"data":{"order":7}}`), kernel.CodeWebhookPaused) // the source still creates jobs
+	h.Refused(message("m0", `{"data":{"order":7}}`), refusal.CodeWebhookPaused) // the source still creates jobs
 	h.Accepted(h.Apply(source, source))
-	h.Refused(fsmtest.Receive("s", "m0", "x"), kernel.CodeWebhookPaused)
-	h.Refused(message("m0", `{"data":{}}`), kernel.CodeInvalid)
+	h.Refused(fsmtest.Receive("s", "m0", "x"), refusal.CodeWebhookPaused)
+	h.Refused(message("m0", `{"data":{}}`), refusal.CodeInvalid)
 	h.Accepted(h.Apply(fsmtest.Submit("a", fsmtest.Listening(t), `[7]`)))
 	r := h.Accepted(h.Apply(message("m1", `{"data":{"order":7}}`), message("m1", `{"data":{"order":7}}`), message("m2", `{"data":{"order":"8"}}`)))
 	if a := r.Answers; a[0].Job != fsmtest.JobID("a") || a[0].Existing || !a[1].Existing || !a[2].Job.IsZero() {

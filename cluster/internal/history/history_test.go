@@ -25,7 +25,7 @@ func newNode(t *testing.T) *node {
 	n := &node{Harness: fsmtest.NewHarness(t), Recorder: Recorder{Store: New()}}
 	n.M.Opts.CheckInvariants = false
 	n.Follow(n.M, 0)
-	n.Apply(kernel.FinishUpgrade(kernel.Version))
+	n.Apply(kernel.FinishUpgrade(fsm.Version))
 	return n
 }
 

@@ -38,7 +38,7 @@ type job struct {
 func newWorld(t *testing.T) *world {
 	w := &world{Harness: fsmtest.NewHarness(t), byID: map[fsm.JobID]*job{}}
 	w.M.Opts.CheckInvariants = false
-	w.Apply(kernel.FinishUpgrade(kernel.Version))
+	w.Apply(kernel.FinishUpgrade(fsm.Version))
 	return w
 }
 

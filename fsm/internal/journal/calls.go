@@ -114,7 +114,7 @@ func JobSettled(t *kernel.Tx, c *job.Job) {
 	if len(c.Opts.Parent) == 0 {
 		return
 	}
-	j, at := workflow.Parent(&t.Tx, c)
+	j, at := workflow.Parent(t.Core(), c)
 	if j == nil || !j.Plan.Steps[at.Step].Step.Function() {
 		return
 	}
@@ -143,14 +143,14 @@ func (f function) collect(n uint64, c *job.Job) {
 }
 
 func (f function) copyResult(n uint64, c *job.Job) (job.Value, error) {
-	doc, err := payload.OutputDoc(&f.t.Tx, c)
+	doc, err := payload.OutputDoc(f.t.Core(), c)
 	if err != nil {
 		return job.Value{}, err
 	}
 	if f.header().Bytes+uint64(len(doc)) > job.MaxJournalBytes {
 		return job.Value{}, fmt.Errorf("a function can record at most %d MiB", job.MaxJournalBytes>>20)
 	}
-	v, r := payload.NewValue(&f.t.Tx, f.j, doc, func() record.JobID {
+	v, r := payload.NewValue(f.t.Core(), f.j, doc, func() record.JobID {
 		return job.DerivedID(f.t.Wall, "call", f.link(n).String(), string(c.ID[:]), fmt.Sprint(c.Round))
 	})
 	if r != nil {
@@ -201,9 +201,9 @@ func (f function) cancelCall(n, length uint64) {
 }
 
 func (f function) cancelChild(n uint64, reason string) {
-	if c := workflow.Child(&f.t.Tx, f.link(n)); c != nil && !c.State.Ended() {
+	if c := workflow.Child(f.t.Core(), f.link(n)); c != nil && !c.State.Ended() {
 		id := c.ID
-		manage.CancelJob(&f.t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: reason})
+		manage.CancelJob(f.t.Core(), &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	}
 }
 
@@ -236,19 +236,19 @@ func (f function) resumeCalls(calls []uint64) {
 }
 
 func (f function) resumeCall(n uint64) {
-	c := workflow.Child(&f.t.Tx, f.link(n))
+	c := workflow.Child(f.t.Core(), f.link(n))
 	switch {
 	case c == nil:
 		f.finishCall(n, f.entry(n), job.Value{}, callError(errors.New("its child job was purged")))
 	case !c.State.Ended():
-	case c.State == record.JobSuccess && !workflow.Compensated(&f.t.Tx, c):
+	case c.State == record.JobSuccess && !workflow.Compensated(f.t.Core(), c):
 		f.collect(n, c)
 	case f.entry(n).HandledBy != 0: // the function has canceled it
 		if !job.Unsettled(f.t, c.ID) {
 			f.finishCall(n, f.entry(n), job.Value{}, children.In(f.t).CauseOf(c))
 		}
 	default:
-		if r := manage.Reopen(&f.t.Tx, c); r != nil {
+		if r := manage.Reopen(f.t.Core(), c); r != nil {
 			f.finishCall(n, f.entry(n), job.Value{}, callError(r))
 		}
 	}

@@ -74,7 +74,7 @@ func (f function) link(n uint64) record.TaskRef {
 func (f function) append(h *job.Journal, e *job.Entry) {
 	h.Count++
 	h.Bytes += e.Size()
-	payload.Claim(&f.t.Tx, e.Value, f.j)
+	payload.Claim(f.t.Core(), e.Value, f.j)
 	f.t.Charge(f.j, e.Size())
 	f.put(h.Count, e)
 }
@@ -84,7 +84,7 @@ func (f function) finish(h *job.Journal, n uint64, e *job.Entry, v job.Value, fa
 	before := e.Size()
 	e.Value, e.Err, e.FinishedMS = v, failure, f.t.Now
 	h.Bytes += e.Size() - before
-	payload.Claim(&f.t.Tx, v, f.j)
+	payload.Claim(f.t.Core(), v, f.j)
 	f.t.Charge(f.j, e.Size()-before)
 	f.put(n, e)
 }

@@ -35,7 +35,7 @@ func (f function) promote(h *job.Journal) *refusal.Refusal {
 		all = append(all, newGraph{f.j, f.j.Plan.Graph.WithFunction(dag.StepID(f.ref.Step))})
 	}
 	for child := f.j; ; {
-		parent := workflow.AttachedParent(&t.Tx, child)
+		parent := workflow.AttachedParent(t.Core(), child)
 		if parent == nil || parent.Plan.Steps[child.Opts.ParentStep].Step.Compensable() {
 			break
 		}

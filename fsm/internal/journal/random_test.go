@@ -14,7 +14,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
@@ -51,7 +52,7 @@ func graphs(t *testing.T) []*dag.Graph {
 
 // attempt is a lease as its worker knows it.
 type attempt struct {
-	kernel.Grant
+	txn.Grant
 	count, sequence uint64
 	cases           []uint64 // its calls and timers
 }
@@ -71,10 +72,10 @@ type history struct {
 	accepted int // writes
 }
 
-func (h *history) apply(cmds ...*fsmpb.Command) *kernel.Result {
+func (h *history) apply(cmds ...*fsmpb.Command) *txn.Result {
 	res := h.Apply(cmds...)
 	for _, a := range res.Answers {
-		if a.Refusal != nil && a.Refusal.Code == kernel.CodeInternal {
+		if a.Refusal != nil && a.Refusal.Code == refusal.CodeInternal {
 			h.T.Fatalf("%v: %v", cmds, a.Refusal)
 		}
 	}
@@ -168,7 +169,7 @@ func (h *history) write(a *attempt) (ends bool) {
 	cmd := a.write(c)
 	answers := h.apply(cmd, cmd).Answers
 	if r := answers[0].Refusal; r != nil {
-		if r.Code != kernel.CodeStale && r.Code != kernel.CodeCanceled {
+		if r.Code != refusal.CodeStale && r.Code != refusal.CodeCanceled {
 			h.T.Fatalf("%v: %v", cmd, r)
 		}
 		h.apply(fsmtest.Release(a.Grant))
@@ -278,13 +279,13 @@ func TestWrite_RejectsBadInputAndChangesNothing(t *testing.T) {
 		{NextInput: good.Value, Suspend: true},
 		{Records: slices.Repeat([]*fsmpb.JournalRecord{good}, job.MaxWriteRecords+1)},
 	} {
-		h.Refused(a.write(c), kernel.CodeInvalid)
+		h.Refused(a.write(c), refusal.CodeInvalid)
 	}
 	if n := h.Count(record.TagData); n != 0 {
 		t.Errorf("%d keys were written", n)
 	}
 	a.count = 1
-	h.Refused(a.write(&fsmpb.WriteJournal{}), kernel.CodeConflict)
+	h.Refused(a.write(&fsmpb.WriteJournal{}), refusal.CodeConflict)
 }
 
 func TestWrite_ConfinesCallsToTheQueuesOfTheWorkersToken(t *testing.T) {
@@ -300,11 +301,11 @@ func TestWrite_ConfinesCallsToTheQueuesOfTheWorkersToken(t *testing.T) {
 func TestFunctions_NeedVersion6(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_FinishUpgrade{FinishUpgrade: &fsmpb.FinishUpgrade{Version: meta.Version5}}})
-	h.Refused(fsmtest.Submit("j", single(t, "f", true), "1"), kernel.CodeInvalid)
+	h.Refused(fsmtest.Submit("j", single(t, "f", true), "1"), refusal.CodeInvalid)
 	open := fsmtest.OpenWorker("w", 1, "f")
 	open.GetOpenSession().Announce = &fsmpb.Announce{Defaults: []*fsmpb.TaskDefaults{{Task: "f", Options: []byte(`{"durable":true}`)}}}
 	a := &attempt{Grant: h.Apply(open, fsmtest.Submit("j", single(t, "f", false), "1")).Grants[0]}
-	h.Refused(a.write(&fsmpb.WriteJournal{Suspend: true}), kernel.CodeInvalid)
+	h.Refused(a.write(&fsmpb.WriteJournal{Suspend: true}), refusal.CodeInvalid)
 	if h.Job(a.Task.Job).Steps[0].Function {
 		t.Error("an announced default has made the task a function, which a node of version 5 would not do")
 	}

@@ -28,8 +28,8 @@ func (f function) continueAsNew(input job.Value) {
 	f.save(h)
 	tk := f.task()
 	tk.Attempts, tk.Crashes = 0, 0
-	payload.DropCheckpoints(&f.t.Tx, f.ref, tk)
-	lease.MakePending(&f.t.Tx, f.j, f.ref, tk)
+	payload.DropCheckpoints(f.t.Core(), f.ref, tk)
+	lease.MakePending(f.t.Core(), f.j, f.ref, tk)
 }
 
 // truncate removes the entries after the first keep, and reports whether they have consumed a
@@ -62,7 +62,7 @@ func (f function) dropOutcome(h *job.Journal, e *job.Entry) {
 		h.Undoable--
 	}
 	if b := e.Value.Blob; b != nil {
-		payload.DropBlob(&f.t.Tx, b.ID)
+		payload.DropBlob(f.t.Core(), b.ID)
 		f.t.Del(record.KeyOwned(f.j.ID, b.ID))
 		f.j.Blobs--
 	}
@@ -127,7 +127,7 @@ func (f function) uncompensated(h *job.Journal) (keep uint64) {
 		case e.Kind == job.EntryCompensation:
 			keep = min(keep, n-1)
 		case e.Undoable && e.Finished() && e.Err == nil:
-			if c := workflow.Child(&f.t.Tx, f.link(n)); c == nil || workflow.Compensated(&f.t.Tx, c) {
+			if c := workflow.Child(f.t.Core(), f.link(n)); c == nil || workflow.Compensated(f.t.Core(), c) {
 				keep = min(keep, n-1)
 			}
 		}
@@ -146,7 +146,7 @@ func (f function) reopenIfUnhandled(h *job.Journal, n uint64) {
 		return
 	}
 	e.HandledBy = 0
-	if c := workflow.Child(&f.t.Tx, f.link(n)); c != nil && e.Err != nil {
+	if c := workflow.Child(f.t.Core(), f.link(n)); c != nil && e.Err != nil {
 		f.dropOutcome(h, e)
 		e.Undoable = c.Plan.Graph.Compensable()
 		h.Running = append(h.Running, n)

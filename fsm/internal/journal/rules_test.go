@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -17,11 +18,11 @@ import (
 // bench is a machine with one worker, whose tasks the test takes by their kind.
 type bench struct {
 	*fsmtest.Harness
-	running map[string][]kernel.Grant
+	running map[string][]txn.Grant
 }
 
 func newBench(t *testing.T) *bench {
-	b := &bench{newHarness(t), map[string][]kernel.Grant{}}
+	b := &bench{newHarness(t), map[string][]txn.Grant{}}
 	b.do(fsmtest.OpenWorker("w", 10, "f", "t", "undo"))
 	return b
 }
@@ -128,7 +129,7 @@ func TestWrite_CopiesALimitedAmountOfInput(t *testing.T) {
 	b := newBench(t)
 	b.do(fsmtest.Submit("a", single(t, "f", true), "1"))
 	f, w := b.take("f"), records()
-	doc := []byte(`"` + strings.Repeat("x", kernel.BlobMax/2) + `"`)
+	doc := []byte(`"` + strings.Repeat("x", job.MaxBlob/2) + `"`)
 	var uploads []*fsmpb.Command
 	for i := range 3 {
 		rec := recordOf(job.EntryCall, single(t, "t", false))
@@ -156,8 +157,8 @@ func TestChangeInput_IsRefusedWhileARetryKeepsTheJournal(t *testing.T) {
 	if n := job.ReadJournal(b.M.Stored(), f.Task).Count; n != 1 {
 		t.Fatalf("the retry has kept %d entries", n)
 	}
-	b.Refused(fsmtest.ChangeInput(id, "", "2"), kernel.CodeConflict)
-	b.Refused(fsmtest.ChangeInput(id, "f", "2"), kernel.CodeConflict)
+	b.Refused(fsmtest.ChangeInput(id, "", "2"), refusal.CodeConflict)
+	b.Refused(fsmtest.ChangeInput(id, "f", "2"), refusal.CodeConflict)
 }
 
 func TestKey_IsHeldUntilTheCallsOfASuccessfulFunctionAreCanceled(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -89,13 +88,13 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 	case job.EntryStep:
 		e.FinishedMS = f.t.Now
 		if rec.Error != nil {
-			e.Err = worker.TruncateError(&f.t.Tx, rec.Error)
+			e.Err = worker.TruncateError(f.t.Core(), rec.Error)
 		} else {
 			e.Value, r = f.checkValue(w, rec.Value)
 		}
 	case job.EntryCall:
-		if w.copied > kernel.BlobMax {
-			return invalid("the inputs of the calls before it exceed %d MiB: send it in another write", kernel.BlobMax>>20)
+		if w.copied > job.MaxBlob {
+			return invalid("the inputs of the calls before it exceed %d MiB: send it in another write", job.MaxBlob>>20)
 		}
 		c := call{number: last + 1, graph: graph, options: rec.Options}
 		c.input, r = f.checkValue(w, rec.Value)
@@ -120,7 +119,7 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 
 // checkValue accepts each blob only once, because it is deleted with the entry that has it.
 func (f function) checkValue(w *checkedWrite, p *fsmpb.Value) (job.Value, *refusal.Refusal) {
-	v, r := payload.CheckValue(&f.t.Tx, p, record.JobID{})
+	v, r := payload.CheckValue(f.t.Core(), p, record.JobID{})
 	if r != nil || v.Blob == nil {
 		return v, r
 	}

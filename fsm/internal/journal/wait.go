@@ -54,7 +54,7 @@ func FireDue(t *kernel.Tx, ref record.TaskRef) bool {
 	if !j.Plan.Steps[ref.Step].Step.Function() {
 		return false
 	}
-	workflow.WaitTimedOut(&t.Tx, j, ref.Step)
+	workflow.WaitTimedOut(t.Core(), j, ref.Step)
 	return Advance(t, ref)
 }
 
@@ -78,11 +78,11 @@ func (f function) advance(h *job.Journal) {
 	if waits && due == tk.Due {
 		return
 	}
-	lease.ClearWaitTimeout(&f.t.Tx, f.ref, tk)
+	lease.ClearWaitTimeout(f.t.Core(), f.ref, tk)
 	f.j.Touch(f.ref.Step)
 	if !waits {
 		tk.Seq = 0
-		lease.MakePending(&f.t.Tx, f.j, f.ref, tk)
+		lease.MakePending(f.t.Core(), f.j, f.ref, tk)
 	} else if due > 0 {
 		tk.Due = due
 		f.t.SetTimer(due, record.DutyLate, f.ref)

@@ -34,17 +34,17 @@ type attempt struct {
 //
 // If repeated: it is acknowledged as Duplicate, or refused as STALE if it has ended the lease.
 func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
-	if r := txn.RequireVersion(&t.Tx, meta.VersionFunctions, "durable functions need"); r != nil {
+	if r := txn.RequireVersion(t.Core(), meta.VersionFunctions, "durable functions need"); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	ref, fence, s, l, refused := worker.FindReported(&t.Tx, c.Session, c.Fence, c.Task)
+	ref, fence, s, l, refused := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
 	switch {
 	case refused != nil:
 		return txn.Answer{Refusal: refused}
 	case l == nil:
-		return worker.RejectStale(&t.Tx, ref, fence)
+		return worker.RejectStale(t.Core(), ref, fence)
 	case l.Revoked:
-		return worker.RejectRevoked(&t.Tx, ref, fence, l)
+		return worker.RejectRevoked(t.Core(), ref, fence, l)
 	}
 	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
 	h := a.header()
@@ -70,7 +70,7 @@ func (a attempt) mayCall() *refusal.Refusal {
 	switch {
 	case a.j.State == record.JobPaused:
 		a.end()
-		lease.MakePending(&a.t.Tx, a.j, a.ref, a.task())
+		lease.MakePending(a.t.Core(), a.j, a.ref, a.task())
 		return refusal.New(refusal.CodeStale, "job %s is paused: the function continues when it is resumed", a.j.ID)
 	case a.t.DiskPaused():
 		return refusal.New(refusal.CodeOverloaded, "the cluster is short of disk space and starts no child jobs: repeat the write later")
@@ -133,13 +133,13 @@ func (a attempt) progressed() {
 	}
 	a.j.Touch(a.ref.Step)
 	if ms := job.AttemptTimeoutMS(&sp.Opts); ms > 0 {
-		lease.PostponeAttemptTimeout(&a.t.Tx, a.session, a.fence, a.lease, a.t.Now+ms)
+		lease.PostponeAttemptTimeout(a.t.Core(), a.session, a.fence, a.lease, a.t.Now+ms)
 	}
 }
 
 // end ends the lease without counting an attempt. The caller sets the task's state.
 func (a attempt) end() {
-	lease.Drop(&a.t.Tx, a.session, a.fence, a.lease)
+	lease.Drop(a.t.Core(), a.session, a.fence, a.lease)
 	tk := a.task()
 	tk.Session, tk.Seq, tk.FirstLeaseMS = 0, 0, 0
 	a.j.Touch(a.ref.Step)
@@ -150,14 +150,14 @@ func (a attempt) end() {
 // task. The error is recorded, and the function runs again to handle it.
 func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
 	if c.Step == nil || !t.Since(meta.VersionFunctions) {
-		return worker.FailTask(&t.Tx, c)
+		return worker.FailTask(t.Core(), c)
 	}
-	ref, fence, s, l, _ := worker.FindReported(&t.Tx, c.Session, c.Fence, c.Task)
+	ref, fence, s, l, _ := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
 	if l == nil || l.Revoked {
-		return worker.FailTask(&t.Tx, c)
+		return worker.FailTask(t.Core(), c)
 	}
 	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
-	return worker.FailOrCatch(&t.Tx, c, func(e *fsmpb.Error) bool { return a.recordFailure(c.Step, e) })
+	return worker.FailOrCatch(t.Core(), c, func(e *fsmpb.Error) bool { return a.recordFailure(c.Step, e) })
 }
 
 // recordFailure appends a failed step and requeues the function. It reports false, and does
@@ -185,6 +185,6 @@ func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) 
 	a.save(h)
 	tk := a.task()
 	tk.Attempts, tk.Crashes, tk.Seq, tk.FirstLeaseMS = 0, 0, 0, 0
-	lease.MakePending(&a.t.Tx, a.j, a.ref, tk)
+	lease.MakePending(a.t.Core(), a.j, a.ref, tk)
 	return true
 }

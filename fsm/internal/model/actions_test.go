@@ -30,7 +30,7 @@ func (g *generator) play(d *driver) {
 	for n := 6 + g.IntN(24); ; n-- {
 		g.script.Actions = append(g.script.Actions, entry...)
 		d.perform(entry)
-		if n == 0 || !slices.ContainsFunc(d.jobs, func(j *job) bool { return j.state != "SUCCESS" && !j.purged }) && g.IntN(3) > 0 {
+		if n == 0 || !slices.ContainsFunc(d.jobs, func(j *trackedJob) bool { return j.state != "SUCCESS" && !j.purged }) && g.IntN(3) > 0 {
 			return
 		}
 		entry = []action{g.action(d)}
@@ -86,7 +86,7 @@ func (g *generator) report(l *lease) action {
 
 // command draws an operator's action on a job, usually one that fits the job's state. It may return
 // the zero action.
-func (g *generator) command(d *driver, j *job) action {
+func (g *generator) command(d *driver, j *trackedJob) action {
 	verbs := []string{"wait", "wait", "wait", "signal", "signal", "signal", "signal",
 		"cancel", "cancel", "pause", "hold", "change", "change-step",
 		"set-parallel", "set-tolerate", "bind", "fork", "start", "pause-queue", "resume-queue",

@@ -10,6 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -17,7 +19,7 @@ import (
 type node struct {
 	*fsm.Machine
 	fs    vfs.FS
-	log   []kernel.LogEntry
+	log   []txn.LogEntry
 	index uint64
 	now   int64
 }
@@ -36,18 +38,18 @@ func check(err error) {
 	}
 }
 
-func options() kernel.Options {
-	return kernel.Options{CacheBytes: 32 << 20, Still: true, Logger: slog.New(slog.DiscardHandler)}
+func options() txn.Options {
+	return txn.Options{CacheBytes: 32 << 20, Still: true, Logger: slog.New(slog.DiscardHandler)}
 }
 
 func newNode() *node {
 	n := &node{fs: vfs.NewMem(), now: epoch}
 	n.Machine = must(fsm.Open(n.fs, "state", options()))
-	n.apply(kernel.FoundCluster([16]byte{1}, kernel.Version)...)
+	n.apply(kernel.FoundCluster([16]byte{1}, meta.Version)...)
 	return n
 }
 
-func (n *node) apply(commands ...*fsmpb.Command) *kernel.Result {
+func (n *node) apply(commands ...*fsmpb.Command) *txn.Result {
 	data := entry.AppendTimes(nil, n.now, n.now)
 	for _, c := range commands {
 		data = must(entry.AppendCommand(data, c))
@@ -57,7 +59,7 @@ func (n *node) apply(commands ...*fsmpb.Command) *kernel.Result {
 		applied[string(m.WhichOneof(m.Descriptor().Oneofs().ByName("kind")).Name())] = true
 	}
 	n.index++
-	n.log = append(n.log, kernel.LogEntry{Index: n.index, Term: 1, Data: data})
+	n.log = append(n.log, txn.LogEntry{Index: n.index, Term: 1, Data: data})
 	return must(n.Apply(n.log[len(n.log)-1:]))[0]
 }
 

@@ -12,8 +12,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/model"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -21,8 +23,8 @@ import (
 type command struct {
 	entry    *fsmpb.Command
 	model    []model.Command
-	answered func(kernel.Answer) // called if it is accepted
-	idle     func(*model.Round)  // called at the end of the round
+	answered func(txn.Answer)   // called if it is accepted
+	idle     func(*model.Round) // called at the end of the round
 }
 
 // alone is the set of verbs that need a log entry of their own.
@@ -118,7 +120,7 @@ func (d *driver) submit(a action, m model.Command) []command {
 	}
 	submit.Options = must(proto.Marshal(o))
 	all := one(c, m)
-	all[0].answered = func(answer kernel.Answer) {
+	all[0].answered = func(answer txn.Answer) {
 		if d.byID[answer.Job] == nil {
 			d.add(answer.Job, d.unused("A"), d.script.Workflows[0])
 		}
@@ -217,18 +219,18 @@ func (d *driver) lose(session uint64) []command {
 		}
 	}
 	i := slices.Index(d.workers[:], session)
-	return []command{lost, {entry: d.openWorker(i), answered: func(a kernel.Answer) { d.workers[i] = a.Session }}}
+	return []command{lost, {entry: d.openWorker(i), answered: func(a txn.Answer) { d.workers[i] = a.Session }}}
 }
 
 // manage returns an operator's commands for an action on a job.
-func (d *driver) manage(j *job, a action, m model.Command) []command {
+func (d *driver) manage(j *trackedJob, a action, m model.Command) []command {
 	id := j.id
 	switch a.Verb {
 	case "cancel":
 		return one(fsmtest.Cancel(id), m)
 	case "retry":
 		all := one(fsmtest.Retry(id), m)
-		all[0].answered = func(kernel.Answer) { j.retriedAlone = true }
+		all[0].answered = func(txn.Answer) { j.retriedAlone = true }
 		return all
 	case "redrive":
 		j.retriedAlone = true
@@ -241,7 +243,7 @@ func (d *driver) manage(j *job, a action, m model.Command) []command {
 		if a.Verb == "discard-job" {
 			all[0].entry.Kind = &fsmpb.Command_DiscardJob{DiscardJob: &fsmpb.DiscardJob{Job: id[:], Reason: "test"}}
 		}
-		all[0].answered = func(kernel.Answer) { j.purged = true }
+		all[0].answered = func(txn.Answer) { j.purged = true }
 		return all
 	case "pause", "hold":
 		return one(fsmtest.Pause(id, a.Step), m)
@@ -275,8 +277,8 @@ func (d *driver) manage(j *job, a action, m model.Command) []command {
 }
 
 // redrive retries a job through the dead-letter queue, if it is the only one of its workflow there.
-func (d *driver) redrive(j *job, m model.Command) []command {
-	if j.state != "FAILURE" || j.purged || slices.ContainsFunc(d.jobs, func(o *job) bool {
+func (d *driver) redrive(j *trackedJob, m model.Command) []command {
+	if j.state != "FAILURE" || j.purged || slices.ContainsFunc(d.jobs, func(o *trackedJob) bool {
 		return o != j && o.state == "FAILURE" && o.view.Workflow == j.view.Workflow
 	}) {
 		return nil
@@ -299,7 +301,7 @@ func (d *driver) redrive(j *job, m model.Command) []command {
 }
 
 // fork does what the API does: it reads the new job from the state, and submits it.
-func (d *driver) fork(j *job, a action, m model.Command) []command {
+func (d *driver) fork(j *trackedJob, a action, m model.Command) []command {
 	var input []byte
 	var results map[string][]byte
 	if a.N > 0 {
@@ -314,7 +316,7 @@ func (d *driver) fork(j *job, a action, m model.Command) []command {
 	v := d.View()
 	defer v.Close()
 	f, err := v.Fork(j.id, a.Step, input, results)
-	if refusal := new(kernel.Refusal); errors.As(err, &refusal) || errors.Is(err, kernel.ErrNotFound) {
+	if refusal := new(refusal.Refusal); errors.As(err, &refusal) || errors.Is(err, job.ErrNotFound) {
 		// Stand in for the rejected fork with a command that is also rejected and has no effect.
 		return one(fsmtest.Retry(d.newID()), m)
 	}
@@ -325,6 +327,6 @@ func (d *driver) fork(j *job, a action, m model.Command) []command {
 		Options: must(proto.Marshal(f.Options)),
 	}
 	all := one(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: submit}}, m)
-	all[0].answered = func(kernel.Answer) { d.add(id, m.Name, j.workflow).forked = true }
+	all[0].answered = func(txn.Answer) { d.add(id, m.Name, j.workflow).forked = true }
 	return all
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/model"
-	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
@@ -31,8 +32,8 @@ type driver struct {
 	graph        *dag.Graph // as submitted
 	history      model.History
 	ledger       ledger
-	jobs         []*job
-	byID         map[record.JobID]*job
+	jobs         []*trackedJob
+	byID         map[record.JobID]*trackedJob
 	leases       []*lease
 	workers      [3]uint64 // sessions; the first has the version v1
 	clock        int64     // in whole units
@@ -43,13 +44,13 @@ type driver struct {
 	used         map[string]bool
 }
 
-// job is what the driver knows of a job.
-type job struct {
+// trackedJob is what the driver knows of a job.
+type trackedJob struct {
 	id                  record.JobID
 	name, state         string
 	workflow            *dag.Graph
 	view                *view.JobView
-	parent, compensates *job
+	parent, compensates *trackedJob
 	detached, purged    bool
 	retriedAlone        bool // a child job that was retried directly, not through its parent
 	forked              bool
@@ -57,14 +58,14 @@ type job struct {
 
 type lease struct {
 	model.Grant
-	grant             kernel.Grant
-	job               *job
+	grant             txn.Grant
+	job               *trackedJob
 	step              *dag.Step // for a compensation, the step that it compensates
 	revoked, returned bool
 }
 
 func newDriver(n *node, s *script) *driver {
-	d := &driver{node: n, script: s, maxReplays: 2000, graph: s.link(s.Workflows[0]), byID: map[record.JobID]*job{}}
+	d := &driver{node: n, script: s, maxReplays: 2000, graph: s.link(s.Workflows[0]), byID: map[record.JobID]*trackedJob{}}
 	d.clock = epoch + int64(s.Seed%batch+1)*span
 	d.now = d.clock
 	return d
@@ -96,7 +97,7 @@ func (d *driver) held() (held []*lease) {
 	return held
 }
 
-func (d *driver) job(name string) *job {
+func (d *driver) job(name string) *trackedJob {
 	for _, j := range slices.Backward(d.jobs) {
 		if j.name == name {
 			return j
@@ -212,7 +213,7 @@ func (d *driver) perform(actions []action) {
 	}
 }
 
-func (d *driver) observe(round *model.Round, r *kernel.Result) {
+func (d *driver) observe(round *model.Round, r *txn.Result) {
 	if d.invariants {
 		check(d.Check())
 	}
@@ -226,11 +227,11 @@ func (d *driver) observe(round *model.Round, r *kernel.Result) {
 	if len(touched) > 0 {
 		v := d.View()
 		defer v.Close()
-		var look func(id record.JobID) *job
-		look = func(id record.JobID) *job {
+		var look func(id record.JobID) *trackedJob
+		look = func(id record.JobID) *trackedJob {
 			seen, err := v.Job(id)
 			j := d.byID[id]
-			if errors.Is(err, kernel.ErrNotFound) {
+			if errors.Is(err, job.ErrNotFound) {
 				if j != nil {
 					j.purged = true
 				}
@@ -266,14 +267,14 @@ func (d *driver) observe(round *model.Round, r *kernel.Result) {
 			}
 		}
 	}
-	for _, g := range kernel.EachGrant(r.Grants) {
+	for _, g := range txn.EachGrant(r.Grants) {
 		round.Grants[len(round.Grants)-1] = append(round.Grants[len(round.Grants)-1], d.lease(g).Grant)
 	}
 }
 
 // discover names a job that the cluster has started by itself.
-func (d *driver) discover(seen *view.JobView, look func(record.JobID) *job) *job {
-	known := func(id record.JobID) *job {
+func (d *driver) discover(seen *view.JobView, look func(record.JobID) *trackedJob) *trackedJob {
+	known := func(id record.JobID) *trackedJob {
 		if j := d.byID[id]; j != nil {
 			return j
 		}
@@ -307,13 +308,13 @@ func (d *driver) unused(name string) string {
 	return name
 }
 
-func (d *driver) add(id record.JobID, name string, workflow *dag.Graph) *job {
-	j := &job{id: id, name: name, workflow: workflow}
+func (d *driver) add(id record.JobID, name string, workflow *dag.Graph) *trackedJob {
+	j := &trackedJob{id: id, name: name, workflow: workflow}
 	d.jobs, d.byID[id] = append(d.jobs, j), j
 	return j
 }
 
-func (j *job) step(name string) *dag.Step {
+func (j *trackedJob) step(name string) *dag.Step {
 	for i := range j.workflow.Steps {
 		if j.workflow.Steps[i].Name == name {
 			return &j.workflow.Steps[i]
@@ -322,7 +323,7 @@ func (j *job) step(name string) *dag.Step {
 	return nil
 }
 
-func (d *driver) lease(g kernel.Grant) *lease {
+func (d *driver) lease(g txn.Grant) *lease {
 	j := d.byID[g.Task.Job]
 	input, _, err := d.GrantInput(&g, 1<<20)
 	check(err)
@@ -371,7 +372,7 @@ func (d *driver) finish() {
 	panic(errors.New("a job does not end"))
 }
 
-func (d *driver) obstacles(j *job) []action {
+func (d *driver) obstacles(j *trackedJob) []action {
 	switch {
 	case j.state == "RUNNING" && j.parent == nil && j.compensates == nil && strings.Count(j.name, "'") > 5:
 		return []action{{Verb: "cancel", Job: j.name}} // ends an endless chain of jobs that pass a signal on
@@ -394,11 +395,11 @@ func (d *driver) obstacles(j *job) []action {
 
 // awaitsKey reports whether the last retry of j was rejected, and a job that may hold the unique key
 // of its family has yet to end.
-func (d *driver) awaitsKey(j *job) bool {
+func (d *driver) awaitsKey(j *trackedJob) bool {
 	for _, r := range slices.Backward(d.history) {
 		for _, c := range r.Commands {
 			if c.Verb == "retry" && c.Job == j.name {
-				return !c.Accepted && slices.ContainsFunc(d.jobs, func(o *job) bool {
+				return !c.Accepted && slices.ContainsFunc(d.jobs, func(o *trackedJob) bool {
 					return o.parent == nil && o.compensates == nil && !o.purged && (o.state == "RUNNING" || o.state == "PAUSED") &&
 						!strings.HasPrefix(j.name, o.name+"!") && !strings.HasPrefix(j.name, o.name+"/")
 				})

@@ -58,7 +58,7 @@ func (b *ledger) sourcesOf(v any) (all []*effect) {
 // scope lists the jobs whose failure compensates an effect: its own job and that job's ancestors.
 // It stops above a job that is detached or was retried directly, and at one that was purged or has
 // continued as new.
-func (e *effect) scope() (jobs []*job) {
+func (e *effect) scope() (jobs []*trackedJob) {
 	for j := e.job; j != nil && !j.purged && j.view.Run == e.runs[len(jobs)]; j = j.parent {
 		jobs = append(jobs, j)
 		if j.detached || j.retriedAlone {
@@ -68,7 +68,7 @@ func (e *effect) scope() (jobs []*job) {
 	return jobs
 }
 
-func (j *job) independent() bool {
+func (j *trackedJob) independent() bool {
 	return j != nil && (j.detached || j.forked || j.purged || j.parent.independent())
 }
 

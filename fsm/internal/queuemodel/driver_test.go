@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/queuemodel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -38,7 +39,7 @@ type driver struct {
 	h      *fsmtest.Harness
 	model  *queuemodel.Cluster
 	graph  *dag.Graph
-	grants []kernel.Grant // in the order of the model's attempts
+	grants []txn.Grant // in the order of the model's attempts
 	entry  []*fsmpb.Command
 	want   map[int]queuemodel.Answer // of the submissions in entry
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/queuemodel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -52,7 +54,7 @@ func runFamilies(t *testing.T, seed uint64, version uint32) error {
 		parentOf = func(f *queuemodel.Family) record.JobID { return schedules.TickJob("default", "s", f.AtMS) }
 		h.Apply(fsmtest.Every(t, "s", familyStep*familyStepMS, func(c *fsmpb.SetSchedule) { c.Overlap, c.Graph = overlaps[policy], dag.Encode(graph) }))
 	}
-	grants := map[record.JobID]kernel.Grant{} // the latest, by parent
+	grants := map[record.JobID]txn.Grant{} // the latest, by parent
 	script := m.Policy
 	for step := int64(1); step <= 60; step++ {
 		h.Now = start + step*familyStepMS
@@ -127,7 +129,7 @@ func TestFamilies(t *testing.T) {
 		n = cmp.Or(*histories, defaultHistories) / 5
 	}
 	for s := *seed; s < *seed+n; s++ {
-		if err := runFamilies(t, s, kernel.Version); err != nil {
+		if err := runFamilies(t, s, meta.Version); err != nil {
 			t.Fatalf("seed %d: %v", s, err)
 		}
 	}
@@ -137,7 +139,7 @@ func TestFamilies_DifferAtVersion5(t *testing.T) {
 	for policy, name := range familyPolicies {
 		differs := name == "allow"
 		for n := 0; n < 10 && !differs; n++ {
-			differs = runFamilies(t, uint64(policy+n*len(familyPolicies)), kernel.Version5) != nil
+			differs = runFamilies(t, uint64(policy+n*len(familyPolicies)), meta.Version5) != nil
 		}
 		if !differs {
 			t.Errorf("no history differs under %s", name)

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/queuemodel"
-	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 const defaultHistories = 200
@@ -50,11 +50,11 @@ func generate(seed uint64) (ops []op) {
 func TestHistories(t *testing.T) {
 	for s := *seed; s < *seed+cmp.Or(*histories, defaultHistories); s++ {
 		ops := generate(s)
-		if run(t, ops, kernel.Version, s%16 == 0) == nil {
+		if run(t, ops, meta.Version, s%16 == 0) == nil {
 			continue
 		}
 		for i := len(ops) - 1; i >= 0; i-- {
-			if fewer := slices.Delete(slices.Clone(ops), i, i+1); run(t, fewer, kernel.Version, false) != nil {
+			if fewer := slices.Delete(slices.Clone(ops), i, i+1); run(t, fewer, meta.Version, false) != nil {
 				ops = fewer
 			}
 		}
@@ -62,7 +62,7 @@ func TestHistories(t *testing.T) {
 		for _, o := range ops {
 			script += fmt.Sprintf("%+v\n", o)
 		}
-		t.Fatalf("seed %d: %v\n%s", s, run(t, ops, kernel.Version, false), script)
+		t.Fatalf("seed %d: %v\n%s", s, run(t, ops, meta.Version, false), script)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestHistories(t *testing.T) {
 func TestHistories_DifferAtVersion4(t *testing.T) {
 	for s := range uint64(20) {
 		ops := slices.DeleteFunc(generate(s), func(o op) bool { return o.Mode == queuemodel.Wait }) // which it lacks altogether
-		if run(t, ops, kernel.Version4, false) != nil {
+		if run(t, ops, meta.Version4, false) != nil {
 			return
 		}
 	}

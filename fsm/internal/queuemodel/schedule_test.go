@@ -12,7 +12,9 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/queuemodel"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -58,7 +60,7 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 		}))
 	}
 	var held []*queuemodel.Run
-	var grants []kernel.Grant
+	var grants []txn.Grant
 	var script []string
 	for step := int64(1); step <= 80; step++ {
 		h.Now = start + step*stepMS
@@ -119,7 +121,7 @@ func TestSchedules(t *testing.T) {
 		n = cmp.Or(*histories, defaultHistories) / 5
 	}
 	for s := *seed; s < *seed+n; s++ {
-		if err := runSchedule(t, s, kernel.Version); err != nil {
+		if err := runSchedule(t, s, meta.Version); err != nil {
 			t.Fatalf("seed %d: %v", s, err)
 		}
 	}
@@ -127,7 +129,7 @@ func TestSchedules(t *testing.T) {
 
 func TestSchedules_DifferAtVersion4(t *testing.T) {
 	for s := range uint64(20) {
-		if runSchedule(t, s, kernel.Version4) != nil {
+		if runSchedule(t, s, meta.Version4) != nil {
 			return
 		}
 	}
