@@ -70,8 +70,8 @@ func withSums(snapshot []byte) []byte {
 	return snapshot
 }
 
-// TestRestoreSnapshot_RejectsCorruptData flips bits throughout a snapshot, and truncates it at several
-// lengths.
+// TestRestoreSnapshot_RejectsCorruptData flips bits throughout a snapshot, and truncates it at
+// several lengths.
 func TestRestoreSnapshot_RejectsCorruptData(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"), fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))

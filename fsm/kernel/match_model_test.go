@@ -69,8 +69,8 @@ func (d *lockstep) maybeFlush(t *rapid.T) {
 	}
 }
 
-// TestMatch_DispatchAgreesWithTheNaiveModel checks that the dispatcher, with its indexes and caches,
-// implements docs/internals/scheduling.md. It compares every grant, in order, across random
+// TestMatch_DispatchAgreesWithTheNaiveModel checks that the dispatcher, with its indexes and
+// caches, implements docs/internals/scheduling.md. It compares every grant, in order, across random
 // commands, clock jumps, restarts and snapshot restores.
 func TestMatch_DispatchAgreesWithTheNaiveModel(t *testing.T) {
 	testrun.CheckN(t, 20, func(rt *rapid.T) {

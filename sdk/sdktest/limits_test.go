@@ -16,9 +16,9 @@ import (
 // span is an attempt as the log has it, in unix ms.
 type span struct{ began, ended int64 }
 
-// TestCluster_LimitsHoldAcrossFailovers checks guarantee 10 on a real cluster: leaders die at random
-// while a rate limit, a window per partition and a concurrency limit apply to one task. Times are
-// log times, read from the state.
+// TestCluster_LimitsHoldAcrossFailovers checks guarantee 10 on a real cluster: leaders die at
+// random while a rate limit, a window per partition and a concurrency limit apply to one task.
+// Times are log times, read from the state.
 func TestCluster_LimitsHoldAcrossFailovers(t *testing.T) {
 	for seed := range Sized[uint64](1, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { limitsHold(t, seed) }) })

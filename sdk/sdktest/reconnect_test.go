@@ -81,7 +81,8 @@ func TestWorker_ThatReconnectsLosesNoTaskAndNoResult(t *testing.T) {
 	})
 }
 
-// TestWorker_ThatCrashesLeavesNothingBehind: what it held goes elsewhere in about a second, and new tasks at once.
+// TestWorker_ThatCrashesLeavesNothingBehind: what it held goes elsewhere in about a second, and new
+// tasks at once.
 func TestWorker_ThatCrashesLeavesNothingBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)

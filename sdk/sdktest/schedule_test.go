@@ -16,10 +16,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestCluster_OneJobPerScheduledRunAcrossFailovers repeatedly kills the leader close to a scheduled run,
-// and sometimes a second node, so that runs are missed for lack of a quorum. Two schedules that
-// catch up on every run must have exactly one job for each, and each task must see its scheduled
-// time (guarantee 8).
+// TestCluster_OneJobPerScheduledRunAcrossFailovers repeatedly kills the leader close to a scheduled
+// run, and sometimes a second node, so that runs are missed for lack of a quorum. Two schedules
+// that catch up on every run must have exactly one job for each, and each task must see its
+// scheduled time (guarantee 8).
 func TestCluster_OneJobPerScheduledRunAcrossFailovers(t *testing.T) {
 	seed := firstSeed()
 	t.Logf("seed %d", seed)

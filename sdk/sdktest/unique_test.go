@@ -14,8 +14,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestCluster_AUniqueKeyHasOneHolderAcrossFailovers: many submitters of few keys, while leaders die. No two
-// jobs of a key run at once, and in the end every key is free. (Law 9.)
+// TestCluster_AUniqueKeyHasOneHolderAcrossFailovers: many submitters of few keys, while leaders
+// die. No two jobs of a key run at once, and in the end every key is free. (Law 9.)
 func TestCluster_AUniqueKeyHasOneHolderAcrossFailovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)

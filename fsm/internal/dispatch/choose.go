@@ -6,7 +6,7 @@ import (
 )
 
 // This file chooses the next task of a queue. docs/internals/scheduling.md describes the rule, and
-// TestMatch_DispatchAgreesWithTheNaiveModel compares this code with a simple, slow implementation of it.
+// TestMatch_DispatchAgreesWithTheNaiveModel compares this code with a simple, slow implementation.
 
 // pick is a task that can be granted, with the slots that would take it and its sort keys.
 type pick struct {
