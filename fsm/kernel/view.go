@@ -144,9 +144,9 @@ func (v *View) WhySkipped(j *job.Job, i uint32) string {
 	if r := j.Plan.Graph.RaceOf(dag.StepID(i)); r != dag.NoStep && (j.FailureTolerated(i) || j.LostRace(i)) {
 		name := j.Plan.Graph.Step(r).Name
 		if j.FailureTolerated(i) {
-			return "it has failed, and step " + name + " could do without it"
+			return "it failed, and step " + name + " did not need its result"
 		}
-		return "step " + name + " had what it needs without it"
+		return "step " + name + " finished without its result"
 	}
 	for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
 		if !job.IsDone(j.Steps[d].State) {

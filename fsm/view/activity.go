@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
@@ -83,7 +84,7 @@ func (v View) describe(a *ActivityView, j *job.Job, g *dag.Graph, i uint32, t di
 	} else if s.Kind == dag.StepTask {
 		a.Attempt, a.MaxAttempts = tk.Attempts+1, s.Options.WithDefaults().Retry.WithDefaults().MaxAttempts
 		if tk.Tries > 0 {
-			a.LastError = refusal.Truncate(v.lastError(j.Ref(i)).GetMessage(), errorPrefixBytes)
+			a.LastError = refusal.Truncate(wording.Failure(v.lastError(j.Ref(i))), errorPrefixBytes)
 		}
 	}
 	if seq != 0 && a.Activity != ActivityRetry {
@@ -102,7 +103,7 @@ func (v View) describe(a *ActivityView, j *job.Job, g *dag.Graph, i uint32, t di
 		}
 	case ActivityRetry:
 		v.eachRetry(j, g, i, func(r RetryView) bool {
-			a.UntilMS, a.LastError = r.DueMS, r.Message
+			a.UntilMS, a.LastError = r.DueMS, wording.Message(r.ErrorType, r.Message)
 			return false
 		})
 		a.Detail = fmt.Sprintf("backing off before attempt %d of %d", a.Attempt, a.MaxAttempts)

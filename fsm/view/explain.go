@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -177,9 +178,9 @@ func (x *explainer) jobEnded() {
 	text := "the job finished as " + x.j.State.String()
 	switch {
 	case x.j.Failed:
-		text += ": " + x.j.EndReason(x.j.Plan.Graph)
+		text += ": " + wording.Reason(x.j.EndReason(x.j.Plan.Graph))
 	case x.j.Reason != "":
-		text += ": " + x.j.Reason
+		text += ": " + wording.Reason(x.j.Reason)
 	}
 	x.add(Reason{Why: WhyJobEnded, Text: text, SinceMS: x.v.State.Shown(x.j.FinishedMS)})
 	x.retriedMember()
@@ -260,5 +261,5 @@ func (x *explainer) lastError(ref record.TaskRef) string {
 	if e == nil {
 		return ""
 	}
-	return ": " + e.Err.GetMessage()
+	return ": " + wording.Failure(e.Err)
 }

@@ -3,6 +3,7 @@ package view
 import (
 	"fmt"
 
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -113,9 +114,9 @@ func (x *explainer) compensation() {
 		x.add(r)
 		return
 	case u.State == job.CompensationStuck && u.By.IsZero():
-		r.Text = "its compensation FAILED: " + u.Why
+		r.Text = "its compensation FAILED: " + wording.Text(u.Why)
 	case u.State == job.CompensationStuck:
-		r.Text = "its compensation FAILED: " + u.Why + "; resume it with `fanfold job retry " + u.By.String() + "`"
+		r.Text = "its compensation FAILED: " + wording.Text(u.Why) + "; resume it with `fanfold job retry " + u.By.String() + "`"
 	default:
 		r.Text = "job " + u.By.String() + " is running its compensation"
 		if held, ok := x.v.compensationHeld(u.By); ok {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strings"
 
+	"github.com/fanfold/fanfold/dag/wording"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -51,7 +52,7 @@ func (v View) appendSearchText(to []byte, j *job.Job) []byte {
 		}
 	}
 	add(j.Key)
-	add(j.Reason)
+	add(wording.Reason(j.Reason))
 	if len(j.Opts.GetScheduleId()) > 0 {
 		add(j.Opts.GetSchedule())
 	}
@@ -73,7 +74,7 @@ func (v View) appendSearchText(to []byte, j *job.Job) []byte {
 	known := func(ref record.TaskRef) {
 		if last := v.Disk.LastError(ref, record.PrefixEnd(record.KeyAttempts(ref))); last != nil {
 			add(last.GetType())
-			add(refusal.Truncate(last.GetMessage(), errorPrefixBytes))
+			add(refusal.Truncate(wording.Failure(last), errorPrefixBytes))
 		}
 	}
 	if j.Failed {
