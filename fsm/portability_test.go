@@ -17,7 +17,7 @@ import (
 // notStored are the directories and files whose results never reach the replicated state.
 var notStored = []string{
 	"dag/portable", "fsm/view", "fsm/fsmpb", "fsm/internal/model", "fsm/internal/queuemodel", "fsm/internal/meter", "fsm/internal/reclaim",
-	"fsm/kernel/stats.go",
+	"dag/wording", "fsm/internal/store/reclaim.go", "fsm/kernel/stats.go", "fsm/webhooks/check.go",
 }
 
 // harmless lists the uses that were checked, by file.

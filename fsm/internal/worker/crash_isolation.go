@@ -2,7 +2,6 @@ package worker
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
@@ -121,7 +120,7 @@ func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 	case f == v.culprit:
 		lease.CancelOtherAttempt(t, ref, tk, f)
 		counts = true
-		e.Message = fmt.Sprintf("task %s crashed its worker %d times, which is its crash limit; "+
+		e.Message = portable.Sprintf("task %s crashed its worker %d times, which is its crash limit; "+
 			"the last time it ran in isolation, on worker %q: see that worker's log",
 			t.M.Names.Kinds[l.Kind].Name, tk.Crashes+1, s.Worker)
 	case convicted:
