@@ -1,7 +1,11 @@
 package checks_test
 
 import (
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -9,16 +13,28 @@ import (
 // buildTags is the flag that all Go commands of the README share.
 const buildTags = "-tags pebblegozstd"
 
-// testCommand is the README's command for the tests, and the last command of CI.
+// testCommand is the README's command for the tests.
 const testCommand = "go test " + buildTags + " -vet=off ./..."
 
-func TestCI_EndsWithTheReadmesTestCommand(t *testing.T) {
-	script := strings.TrimSpace(read(t, "../.ci/run"))
-	if !strings.HasSuffix(script, "\n"+testCommand) {
-		t.Errorf(".ci/run does not end with %q", testCommand)
+// A stand-in for go prints its arguments and its environment.
+func TestCI_RunsTheReadmesCommandsInTheCallersEnvironment(t *testing.T) {
+	if exec.Command("bash", "-c", "mapfile -d '' all < <(env -0)").Run() != nil {
+		t.Skip("needs bash 4.4")
 	}
-	if !strings.Contains(read(t, "../README.md"), "\n    "+testCommand) {
-		t.Errorf("README.md does not name %q", testCommand)
+	bin := t.TempDir()
+	if err := os.WriteFile(filepath.Join(bin, "go"), []byte("#!/bin/sh\necho \"ran go $*\"; env\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("bash", "../../.ci/run", "demo", "test")
+	cmd.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "GOFLAGS=-mine"}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	got := regexp.MustCompile(`(?m)^(ran |GO|CGO|CI=|FANFOLD).*`).FindAllString(string(out), -1)
+	want := []string{"ran go run " + buildTags + " ./cmd/fanfold dev --nodes 3 --demo", "GOFLAGS=-mine", "ran " + testCommand, "GOFLAGS=-mine"}
+	if !slices.Equal(got, want) {
+		t.Errorf(" got %q\nwant %q", got, want)
 	}
 }
 

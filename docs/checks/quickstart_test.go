@@ -18,6 +18,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/jepsen-lite/buildflags"
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestFirstSteps_AnEmptyFolderBecomesAProgram follows the quickstart outside this checkout: it runs
@@ -51,7 +52,7 @@ func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 	last := block(t, "quickstart.md", "$ go run")
 	command, want := strings.TrimPrefix(last[0], "$ "), strings.Join(last[1:], "\n")+"\n"
 	var got string
-	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+	if testrun.Full() {
 		got = user.run(command)
 	} else {
 		user.run("go list -deps .")

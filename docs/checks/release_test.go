@@ -7,12 +7,14 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/fanfold/fanfold/jepsen-lite/testrun"
 )
 
 // TestRelease_EachPieceInstallsAndRuns builds a release for this machine, and installs and runs it.
 func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
-	if os.Getenv("CI") == "" || runtime.GOOS != "linux" {
-		t.Skip("builds the program three times, for Linux: .ci/run does")
+	if !testrun.Full() || runtime.GOOS != "linux" {
+		t.Skip("builds the program three times, for Linux: set FANFOLD_TEST_FULL")
 	}
 	for _, tool := range []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3", "npm"} {
 		if _, err := exec.LookPath(tool); err != nil {
