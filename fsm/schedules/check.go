@@ -2,6 +2,7 @@ package schedules
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -54,6 +55,19 @@ func (c Checker) Check() {
 		c.Bad("an agenda has no schedule")
 	}
 	c.Index("running job of a schedule", record.TagRunning, jobs)
+	c.checkCaches()
+}
+
+func (c Checker) checkCaches() {
+	cached := c.M.FeatureMemory(txn.MemorySchedules).(*memory)
+	for _, key := range slices.Collect(cached.decoded.Keys()) { // Get reorders the keys
+		c.Cached("schedule", keySchedule(key[0], key[1]), cached.decoded.Get(key).encode())
+	}
+	for _, a := range cached.flushed {
+		if !a.deleted {
+			c.Cached("progress of a schedule", keyProgress(a.id), a.encode())
+		}
+	}
 }
 
 func (c Checker) checkProgress(s *schedule, a *progress, running uint64) {

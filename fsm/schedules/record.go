@@ -190,6 +190,7 @@ func (t Tx) Flush() {
 			t.Set(keyProgress(a.id), a.encode())
 		}
 	}
+	k.flushed = k.loaded
 	if len(k.loaded) > 0 {
 		clear(k.progress)
 		k.loaded = nil
@@ -201,6 +202,7 @@ type memory struct {
 	decoded  *lru.Cache[[2]string, *schedule] // definitions, by namespace and name
 	progress map[ScheduleID]*progress         // progress records that were loaded since the last commit
 	loaded   []*progress                      // the same records, in the order of loading
+	flushed  []*progress                      // those of the last commit, for Check
 }
 
 func (t Tx) memory() *memory { return t.M.FeatureMemory(txn.MemorySchedules).(*memory) }

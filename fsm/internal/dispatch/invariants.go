@@ -15,12 +15,6 @@ func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uin
 		if p.Waiting != waiting[id] || p.Leased != leased[id] || p.Waiting+p.Leased == 0 {
 			bad("partition %q has %d waiting and %d leased tasks and says %d and %d", p.Name, waiting[id], leased[id], p.Waiting, p.Leased)
 		}
-		b := from.Get(record.KeyPartition(id))
-		if b == nil {
-			bad("partition %q is in memory and not stored", p.Name)
-		} else if s := DecodePartition(id, b); s.Tag != p.Tag || s.Waiting != p.Waiting || s.Leased != p.Leased {
-			bad("partition %q is stored otherwise", p.Name)
-		}
 		if p.Waiting > 0 && len(p.lanes) == 0 {
 			bad("partition %q waits in no lane", p.Name)
 		}
@@ -104,9 +98,9 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 	}
 }
 
-// CheckSessions checks that every session is stored and counts its slots correctly, and returns the
-// number of leases in memory. inRanges returns a new map of a session's leases in ranges, by queue.
-func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map[uint32]uint32, bad func(string, ...any)) (leases int) {
+// CheckSessions checks that every session counts its slots correctly, and returns the number of
+// leases in memory. inRanges returns a new map of a session's leases in ranges, by queue.
+func (d *Dispatcher) CheckSessions(inRanges func(*Session) map[uint32]uint32, bad func(string, ...any)) (leases int) {
 	revoked := make(map[record.JobID]int)
 	for _, s := range d.sessions { // Order-independent: only checks.
 		if s.claimed != 0 { // a replica that has restarted would reserve other sessions
@@ -133,9 +127,6 @@ func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map
 			if g.member.Rank() != g.rank() {
 				bad("session %d has the rank %v in queue %d, and %v in its pool", s.ID, g.rank(), g.Queue, g.member.Rank())
 			}
-		}
-		if from.Get(record.KeySession(s.ID)) == nil {
-			bad("session %d is in memory and not stored", s.ID)
 		}
 	}
 	if !maps.Equal(revoked, d.revoked) {
@@ -176,5 +167,29 @@ func (d *Dispatcher) CheckPins(from storedState, jobs map[uint32]uint64, bad fun
 	}
 	for id := range jobs { // Order-independent: only checks.
 		bad("jobs are bound to version %d, which is not there", id)
+	}
+}
+
+// EachRecord calls visit with the key and the encoding of each record in memory, except for leases.
+func (d *Dispatcher) EachRecord(visit func(what string, key, encoded []byte)) {
+	for _, q := range d.names.Queues[1:] {
+		visit("queue", record.KeyQueue(q.ID), q.Encode())
+	}
+	for _, k := range d.names.Kinds[1:] {
+		visit("task kind", record.KeyKind(k.ID), k.Encode())
+	}
+	for _, b := range d.names.pins {
+		if b != nil {
+			visit("pinned version", keyPinnedVersion(b.ID), b.encode())
+		}
+	}
+	for _, l := range d.Limits {
+		visit("limit", record.KeyLimit(l.ID), l.Encode())
+	}
+	for _, s := range d.sessions { // Order-independent: only checks.
+		visit("session", record.KeySession(s.ID), s.Encode())
+	}
+	for _, p := range d.partitions { // Order-independent: only checks.
+		visit("partition", record.KeyPartition(p.ID), p.Encode())
 	}
 }

@@ -56,6 +56,7 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 		waitingByPartition: make(map[uint64]uint64), leasedByPartition: make(map[uint64]uint64),
 		noPrefetch: make(map[uint32]uint64), pinned: make(map[uint32]uint64), limited: make(map[uint32]bool),
 	}
+	c.checkCaches()
 	c.findDeferred()
 	for k := range m.Disk.ScanTag(record.TagJob) {
 		c.checkJobRecords(job.ReadJob(m.Disk, record.ParseJobKey(k)))
@@ -165,7 +166,7 @@ func (c *Checker) checkLeases() {
 			}
 		}
 	}
-	if inMemory := m.CheckSessions(m.Disk, m.RangeLeases, c.Bad); count != inMemory {
+	if inMemory := m.CheckSessions(m.RangeLeases, c.Bad); count != inMemory {
 		c.Bad("%d leases are stored and %d in memory", count, inMemory)
 	}
 }

@@ -6,7 +6,7 @@
 //   - lane entries, timers, leases and the retention index are exactly those that the records
 //     imply;
 //   - the counters of jobs, groups, queues, task kinds and graphs match what they count;
-//   - the dispatcher's memory matches the store;
+//   - every record in memory encodes to its stored bytes, and the dispatcher's indexes match them;
 //   - every unfinished job can make progress, or is paused or held back by a feature;
 //   - no task waits while a free slot could run it.
 //

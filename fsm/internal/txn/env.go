@@ -43,6 +43,7 @@ type memory struct {
 	Did          meter.Work                     // the work done since the current entry began
 	tasks        map[record.TaskRef]*taskRecord // shared with Tx; between transactions it holds runningTasks
 	runningTasks []*taskRecord                  // records of running tasks, kept between transactions
+	checkedTasks []*taskRecord                  // all records of the last transaction, with Options.CheckInvariants
 
 	// Caches of stored records.
 
@@ -86,6 +87,10 @@ const maxHeldTasks = 1 << 12
 func (m *Env) EndTx(maxBuffer int) {
 	t := m.Tx
 	m.Writes.Reset(maxBuffer)
+	m.checkedTasks = nil
+	if m.Opts.CheckInvariants {
+		m.checkedTasks = slices.Clone(t.taskList)
+	}
 	running := t.taskList[:0]
 	for _, h := range t.taskList {
 		if h.deleted || h.State != record.TaskStarted || len(running) == maxHeldTasks {
@@ -107,4 +112,18 @@ func (m *Env) EndTx(maxBuffer int) {
 		l.MarkStored()
 	}
 	m.Tx = nil
+}
+
+// CommittedTasks yields the tasks of maps and folds that the last transaction held in memory, for the
+// invariant checker.
+func (m *Env) CommittedTasks(yield func(record.TaskRef, *job.Task) bool) {
+	all := m.checkedTasks
+	if all == nil {
+		all = m.runningTasks
+	}
+	for _, h := range all {
+		if !h.deleted && !yield(h.ref, h.Task) {
+			return
+		}
+	}
 }
