@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
 )
 
-// startNode starts a node as a process, and returns its PID once it responds.
-func startNode(t *testing.T) (pid string) {
+// startNode starts a node as a process, with more environment variables, and returns once it responds.
+func startNode(t *testing.T, env ...string) (pid int, address string) {
 	t.Helper()
 	cluster, err := localcluster.NewCluster(t.TempDir(), 1, "")
 	if err != nil {
@@ -23,13 +23,14 @@ func startNode(t *testing.T) (pid string) {
 	node := cluster.Nodes[0]
 	line := cluster.Command(node)
 	cmd := exec.Command(line[0], line[1:]...)
+	cmd.Env = append(cmd.Environ(), env...)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		if _, err := cluster.StatusAt(t.Context(), node.API); err == nil {
-			return strconv.Itoa(cmd.Process.Pid)
+			return cmd.Process.Pid, node.API
 		} else if time.Now().After(end) {
 			t.Fatal(err)
 		}
@@ -38,7 +39,8 @@ func startNode(t *testing.T) (pid string) {
 
 // All threads of a node, including those of the Go runtime, have its timer slack.
 func TestStartOver(t *testing.T) {
-	threads, err := filepath.Glob("/proc/" + startNode(t) + "/task/*")
+	pid, _ := startNode(t)
+	threads, err := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/task/*")
 	if err != nil || len(threads) < 3 {
 		t.Fatalf("threads %v, error %v", threads, err)
 	}
@@ -63,7 +65,8 @@ func TestLargePages(t *testing.T) {
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
 		t.Skip("this system has none")
 	}
-	maps, err := os.ReadFile("/proc/" + startNode(t) + "/smaps")
+	pid, _ := startNode(t, "FANFOLD_CONFIG_MEMORY=none") // the limit of a small container would turn them off
+	maps, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/smaps")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,9 +22,11 @@ import (
 const (
 	// minMemory is the smallest value that --memory accepts.
 	minMemory = 128 << 20
-	// minHugePageMemory is the smallest memory limit at which a node requests huge pages, which
-	// round its memory use up.
-	minHugePageMemory = 1 << 30
+	// ampleMemory is the smallest memory limit at which a node trades memory for speed: it requests
+	// huge pages, which round its memory use up, and lets malloc keep freed memory.
+	ampleMemory = 1 << 30
+	// binaryBytes estimates the resident pages of the executable and its libraries.
+	binaryBytes = 64 << 20
 )
 
 // MemoryLimit returns the bytes that a node may use: the value of --memory, or else the limit of
@@ -45,8 +47,10 @@ func MemoryLimit(flag string) (int64, error) {
 
 // TuneMemory prepares the Go runtime for a node that may use limit bytes, or any amount if 0.
 func TuneMemory(limit int64, logger *slog.Logger) {
-	if limit == 0 || limit >= minHugePageMemory {
+	if limit == 0 || limit >= ampleMemory {
 		requestHugePages()
+	} else {
+		shrinkCHeap()
 	}
 	tuneGC()
 	if limit == 0 {
@@ -63,7 +67,14 @@ func TuneMemory(limit int64, logger *slog.Logger) {
 
 // goMemoryLimit leaves room for what the Go runtime does not count: the binary's pages, socket
 // buffers, and Pebble's cache and memtables in a build with cgo.
-func goMemoryLimit(limit int64) int64 { return limit - limit/8 - min(limit/4, 288<<20) }
+func goMemoryLimit(limit int64) int64 {
+	reserved := limit/8 + min(limit/4, 288<<20)
+	if hasCHeap && limit < ampleMemory {
+		// Pebble takes an eighth, and another is the margin. The binary does not shrink with the limit.
+		reserved = max(reserved, min(limit/4+binaryBytes, limit/2))
+	}
+	return limit - reserved
+}
 
 const (
 	heapTarget = 128 << 20 // heap size at which to collect, as far as the growth limits allow

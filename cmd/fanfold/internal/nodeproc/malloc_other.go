@@ -1,0 +1,7 @@
+//go:build !linux || !cgo
+
+package nodeproc
+
+const hasCHeap = false
+
+func shrinkCHeap() {}
