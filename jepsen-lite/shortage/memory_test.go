@@ -119,7 +119,7 @@ func TestMemory_LargeValuesAndSlowReaders(t *testing.T) {
 	s.run("queue", "resume", "default")
 
 	// The largest request that fits is accepted, and a larger one is rejected.
-	for size, want := range map[int]int{memoryLimit/8 - 1000: http.StatusOK, 60 << 20: http.StatusRequestEntityTooLarge} {
+	for size, want := range map[int]int{memoryLimit/6 - 1000: http.StatusOK, 60 << 20: http.StatusRequestEntityTooLarge} {
 		s.until(fmt.Sprintf("a request of %d bytes gets %d", size, want), func() bool {
 			body := `{"task":"none","queue":"none","input":"` + noise(1, size) + `"}`
 			res, err := http.Post("http://"+s.nodes[0].API+"/v1/jobs", "application/json", strings.NewReader(body))

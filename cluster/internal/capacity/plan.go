@@ -18,7 +18,8 @@ type Plan struct {
 	Streams int
 	// Bytes limits the memory of large requests, and separately that of large responses.
 	Bytes int64
-	// MaxBody is the size of the largest request that fits into memory.
+	// MaxBody is the size of the largest request that fits into memory. One that exceeds Bytes is
+	// admitted only while there is no other such request; see pool.reserve.
 	MaxBody int64
 	// RelayBytes limits what a follower buffers for each stream that it relays.
 	RelayBytes int
@@ -44,6 +45,8 @@ const (
 	memoryPerStream = 96 << 10
 	// maxBytes is Plan.Bytes when memory is plentiful.
 	maxBytes = 512 << 20
+	// baseMemory is what a node needs besides the copies of its largest request.
+	baseMemory = 128 << 20
 	// These are the sizes from ampleMemory on. They shrink in proportion to at most an eighth.
 	maxRelayBytes = 1 << 20
 	maxEntries    = 64
@@ -66,7 +69,7 @@ func NewPlan(openFiles uint64, memory int64) Plan {
 	p.Streams = p.Connections / 2 // a worker has a second connection for its other calls
 	if memory > 0 {
 		p.Streams = int(min(int64(p.Streams), memory/memoryPerStream))
-		p.Bytes, p.MaxBody = min(memory/16, maxBytes), memory/8
+		p.Bytes, p.MaxBody = min(memory/16, maxBytes), max(memory/8, (memory-baseMemory)/requestCopies)
 		eighths := int(min(max(memory/(ampleMemory/8), 1), 8))
 		p.RelayBytes, p.Entries, p.LogBytes = maxRelayBytes/8*eighths, maxEntries/8*eighths, maxLogBytes/8*int64(eighths)
 	}
