@@ -2,12 +2,12 @@ package dag
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
 
+	"github.com/fanfold/fanfold/dag/jsonsyntax"
 	"github.com/fanfold/fanfold/dag/portable"
 )
 
@@ -27,65 +27,16 @@ func (e *decodeError) Unwrap() error { return e.cause }
 // explain rewords the error with which encoding/json has refused to decode data into a T. strict
 // says that unknown fields were disallowed.
 func explain[T any](cause error, data []byte, strict bool) error {
-	if text := syntaxMistake(data); text != "" {
-		return &decodeError{text, cause}
+	padded := append(bytes.Clone(data), ' ') // a token that is cut off counts as followed by a space
+	if mistake := jsonsyntax.Check(padded); mistake != nil {
+		mistake.Char = rune(padded[mistake.Offset]) // the stored texts name a byte
+		return &decodeError{mistake.Error(), cause}
 	}
 	c := typeChecker{window: newWindow(Bytes(data)), data: data, strict: strict}
 	if err := c.check(reflect.TypeFor[T](), "", nil); err != nil {
 		return &decodeError{err.Error(), cause}
 	}
 	return &decodeError{"json: cannot unmarshal the document", cause}
-}
-
-// syntaxContexts pairs the start of a SyntaxError's Problem with the stored wording.
-var syntaxContexts = [][2]string{
-	{"wants a value", "looking for beginning of value"},
-	{"wants a member's name", "looking for beginning of object key string"},
-	{"wants a colon", "after object key"},
-	{"wants a comma or '}'", "after object key:value pair"},
-	{"wants a comma or ']'", "after array element"},
-	{"wants the end of the document", "after top-level value"},
-	{"a control character", "in string literal"},
-	{"wants one of the escapes", "in string escape code"},
-	{"wants four hexadecimal digits", `in \u hexadecimal character escape`},
-}
-
-// syntaxMistake describes the first place where data is not JSON, or returns "".
-func syntaxMistake(data []byte) string {
-	// A token that is cut off counts as followed by a space. Check does not say what it expected
-	// in place of a zero byte, so it gets another control character.
-	data = append(bytes.Clone(data), ' ')
-	e, ok := errors.AsType[*SyntaxError](Check(Bytes(bytes.ReplaceAll(data, []byte{0}, []byte{1}))))
-	switch {
-	case !ok:
-		return ""
-	case strings.HasPrefix(e.Problem, "nested deeper"):
-		return portable.Sprintf("invalid character %q exceeded max depth", data[e.Offset-1])
-	case e.Offset == int64(len(data)):
-		return "unexpected end of JSON input"
-	}
-	return portable.Sprintf("invalid character %q %s", data[e.Offset], syntaxContext(e.Problem, string(data[:e.Offset])))
-}
-
-// syntaxContext names the place of a syntax error, given the text before it.
-func syntaxContext(problem, before string) string {
-	for _, pair := range syntaxContexts {
-		if strings.HasPrefix(problem, pair[0]) {
-			return pair[1]
-		}
-	}
-	for _, word := range []string{"true", "false", "null"} {
-		if strings.HasPrefix(problem, "wants "+word) {
-			return fmt.Sprintf("in literal %s (expecting '%c')", word, word[len(before)-strings.LastIndexByte(before, word[0])])
-		}
-	}
-	switch before = strings.TrimRight(before, "+-"); {
-	case strings.HasSuffix(before, "."):
-		return "after decimal point in numeric literal"
-	case strings.HasSuffix(before, "e"), strings.HasSuffix(before, "E"):
-		return "in exponent of numeric literal"
-	}
-	return "in numeric literal"
 }
 
 // typeChecker finds the first value of a valid document that does not fit its Go type.

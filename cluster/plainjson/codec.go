@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fanfold/fanfold/cluster/jsonsyntax"
+	"github.com/fanfold/fanfold/dag/jsonsyntax"
 )
 
 // maxErrorText limits how much of a request an error repeats, in characters.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,7 +30,7 @@ func TestModel_UsesOnlyTheDataTypesOfDag(t *testing.T) {
 	for line := range strings.Lines(string(listed)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exports[path] = file
-		if strings.HasPrefix(path, "github.com/") && path != dag && path != dag+"/portable" && !strings.HasSuffix(path, "/model") {
+		if strings.HasPrefix(path, "github.com/") && !slices.Contains([]string{dag, dag + "/jsonsyntax", dag + "/portable"}, path) && !strings.HasSuffix(path, "/model") {
 			t.Errorf("the model depends on %s", path)
 		}
 	}

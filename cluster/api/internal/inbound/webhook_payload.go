@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/convert"
-	"github.com/fanfold/fanfold/cluster/jsonsyntax"
+	"github.com/fanfold/fanfold/dag/jsonsyntax"
 	"github.com/fanfold/fanfold/fsm"
 )
 

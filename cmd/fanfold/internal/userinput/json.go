@@ -11,7 +11,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/fanfold/fanfold/cluster/jsonsyntax"
+	"github.com/fanfold/fanfold/dag/jsonsyntax"
 )
 
 // JSON returns the JSON document in raw, without surrounding white space. An error names the line,

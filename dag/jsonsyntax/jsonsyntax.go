@@ -1,12 +1,14 @@
 // Package jsonsyntax locates the first syntax error in a JSON document, for error messages. The
 // offsets and texts of encoding/json's errors are no basis for them: they differ between Go versions.
+// The texts here can reach the replicated state, and must not change.
 package jsonsyntax
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/dag/portable"
 )
 
 // maxDepth is the nesting limit of encoding/json.
@@ -36,7 +38,7 @@ func (e *Error) Error() string {
 	if e.Context == Truncated {
 		return string(Truncated)
 	}
-	return fmt.Sprintf("invalid character %q %s", e.Char, e.Context)
+	return portable.Sprintf("invalid character %q %s", e.Char, e.Context)
 }
 
 // Check returns the first error in doc, or nil if json.Valid accepts it.
@@ -183,7 +185,7 @@ func (s *scanner) number() {
 func (s *scanner) literal(word string) {
 	for i, c := range word {
 		if !s.accept(word[i : i+1]) {
-			s.fail(Context(fmt.Sprintf("in literal %s (expecting %q)", word, c)))
+			s.fail(Context(portable.Sprintf("in literal %s (expecting %q)", word, c)))
 		}
 	}
 }
