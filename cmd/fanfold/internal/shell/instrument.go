@@ -181,10 +181,8 @@ func (w *rewriter) binary(c *syntax.BinaryCmd, pos position, piped bool) (grep b
 
 func (w *rewriter) call(s *syntax.Stmt, c *syntax.CallExpr, pos position, piped bool) (grep bool) {
 	grep = greps.MatchString(w.program(c))
-	if script := w.scriptOf(c); script != nil && pos == final {
-		w.script(script, final)
-	} else if script != nil {
-		w.script(script, inner)
+	if script := scriptOf(c); script != nil {
+		w.script(script, pos, slices.Contains(launchers, w.program(c)))
 	}
 	// With set -E, the stage's subshells would run an ERR trap that the original does not.
 	if piped && !errTrap.MatchString(w.line) {
@@ -233,15 +231,12 @@ func (w *rewriter) stage(s *syntax.Stmt, c *syntax.CallExpr, mayNotMatch bool) {
 	}
 }
 
-// scriptOf returns the argument of sh -c if the command runs it, and otherwise nil.
-func (w *rewriter) scriptOf(c *syntax.CallExpr) *syntax.Word {
-	if !slices.Contains(launchers, w.program(c)) {
-		return nil
-	}
+// scriptOf returns the argument of sh -c, or nil.
+func scriptOf(c *syntax.CallExpr) *syntax.Word {
 	var words []string
 	for _, word := range c.Args {
 		switch text := word.Lit(); {
-		case text == "echo" || text == "printf": // as in xargs echo sh -c
+		case filepath.Base(text) == "echo" || filepath.Base(text) == "printf": // as in xargs echo sh -c
 			return nil
 		case !strings.HasPrefix(text, "-") && IsScript(words):
 			return word
@@ -254,8 +249,11 @@ func (w *rewriter) scriptOf(c *syntax.CallExpr) *syntax.Word {
 
 // script instruments the argument of sh -c. The outer shell's expansions within double quotes are
 // replaced by tokens meanwhile. Unquoted ones would be split into words, so they leave it
-// unchanged.
-func (w *rewriter) script(word *syntax.Word, pos position) {
+// unchanged. Unless a launcher runs it, it changes only if the rule for a final grep requires that.
+func (w *rewriter) script(word *syntax.Word, pos position, launched bool) {
+	if pos == chained {
+		pos = inner
+	}
 	var text strings.Builder
 	var expansions []string
 	literal := func(part syntax.WordPart) {
@@ -280,7 +278,8 @@ func (w *rewriter) script(word *syntax.Word, pos position) {
 		}
 	}
 	rewritten := instrument(text.String(), pos)
-	if rewritten == text.String() || len(expansion.FindAllString(rewritten, -1)) != len(expansions) {
+	needed := launched || strings.Contains(strings.TrimPrefix(rewritten, helpers), "fanfold_final")
+	if !needed || rewritten == text.String() || len(expansion.FindAllString(rewritten, -1)) != len(expansions) {
 		return
 	}
 	quoted := expansion.ReplaceAllStringFunc(strings.ReplaceAll(rewritten, "'", `'"'"'`), func(token string) string {

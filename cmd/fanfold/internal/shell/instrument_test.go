@@ -93,6 +93,7 @@ func TestInstrument_ChangesOnlyTheExitCodeOfAGrepWithoutMatches(t *testing.T) {
 		{"grep x missing | cat", 0, "grep"},
 		{"grep x | cat; true", 0, ""},
 		{"env A=b nice -n 1 bash -eo pipefail -c 'grep x | cat'", 0, ""},
+		{`own() { "$@"; }; own sh -c 'cat | grep x'`, 0, ""},
 		{"set -e; . ./lib.sh; parse | cat", 0, "parse"},
 		{"bash -eo pipefail -c '. ./lib.sh; parse | grep x'", 1, "parse"},
 		{`sh -ec ". ./lib.sh; parse \"$WORD\" | cat"`, 0, "parse"},
