@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,6 +70,9 @@ type Config struct {
 
 func (c *Config) stderr() io.Writer { return output.Behind(c.Err) }
 
+// outAsDirectory matches where an empty {out} would name the root directory, as in rm -r {out}/*.
+var outAsDirectory = regexp.MustCompile(`\{out\}["']*/`)
+
 // Run runs the command for every input that has no valid result from an unfinished earlier run of
 // the same command line.
 func Run(ctx context.Context, c Config) (err error) {
@@ -85,7 +89,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		r.stdout = position{fileID(info), info.Size()}
 	}
 	if r.command.writesOut() && c.Output == "" {
-		if c.Strict {
+		if c.Strict || slices.ContainsFunc(c.Command, outAsDirectory.MatchString) {
 			return exit.Usagef("{out} requires --output")
 		}
 		fmt.Fprintln(c.Err, "warning: {out} in the command is empty without --output")
