@@ -96,8 +96,8 @@ func TestPython_PipInstallsTheFolder(t *testing.T) {
 func python(t *testing.T, address string, args ...string) *exec.Cmd {
 	t.Helper()
 	path, err := exec.LookPath("python3")
-	if err != nil {
-		t.Skip("there is no python3 on this machine: the Python package is not tested")
+	if err != nil || exec.Command(path, "-c", "import sys; sys.exit(sys.version_info < (3, 10))").Run() != nil {
+		t.Skip("needs Python 3.10 or later")
 	}
 	cmd := exec.CommandContext(t.Context(), path, args...)
 	cmd.Dir = filepath.Join(repository, "sdk", "python")
