@@ -145,7 +145,7 @@ func TestAttempts_AJobOutOfTimeSaysSo(t *testing.T) {
 	v := h.M.View()
 	defer v.Close()
 	e, err := v.Explain(id, "", nil)
-	if err != nil || len(e.Reasons) == 0 || !strings.HasSuffix(e.Reasons[0].Text, why) {
+	if err != nil || len(e.Reasons) == 0 || !strings.HasSuffix(e.Reasons[0].Text, "the job exceeded its timeout of 500ms before step s finished") {
 		t.Errorf("explained as %+v, %v", e.Reasons, err)
 	}
 	if a := h.Apply(fsmtest.Save(g, 0, "", 1, `1`)).Answers[0]; a.Refusal == nil ||
