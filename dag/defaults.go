@@ -30,7 +30,7 @@ func ParseDefaults(data []byte) (Options, error) {
 	o := Options{
 		Queue: all.Queue, Priority: all.Priority, TimeoutMS: all.TimeoutMS, HardTimeoutMS: all.HardTimeoutMS,
 		HeartbeatMS: all.HeartbeatMS, QueueWaitMS: all.QueueWaitMS, PartitionBy: all.PartitionBy, PartitionAs: all.PartitionAs,
-		Retry: all.Retry, Durable: all.Durable,
+		Retry: all.Retry, Durable: all.Durable, AtMostOnce: all.AtMostOnce,
 	}
 	b := NewBuilder("defaults")
 	b.Output(b.Task("defaults", Step{Task: "defaults", Input: Input(), Options: o}))
@@ -87,7 +87,8 @@ func (s *Step) withDefaults(d Options, unset []string) Options {
 	open := func(option string) bool { return !slices.Contains(unset, option) }
 	fill(&o.Queue, d.Queue)
 	fill(&o.Priority, d.Priority)
-	o.Durable = o.Durable || d.Durable && s.mayBeFunction()
+	o.AtMostOnce = o.AtMostOnce || d.AtMostOnce
+	o.Durable = (o.Durable || d.Durable && s.mayBeFunction()) && !o.AtMostOnce
 	// A default must not contradict the other timeout, if the step sets that one.
 	if open("timeout_ms") && (o.HardTimeoutMS == 0 || d.TimeoutMS <= o.HardTimeoutMS) {
 		fill(&o.TimeoutMS, d.TimeoutMS)

@@ -25,6 +25,9 @@ func (c *checker) function(s *Step) {
 	if s.Function() && !s.mayBeFunction() {
 		c.addf("a durable function must be a single task without undo and finally: for a list, run it in a child job for each item")
 	}
+	if s.Function() && s.Options.AtMostOnce {
+		c.addf("a durable function is replayed, so it cannot run at most once: give that option to a task that it calls")
+	}
 	if s.Undo != nil && s.Undo.Options.Durable {
 		c.addf("a compensation cannot be a durable function")
 	}

@@ -206,6 +206,9 @@ type Options struct {
 	// Durable makes the task of a StepTask a durable function, which has a journal and can wait for
 	// child jobs, timers and signals without occupying a worker. Requires cluster version 6.
 	Durable bool `json:"durable,omitempty"`
+	// AtMostOnce makes a task fail instead of running again, whatever has ended its attempt: an error,
+	// a crash or a shutdown. It overrides Retry and CopySlow. Requires cluster version 7.
+	AtMostOnce bool `json:"at_most_once,omitempty"`
 }
 
 // Retry is a retry policy in integers, so that every replica computes the same delay.

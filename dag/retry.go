@@ -19,13 +19,16 @@ const (
 )
 
 // WithDefaults returns the options with the Default constants in place of zero fields. Fields
-// without such a constant stay zero.
+// without such a constant stay zero. It also sets the fields that AtMostOnce overrides.
 func (o Options) WithDefaults() Options {
 	fill(&o.Queue, DefaultQueue)
 	fill(&o.Priority, DefaultPriority)
 	fill(&o.MaxParallel, DefaultMaxParallel)
 	fill(&o.FanIn, DefaultFanIn)
 	o.Retry = o.Retry.WithDefaults()
+	if o.AtMostOnce {
+		o.Retry.MaxAttempts, o.Retry.CrashLimit, o.CopySlow = 1, 1, false
+	}
 	return o
 }
 

@@ -76,6 +76,8 @@ var fieldsSince = map[string]uint32{
 	"finally": 5, "job_timeout_ms": 5, "plan_queue": 5, "plan_scope": 5,
 
 	"as": 6, "durable": 6, "partition_as": 6, "lock_by": 6, "lock_scope": 6,
+
+	"at_most_once": 7,
 }
 
 const upgradeRule = "when all nodes run this release, say `fanfold cluster upgrade finish`"
@@ -83,19 +85,22 @@ const upgradeRule = "when all nodes run this release, say `fanfold cluster upgra
 // Version4Error returns the error with which release 0.2 rejects an encoded graph, or nil if that
 // release can decode it. A job stores the error of a rejected plan in the replicated state, so
 // until the cluster is at version 5, every replica must produce the text of that release.
-func Version4Error(data []byte) error { return olderError(data, true) }
+func Version4Error(data []byte) error { return olderError(data, 4) }
 
 // Version5Error is Version4Error for release 0.3, and for clusters below version 6.
-func Version5Error(data []byte) error { return olderError(data, false) }
+func Version5Error(data []byte) error { return olderError(data, 5) }
 
-// olderError decodes a graph as a release that lacks the fields of version 6. It renames those
+// Version6Error is Version4Error for release 0.4, and for clusters below version 7.
+func Version6Error(data []byte) error { return olderError(data, 6) }
+
+// olderError decodes a graph as the release of an older cluster version. It renames the later
 // fields, so that encoding/json rejects them at the same point, and restores the names in the
-// error.
-func olderError(data []byte, version4 bool) error {
+// error. The fields of version 5 are left to rejectLaterField.
+func olderError(data []byte, version uint32) error {
 	swap := make(map[string]string)
 	var texts []string
 	for _, field := range slices.Sorted(maps.Keys(fieldsSince)) {
-		if fieldsSince[field] > 5 {
+		if fieldsSince[field] > max(version, 5) {
 			other := "_" + field[1:]
 			swap[field], swap[other] = other, field
 			for _, format := range []string{"unknown field %q", "the field %q is repeated"} {
@@ -108,7 +113,7 @@ func olderError(data []byte, version4 bool) error {
 		data = bytes.Clone(data)
 		renameFields(newWindow(Bytes(data)), data, swap)
 	}
-	_, err := decode(data, 0, version4)
+	_, err := decode(data, 0, version == 4)
 	if err == nil {
 		return nil
 	}

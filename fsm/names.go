@@ -236,6 +236,9 @@ const (
 	VersionSilence = meta.VersionSilence
 	// VersionProcessCrash is the version from which FailTask may report a crash.
 	VersionProcessCrash = meta.VersionProcessCrash
+	// VersionAtMostOnce is the version from which tasks may run at most once, and releases may say that
+	// a task has not started.
+	VersionAtMostOnce = meta.VersionAtMostOnce
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = meta.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.
@@ -499,6 +502,8 @@ type (
 	Subject = view.Subject
 	// LongAttempt is an attempt that has run for long, or that should have stopped.
 	LongAttempt = view.LongAttempt
+	// FailingWorker is a worker whose latest attempts of a task have all failed.
+	FailingWorker = view.FailingWorker
 	// LostWorker describes a session that ended without a graceful shutdown.
 	LostWorker = meter.LostWorker
 	// LostTask is a task that a lost worker held.

@@ -102,7 +102,10 @@ func (t Tx) typedGraph(doc []byte) []byte {
 
 // tooNew reports whether a plan is invalid for the release that some replicas may still run.
 func (t Tx) tooNew(plan []byte) bool {
-	return !t.Since(meta.VersionTypedValues) && dag.Version5Error(plan) != nil
+	if !t.Since(meta.VersionTypedValues) {
+		return dag.Version5Error(plan) != nil
+	}
+	return !t.Since(meta.VersionAtMostOnce) && dag.Version6Error(plan) != nil
 }
 
 // withQueue assigns a queue to the steps of a plan that have none. It returns an invalid plan

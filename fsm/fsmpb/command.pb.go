@@ -3755,7 +3755,8 @@ func (x *TaskKind) GetTypes() string {
 type CloseSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Lost          bool                   `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"` // if true, each lease counts as a crash; otherwise its task is requeued
+	Lost          bool                   `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"`           // if true, each lease counts as a crash; otherwise its task is requeued
+	Unstarted     bool                   `protobuf:"varint,3,opt,name=unstarted,proto3" json:"unstarted,omitempty"` // the worker has started none of the tasks that it still holds; since version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3800,6 +3801,13 @@ func (x *CloseSession) GetSession() uint64 {
 func (x *CloseSession) GetLost() bool {
 	if x != nil {
 		return x.Lost
+	}
+	return false
+}
+
+func (x *CloseSession) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
 	}
 	return false
 }
@@ -4570,6 +4578,7 @@ type ReleaseTask struct {
 	LeaseLost bool                   `protobuf:"varint,4,opt,name=lease_lost,json=leaseLost,proto3" json:"lease_lost,omitempty"` // the worker stopped the handler because it could not reach the cluster; since version 6
 	// The worker does not report lost leases, and has reconnected since the grant. Since version 6.
 	AfterReconnect bool `protobuf:"varint,5,opt,name=after_reconnect,json=afterReconnect,proto3" json:"after_reconnect,omitempty"`
+	Unstarted      bool `protobuf:"varint,6,opt,name=unstarted,proto3" json:"unstarted,omitempty"` // the handler was not called; since version 7
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4635,6 +4644,13 @@ func (x *ReleaseTask) GetLeaseLost() bool {
 func (x *ReleaseTask) GetAfterReconnect() bool {
 	if x != nil {
 		return x.AfterReconnect
+	}
+	return false
+}
+
+func (x *ReleaseTask) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
 	}
 	return false
 }
@@ -8116,10 +8132,11 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05slots\x18\x02 \x01(\rR\x05slots\"4\n" +
 	"\bTaskKind\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05types\x18\x02 \x01(\tR\x05types\"<\n" +
+	"\x05types\x18\x02 \x01(\tR\x05types\"Z\n" +
 	"\fCloseSession\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x12\n" +
-	"\x04lost\x18\x02 \x01(\bR\x04lost\"(\n" +
+	"\x04lost\x18\x02 \x01(\bR\x04lost\x12\x1c\n" +
+	"\tunstarted\x18\x03 \x01(\bR\tunstarted\"(\n" +
 	"\fDrainSession\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\"S\n" +
 	"\vSetPrefetch\x12\x18\n" +
@@ -8174,14 +8191,15 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
 	"\x05stack\x18\x03 \x01(\tR\x05stack\x12\x18\n" +
 	"\adetails\x18\x04 \x01(\tR\adetails\x12\x14\n" +
-	"\x05cause\x18\x05 \x01(\tR\x05cause\"\xc9\x01\n" +
+	"\x05cause\x18\x05 \x01(\tR\x05cause\"\xe7\x01\n" +
 	"\vReleaseTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x1d\n" +
 	"\n" +
 	"lease_lost\x18\x04 \x01(\bR\tleaseLost\x12'\n" +
-	"\x0fafter_reconnect\x18\x05 \x01(\bR\x0eafterReconnect\"\x81\x01\n" +
+	"\x0fafter_reconnect\x18\x05 \x01(\bR\x0eafterReconnect\x12\x1c\n" +
+	"\tunstarted\x18\x06 \x01(\bR\tunstarted\"\x81\x01\n" +
 	"\vTimeOutTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +

@@ -171,3 +171,66 @@ func TestSuspects_IsolationIsExplainedAndCanBeLifted(t *testing.T) {
 		f.h.CheckColdReplica()
 	}
 }
+
+// probe submits an instant task, and returns how long it waits for a worker.
+func (f *fleet) probe() (waitedMS int64) {
+	name, began := fmt.Sprint("probe", f.h.Index), f.h.Now
+	f.apply(fsmtest.Submit(name, oneTask(f.h.T.(*testing.T), "t", dag.Options{}), "1"))
+	for f.h.State(name) == record.JobRunning && f.h.Now < began+60_000 {
+		f.run(f.h.Now + 2_000)
+	}
+	return f.h.Now - began
+}
+
+func TestSuspects_UnrelatedWorkWaitsAtMost15Seconds(t *testing.T) {
+	for _, c := range []struct {
+		fleet          fleet
+		workers, tasks int
+	}{{fleet{slots: 20}, 3, 6}, {fleet{slots: 8, shared: true}, 2, 2}, {fleet{slots: 8, prefetch: 16}, 5, 5}} {
+		f := c.fleet
+		f.h = atLatestVersion(t)
+		for i := range 10 { // another pool must not make room for closed hosts
+			f.apply(fsmtest.OpenWorker(fmt.Sprint("other", i), 1, "other"))
+		}
+		for range c.workers {
+			f.start()
+		}
+		f.submit(oneTask(t, "t", dag.Options{}), slices.Repeat([]int{9_000_000}, c.tasks)...)
+		for evictions := 1; evictions <= 5; evictions++ { // the last two lead to repeated trials
+			f.run(f.h.Now + 70_000)
+			f.evict(f.sessions...)
+			f.run(f.h.Now + 2_000)
+			if ms := f.probe(); ms > 15_000 {
+				t.Errorf("%d workers, eviction %d: a new task has waited %d ms", c.workers, evictions, ms)
+			}
+			if dead := f.h.M.State.Dead; dead > 0 && evictions < 5 {
+				t.Errorf("%d workers: %d evictions have killed %d long tasks", c.workers, evictions, dead)
+			}
+		}
+		f.h.CheckColdReplica()
+	}
+}
+
+func TestSuspects_ARepeatedTrialClosesASingleWorkerUntilItIsLifted(t *testing.T) {
+	f := fleet{h: atLatestVersion(t), slots: 4}
+	f.start()
+	f.submit(oneTask(t, "t", dag.Options{}), 9_000_000)
+	for range 4 {
+		f.run(f.h.Now + 300_000)
+		f.evict(f.sessions...)
+	}
+	f.run(f.h.Now + 2_000)
+	if ms := f.probe(); ms < 60_000 {
+		t.Fatalf("a task has started beside a repeated trial after %d ms", ms)
+	}
+	f.apply(fsmtest.Submit("waits", oneTask(t, "t", dag.Options{}), "1"))
+	v := f.h.M.View()
+	defer v.Close()
+	if e, err := v.Explain(fsmtest.JobID("waits"), "", nil); err != nil || !strings.Contains(e.Reasons[0].Text, "retry-now "+fsmtest.JobID("j0").String()) {
+		t.Errorf("explained as %+v: %v", e, err)
+	}
+	f.apply(fsmtest.RetryNow(fsmtest.JobID("j0")))
+	if ms := f.probe(); ms > 2_000 {
+		t.Errorf("a task has waited %d ms after retry-now", ms)
+	}
+}

@@ -155,11 +155,11 @@ func TestSuspects_OnlyThePoisonTaskFails(t *testing.T) {
 	}{
 		{"four-second neighbors", fleet{slots: 8, reopen: true}, 1, 0, beside(7, 4_000, -500), 3, 3},
 		{"hour-long neighbors", fleet{slots: 8}, 1, 0, beside(7, 3_600_000, -500), 3, 4},
-		{"a slow culprit", fleet{slots: 4}, 1, 0, beside(3, 900_000, -300_000), 3, 5},
+		{"a slow culprit", fleet{slots: 4}, 1, 0, beside(3, 900_000, -300_000), 3, 7},
 		{"a slow culprit among many", fleet{slots: 32}, 1, 0, beside(31, 36_000_000, -300_000), 3, 9},
 		{"a quick culprit among many", fleet{slots: 64, shared: true}, 1, 0, beside(63, 3_600_000, -500), 3, 6},
 		{"slow culprits on two workers", fleet{slots: 8}, 2, 0, beside(13, 36_000_000, -60_000, -70_000, -300_000), 3, 24},
-		{"nothing but culprits", fleet{slots: 6}, 1, 0, beside(6, -20_000), 6, 14},
+		{"nothing but culprits", fleet{slots: 6}, 1, 0, beside(6, -20_000), 6, 20},
 		{"prefetch", fleet{slots: 2, prefetch: 40}, 1, 0, slices.Concat(beside(20, 2, -1), beside(30, 2)), 3, 3},
 		{"one slot each", fleet{slots: 1}, 3, 0, beside(5, 700, -500), 3, 3},
 		{"three culprits", fleet{slots: 4}, 2, 0, slices.Concat(beside(5, 2_000, -500), beside(5, 2_000, -100, -900)), 3, 12},
@@ -258,6 +258,7 @@ func TestSuspects_MassLossDoesNotDelayRecovery(t *testing.T) {
 func TestSuspects_WaitingForATrial(t *testing.T) {
 	t.Run("version 5", func(t *testing.T) { waitForATrial(t, meta.Version5, meta.Version5, 1) })
 	t.Run("upgraded", func(t *testing.T) { waitForATrial(t, meta.Version5, meta.Version, 1) })
+	t.Run("upgraded from 6", func(t *testing.T) { waitForATrial(t, meta.Version6, meta.Version, 3) })
 	t.Run("latest", func(t *testing.T) { waitForATrial(t, meta.Version, meta.Version, 3) })
 }
 

@@ -59,6 +59,8 @@ func TestGolden_Records(t *testing.T) {
 	ahead.Slots = []*dispatch.SlotGroup{{Session: &ahead, Queue: 1, Slots: 3, Pass: 6, Prefetch: 300}}
 	parted := *s
 	parted.Away = true
+	failing := *s
+	failing.DrainedMS, failing.Failures = 7, []dispatch.Failures{{Kind: 1, Count: 300, FirstMS: 8, LastMS: 9}}
 	l := &dispatch.Lease{Ref: record.TaskRef{Job: id, Step: 1, Shard: 2}, Queue: 4, Kind: 5,
 		Part: 78, Revoked: true, Cause: "JOB_FAILED", GrantedMS: 5, LimitMS: 6, PulseMS: 7}
 	st := meta.State{Index: 300, Term: 2, NowMS: 5, NextSeq: 6, NextSession: 7, Cluster: [16]byte(id), Version: meta.Version1}
@@ -105,6 +107,8 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "lease", Encode: func() []byte { return dispatch.EncodeLease(l) }, Decode: func(b []byte) any { return dispatch.DecodeLease(b) }, Want: l},
 		{Name: "session (away)", Encode: parted.Encode,
 			Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(parted.Encode())},
+		{Name: "session (failures)", Encode: failing.Encode,
+			Decode: func(b []byte) any { return string(dispatch.DecodeSession(9, b).Encode()) }, Want: string(failing.Encode())},
 		{Name: "state", Encode: st.Encode, Decode: func(b []byte) any { return meta.DecodeState(b) }, Want: st},
 		{Name: "attempt", Encode: at.Encode, Decode: func(b []byte) any { return string(job.DecodeAttempt(b).Encode()) }, Want: string(at.Encode())},
 		{Name: "checkpoint", Encode: sv.Encode, Decode: func(b []byte) any { return job.DecodeCheckpoint(b) }, Want: sv},

@@ -123,6 +123,14 @@ func (m *Machine) TakeReading(afterSession uint64) txn.MeterReading {
 	return r
 }
 
+// LastSuccesses returns, by task name, the wall time of the latest success in a namespace that this
+// node has seen since it started.
+func (m *Machine) LastSuccesses(namespace string) map[string]int64 {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	return m.Meters.LastSuccesses(namespace)
+}
+
 // BacklogView returns a view, which the caller must close, and the value of txn.MeterReading.Routes
 // at the same index.
 func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err error) {

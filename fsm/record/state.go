@@ -129,6 +129,7 @@ var Moves = []Move{
 	{TaskBlocked, "EmptyList", TaskSuccess},
 	{TaskScheduled, "EmptyList", TaskSuccess},
 	{TaskPending, "ChangeInput", TaskBlocked},
+	{TaskPending, "AvoidWorker", TaskRetry},
 }
 
 // ParseTaskState is the inverse of TaskState.String.

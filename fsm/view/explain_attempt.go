@@ -24,9 +24,12 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 		return r
 	}
 	r.Worker, r.SinceMS = a.Worker, x.v.State.Shown(a.Ended)
-	if a.Why == job.EndWorkerLost {
+	switch a.Why {
+	case job.EndWorkerLost:
 		r.Text = "its worker " + a.Worker + " was lost; waiting to run again"
-	} else {
+	case job.EndReleased:
+		r.Text = "the free workers keep failing this task; waiting for another"
+	default:
 		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry", tk.Attempts, x.sp.Retry.MaxAttempts, a.Worker, x.lastError(ref))
 	}
 	return r

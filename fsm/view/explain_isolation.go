@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -61,4 +62,14 @@ func (x *explainer) liftHint() string {
 		return ""
 	}
 	return "; to skip that, run `fanfold job retry-now " + x.j.ID.String() + "`"
+}
+
+// trialHint says how to end the trial that a session runs, if it runs one.
+func (x *explainer) trialHint(session uint64) string {
+	host := dispatch.DecodeSession(session, x.v.Disk.MustGet(record.KeySession(session))).Host()
+	b := x.v.Disk.Get(record.KeyLease(session, host.First))
+	if b == nil || x.v.State.Version < meta.VersionWorkerLoss {
+		return ""
+	}
+	return "; to end that, run `fanfold job retry-now " + dispatch.DecodeLease(b).Ref.Job.String() + "`"
 }

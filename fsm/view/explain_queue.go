@@ -93,7 +93,7 @@ func limitText(l LimitFull, partition string) string {
 func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool) {
 	var serving, elsewhere, draining, away, others, stuck, hosts []string
 	version := x.j.Opts.GetVersion()
-	var slots, left uint64
+	var slots, left, host uint64
 	for _, s := range x.v.sessionsOffering(x.j.Namespace, kind) {
 		at := slices.IndexFunc(s.Queues, func(q QueueSlots) bool { return q.Queue == w.Queue })
 		switch {
@@ -111,7 +111,7 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 				stuck = append(stuck, s.Worker)
 			}
 			if s.Hosting {
-				hosts = append(hosts, s.Worker)
+				hosts, host = append(hosts, s.Worker), s.ID
 			}
 			slots += uint64(s.Queues[at].Slots)
 			left += uint64(s.Queues[at].Slots - min(s.Queues[at].Slots, s.Queues[at].Used))
@@ -126,6 +126,10 @@ func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool)
 			Why: WhyNoWorker, Queue: w.Queue, Position: position,
 			Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + otherVersion(x.j.ID, version, others),
 		})
+	case left == 0 && len(hosts) == len(serving):
+		text := fmt.Sprintf("every worker that runs task %s in queue %s is isolating tasks after a crash; position %s in the queue",
+			kind, w.Queue, positionText(w))
+		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: position, Text: text + listed("; the workers are ", hosts) + x.trialHint(host)})
 	case left == 0:
 		text := fmt.Sprintf("all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue",
 			slots, len(serving), kind, w.Queue, positionText(w))

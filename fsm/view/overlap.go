@@ -17,7 +17,7 @@ type overlapRules struct {
 	limits []*dispatch.Limit // those that forbid overlap
 }
 
-func (r *overlapRules) allow(j *job.Job, g *dag.Graph, queue, kind string) bool {
+func (r *overlapRules) allow(j *job.Job, g *dag.Graph, step uint32, queue, kind string) bool {
 	if r.v.State.Version < meta.VersionSilence {
 		return false
 	}
@@ -33,7 +33,7 @@ func (r *overlapRules) allow(j *job.Job, g *dag.Graph, queue, kind string) bool 
 	limited := slices.ContainsFunc(r.limits, func(l *dispatch.Limit) bool {
 		return l.Bounds(&dispatch.Queue{Namespace: j.Namespace, Name: queue}, &dispatch.Kind{Name: kind})
 	})
-	return !limited && !j.Exclusive(g, r.load)
+	return !limited && !j.Exclusive(r.v.Disk, g, step, r.load)
 }
 
 func (r *overlapRules) load(id record.JobID) (*job.Job, *dag.Graph) {

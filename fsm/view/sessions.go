@@ -144,7 +144,7 @@ func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue str
 		TimeoutMS: s.Options.TimeoutMS, HardTimeoutMS: s.Options.HardTimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
 		Saved: tk.Saves > 0, Journal: journal, Headers: j.Opts.GetHeaders(),
 		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
-		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), MayOverlap: overlaps.allow(j, g, queue, kind),
+		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s), MayOverlap: overlaps.allow(j, g, l.Ref.Step, queue, kind), AtMostOnce: s.Options.AtMostOnce,
 	}
 }
 

@@ -25,7 +25,7 @@ func TestLeases_RepeatTheGrantsOfApply(t *testing.T) {
 	seen := map[string]bool{}
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(meta.Version), fsmtest.OpenWorker("w", 100, "t", "u"))
-	graphs := append(fsmtest.Graphs(t), fsmtest.Choosing(t), fsmtest.OneStep(t, dag.Options{HardTimeoutMS: 200}))
+	graphs := append(fsmtest.Graphs(t), fsmtest.Choosing(t), fsmtest.OneStep(t, dag.Options{HardTimeoutMS: 200, AtMostOnce: true}))
 	for i, g := range graphs {
 		submit := fsmtest.With(fsmtest.Submit(fmt.Sprint(i), g, `[1,2]`), &fsmpb.JobOptions{Headers: map[string]string{"a": "b"}})
 		for grants := h.Apply(submit).Grants; len(grants) > 0; {

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/pool"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -129,10 +130,33 @@ func (d *Dispatcher) CheckSessions(inRanges func(*Session) map[uint32]uint32, ba
 			}
 		}
 	}
+	d.checkPoolHealth(bad)
 	if !maps.Equal(revoked, d.revoked) {
 		bad("the revoked leases by job are %v, and the dispatcher counts %v", revoked, d.revoked)
 	}
 	return leases
+}
+
+// checkPoolHealth recounts the live and failing members of every pool.
+func (d *Dispatcher) checkPoolHealth(bad func(string, ...any)) {
+	counted := make(map[*pool.Pool[*SlotGroup]]pool.Health)
+	for _, s := range d.sessions { // Order-independent: only counts.
+		for _, g := range s.pooled() {
+			h := counted[g.member.Pool()]
+			if s.Live() {
+				h.Live++
+				for _, f := range s.Failures {
+					h.AddFailing(f.Kind, 1)
+				}
+			}
+			counted[g.member.Pool()] = h
+		}
+	}
+	for p, h := range counted { // Order-independent: only checks.
+		if h.Live != p.Health.Live || !maps.Equal(h.Failing, p.Health.Failing) {
+			bad("the pool of session %d has the health %v, and says %v", p.Model.Session.ID, h, p.Health)
+		}
+	}
 }
 
 // CheckFreeSlots checks that no waiting task could run in a free slot. mayPrefetch reports whether

@@ -60,14 +60,14 @@ func (g *SlotGroup) hasIdleSlot() bool {
 
 // mayHost reports whether the session could run the suspects of a class.
 func (s *Session) mayHost(c *class) bool {
-	return !s.Away && !s.Draining && s.offersLane(c.kind&^laneTrial)
+	return s.Live() && s.offersLane(c.kind&^laneTrial)
 }
 
 // OpenHosts makes the hosts of a queue take all waiting suspects, and ordinary tasks beside them.
 func (d *Dispatcher) OpenHosts(queue uint32) {
 	d.work.Visits += len(d.trialHosts)
 	for _, s := range d.trialHosts {
-		if s.host.Closed() && s.Group(queue) != nil {
+		if s.host.Reserved && !s.host.Open() && s.Group(queue) != nil {
 			s.host.OpenNow(d.state.NowMS)
 			d.touchSession(s)
 			d.lookAtQueuesOf(s)
@@ -98,6 +98,10 @@ func (d *Dispatcher) matchTrials() {
 			d.touchSession(s)
 		}
 	}
+	admits := d.state.Version >= meta.VersionWorkerLoss
+	if admits {
+		d.admitWork()
+	}
 	for _, id := range slices.Clone(d.trialQueues) {
 		q, waits := d.names.Queues[id], false
 		for _, c := range slices.Clone(q.trialClasses()) {
@@ -124,6 +128,9 @@ func (d *Dispatcher) matchTrials() {
 		if claimed == 0 && s.host.Release() {
 			d.touchSession(s)
 			d.lookAtQueuesOf(s)
+		}
+		if at := s.host.AdmitAtMS(); admits && s.host.Closed() && at > d.state.NowMS {
+			d.wakeForTrials(at)
 		}
 		return !s.host.Reserved && !s.host.Running()
 	})
@@ -221,8 +228,8 @@ func (d *Dispatcher) startTrials(q *Queue, c *class) {
 		d.work.Visits++
 		g := q.slotGroups[i]
 		s := g.Session
-		// An open host also prefetches suspects, or ordinary tasks would always be ahead of them.
-		hasRoom := g.hasIdleSlot() || s.host.Open() && s.Shared == 0 && g.Free() > 0 && d.mayPrefetch(q)
+		// A host that is not closed also prefetches suspects, or ordinary tasks would always be ahead of them.
+		hasRoom := g.hasIdleSlot() || (s.host.Open() || s.host.Admits) && s.Shared == 0 && g.Free() > 0 && d.mayPrefetch(q)
 		if !hasRoom || !s.host.Accepts(next.Suspect, d.state.NowMS, s.usedSlots() == 0) || !s.mayHost(c) {
 			i++
 			continue
@@ -286,6 +293,12 @@ func (d *Dispatcher) claimSlots(g *SlotGroup, next nextTrial, n uint64) uint64 {
 		d.wakeForTrials(at)
 	}
 	slots := uint64(cmp.Or(s.Shared, g.Slots))
+	if s.host.Admits { // ordinary tasks may keep its other slots for long
+		slots = uint64(g.rank().Idle)
+		if slots == 0 {
+			s.claimed = max(s.claimed, 1)
+		}
+	}
 	n = min(n, slots-min(slots, s.claimed))
 	s.claimed += n
 	return n

@@ -138,6 +138,9 @@ func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 // MayGrantRange reports whether a slot group may be granted several items at once. That requires
 // that they are all prefetched, and that no fairness key or limit has to count them one by one.
 func (d *Dispatcher) MayGrantRange(q *Queue, g *SlotGroup) bool {
+	if g.Session.host.Isolating() { // trialLeases would see a range between two suspects only after a restart
+		return false
+	}
 	return g.Session.Shared == 0 && g.idle() == 0 && len(q.partitions)+len(q.limits) == 0 && d.crossQueueLimits == 0
 }
 

@@ -40,6 +40,26 @@ func (s *Session) updateRanks() {
 	for _, g := range s.pooled() {
 		g.updateRank()
 	}
+	s.countAsLive(s.Live())
+}
+
+// countAsLive adds a session to the health of its pools, or removes it.
+func (s *Session) countAsLive(live bool) {
+	if live == s.counted {
+		return
+	}
+	s.counted = live
+	delta := -1
+	if live {
+		delta = 1
+	}
+	for _, g := range s.pooled() {
+		health := &g.member.Pool().Health
+		health.Live += delta
+		for _, f := range s.Failures {
+			health.AddFailing(f.Kind, delta)
+		}
+	}
 }
 
 // poolLists returns the lists that contain the pool of a member.
@@ -64,11 +84,13 @@ func (d *Dispatcher) joinPools(s *Session) {
 	key := pool.KeyOf(s.Version, slices.Sorted(maps.Keys(s.kindIDs)), queues)
 	for _, g := range s.pooled() {
 		g.member.Join(key, d.poolLists(g)...)
-		g.updateRank()
+		g.member.Pool().Model = g
 	}
+	s.updateRanks()
 }
 
 func (d *Dispatcher) leavePools(s *Session) {
+	s.countAsLive(false)
 	for _, g := range s.pooled() {
 		g.member.Leave(d.poolLists(g)...)
 	}

@@ -2,10 +2,10 @@ package dispatch
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/pool"
 	"github.com/fanfold/fanfold/fsm/internal/trial"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -35,6 +35,12 @@ type Session struct {
 	// past as the worker has been silent under serving leaders.
 	SilentSinceMS int64
 
+	// DrainedMS is when the worker announced its shutdown, from VersionWorkerLoss on.
+	DrainedMS int64
+	// Failures has an element for each kind of task whose latest attempt has failed here, in ascending
+	// order of kinds.
+	Failures []Failures
+
 	Announced      bool  // the worker has sent an Announce command
 	isolate        bool  // if it is lost, its tasks become suspects
 	disconnectedMS int64 // when it disconnected; set only with isolate
@@ -48,116 +54,11 @@ type Session struct {
 	Slots   []*SlotGroup // in the order of the worker's list
 	used    uint32       // with Shared: its leases, including revoked ones
 	dirty   bool
+	counted bool // as live, in the health of its pools
 	listed  bool // temporary mark of markedSharedPools
 	kindIDs map[uint32]bool
 	names   *Registry
 	leases  map[record.Fence]*Lease
-}
-
-func (s *Session) Encode() []byte {
-	e := record.NewEncoder(128)
-	e.Str(s.Namespace)
-	e.Str(s.Worker)
-	e.Int(s.OpenedMS)
-	e.Int(s.TtlMS)
-	e.Bool(s.Draining)
-	e.Bytes(s.Nonce)
-	e.Uint(uint64(len(s.Slots)))
-	for _, g := range s.Slots {
-		e.Uint(uint64(g.Queue))
-		e.Uint(uint64(g.Slots))
-		e.Uint(g.Pass)
-	}
-	e.Uint(uint64(s.Shared))
-	e.Bool(s.Strict)
-	e.Uint(s.Pass)
-	e.Uint(uint64(len(s.Kinds)))
-	for _, k := range s.Kinds {
-		e.Str(k.Name)
-		e.Str(k.Types)
-	}
-	e.Uint(uint64(len(s.Labels)))
-	for _, k := range slices.Sorted(maps.Keys(s.Labels)) {
-		e.Str(k)
-		e.Str(s.Labels[k])
-	}
-	silent := s.SilentSinceMS != 0 || s.host.HasGroup()
-	extended := s.Announced || s.host.Reserved || s.Key != 0 || silent
-	// Optional fields follow in the order of their introduction. Each is written only if it or a
-	// later one is set.
-	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) {
-		for _, g := range s.Slots {
-			e.Uint(uint64(g.Prefetch))
-		}
-	}
-	if extended || s.Away || s.Version != "" {
-		e.Bool(s.Away)
-	}
-	if extended || s.Version != "" {
-		e.Str(s.Version)
-	}
-	if extended {
-		e.Bool(s.Announced)
-		e.Bool(s.isolate)
-		e.Int(s.disconnectedMS)
-		e.Bool(s.host.Reserved)
-		e.Int(s.host.SinceMS)
-		e.Fence(s.host.First)
-		e.Int(s.host.UntilMS)
-	}
-	if s.Key != 0 || silent {
-		e.Uint(s.Key)
-	}
-	if silent {
-		e.Int(s.SilentSinceMS)
-	}
-	if s.host.HasGroup() {
-		s.host.EncodeGroup(&e)
-	}
-	return e
-}
-
-func DecodeSession(id uint64, b []byte) *Session {
-	d := record.NewDecoder("session", b)
-	s := &Session{ID: id, Namespace: d.Str(), Worker: d.Str(), OpenedMS: d.Int(), TtlMS: d.Int(), Draining: d.Bool(), Nonce: d.Bytes()}
-	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: d.U32(), Slots: d.U32(), Pass: d.Uint()})
-	}
-	s.Shared, s.Strict, s.Pass = d.U32(), d.Bool(), d.Uint()
-	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		s.Kinds = append(s.Kinds, &fsmpb.TaskKind{Name: d.Str(), Types: d.Str()})
-	}
-	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		if s.Labels == nil {
-			s.Labels = make(map[string]string)
-		}
-		k := d.Str()
-		s.Labels[k] = d.Str()
-	}
-	for i := 0; len(d.B) > 0 && !d.Bad && i < len(s.Slots); i++ {
-		s.Slots[i].Prefetch = d.U32()
-	}
-	if len(d.B) > 0 && !d.Bad {
-		s.Away = d.Bool()
-	}
-	if len(d.B) > 0 && !d.Bad {
-		s.Version = d.Str()
-	}
-	if len(d.B) > 0 && !d.Bad {
-		s.Announced, s.isolate, s.disconnectedMS = d.Bool(), d.Bool(), d.Int()
-		s.host = trial.Host{Reserved: d.Bool(), SinceMS: d.Int(), First: d.Fence(), UntilMS: d.Int()}
-	}
-	if len(d.B) > 0 && !d.Bad {
-		s.Key = d.Uint()
-	}
-	if len(d.B) > 0 && !d.Bad {
-		s.SilentSinceMS = d.Int()
-	}
-	if len(d.B) > 0 && !d.Bad {
-		s.host.DecodeGroup(d)
-	}
-	d.End()
-	return s
 }
 
 // Group returns the session's slots in a queue, or nil if it does not serve the queue.
@@ -170,8 +71,11 @@ func (s *Session) Group(queue uint32) *SlotGroup {
 	return nil
 }
 
+// Live reports whether the worker is connected and not shutting down.
+func (s *Session) Live() bool { return !s.Draining && !s.Away }
+
 // Resting reports whether the session is excluded from ordinary grants.
-func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.Closed() }
+func (s *Session) Resting() bool { return !s.Live() || s.host.Closed() }
 
 // OffersKind reports whether the worker has registered a task kind, regardless of version.
 func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
@@ -315,6 +219,9 @@ func (d *Dispatcher) RemoveSession(s *Session) {
 
 // DrainSession stops all further grants to a session.
 func (d *Dispatcher) DrainSession(s *Session) {
+	if !s.Draining && d.state.Version >= meta.VersionWorkerLoss {
+		s.DrainedMS = d.state.NowMS
+	}
 	s.Draining = true
 	d.SaveSession(s)
 }

@@ -45,6 +45,12 @@ func (d *Dispatcher) matchShared() bool {
 			}
 			asked = g.rank()
 			d.granter.Grant(l, i, g)
+			if g.rank() == asked { // a retry has gone elsewhere, perhaps to a session that awaits its turn
+				for _, other := range next {
+					waiting = append(waiting, other.pool)
+				}
+				next = next[:0]
+			}
 			break
 		}
 	}
@@ -82,7 +88,7 @@ func (d *Dispatcher) oldestWithShared(best *pick) *pick {
 	for _, p := range d.markedSharedPools() {
 		// The sessions of a pool see the same tasks, and differ only in their order of queues.
 		if first, _ := p.First(); d.seesTaskBefore(first.Session, best) {
-			open = p.AppendFree(open)
+			open = slices.AppendSeq(open, p.Free)
 		}
 	}
 	slices.SortFunc(open, func(x, y *SlotGroup) int { return cmp.Compare(x.Session.ID, y.Session.ID) })

@@ -6,13 +6,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Exclusive reports whether the cluster promises that something starts only after the job's tasks
+// Exclusive reports whether the cluster promises that something starts only after the tasks of a step
 // have stopped: the next holder of a unique key, a compensation or a finally step. That covers the
-// child jobs that are not detached. g is the job's graph, and load returns a job with its graph, or
-// nils.
-func (j *Job) Exclusive(g *dag.Graph, load func(record.JobID) (*Job, *dag.Graph)) bool {
+// child jobs that are not detached, and so a function's calls. g is the job's graph, and load returns
+// a job with its graph, or nils.
+func (j *Job) Exclusive(r Reader, g *dag.Graph, step uint32, load func(record.JobID) (*Job, *dag.Graph)) bool {
 	for range j.Opts.GetDepth() + 1 {
-		if heldWhileRunning(j.Opts.GetUnique()) || len(j.Opts.GetUndoOf()) > 0 || g.Undoable() || len(g.FinallySteps()) > 0 {
+		if heldWhileRunning(j.Opts.GetUnique()) || len(j.Opts.GetUndoOf()) > 0 || j.hasCompensation(r, g, step) {
 			return true
 		}
 		at, isChild := j.PlaceInParent()
@@ -23,8 +23,15 @@ func (j *Job) Exclusive(g *dag.Graph, load func(record.JobID) (*Job, *dag.Graph)
 		if j == nil || int(at.Step) >= len(g.Steps) || g.Steps[at.Step].Options.Detached {
 			return false
 		}
+		step = at.Step
 	}
 	return false
+}
+
+// hasCompensation is narrower than dag.Graph.Compensable, which is true of every function. One that
+// has recorded no compensation must keep running through an outage.
+func (j *Job) hasCompensation(r Reader, g *dag.Graph, step uint32) bool {
+	return g.Undoable() || len(g.FinallySteps()) > 0 || g.Steps[step].Function() && ReadJournal(r, j.Ref(step)).Undoable > 0
 }
 
 func heldWhileRunning(u *fsmpb.Unique) bool {

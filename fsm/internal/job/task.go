@@ -223,3 +223,6 @@ func (t *Task) ItemSeq(group uint64) uint64 {
 
 // CrashLimit returns the number of lost workers at which a task is given up.
 func (j *Job) CrashLimit(ref record.TaskRef) uint32 { return j.Plan.Steps[ref.Step].Retry.CrashLimit }
+
+// AtMostOnce reports whether a task must not start again after an interruption.
+func (j *Job) AtMostOnce(ref record.TaskRef) bool { return j.Plan.Steps[ref.Step].Opts.AtMostOnce }

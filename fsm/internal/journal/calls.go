@@ -62,7 +62,7 @@ func (f function) decodeGraph(encoded []byte, ofWorker []string) ([]byte, *dag.G
 	}
 	g, err := f.t.Graph(f.t.M.GraphHash(encoded), encoded)
 	if err != nil {
-		return nil, nil, fmt.Errorf("the graph cannot be used: %w", err)
+		return nil, nil, fmt.Errorf("the graph cannot be used: %w", f.t.StoredGraphError(encoded, err))
 	}
 	return encoded, g, nil
 }

@@ -128,6 +128,7 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 func (a attempt) progressed() {
 	tk, sp := a.task(), &a.j.Plan.Steps[a.ref.Step]
 	tk.Attempts, tk.Crashes = 0, 0
+	a.t.M.NoteSuccess(a.session, a.lease.Kind)
 	if tk.FirstLeaseMS != 0 {
 		tk.FirstLeaseMS = a.t.Now
 	}

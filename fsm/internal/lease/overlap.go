@@ -9,12 +9,12 @@ import (
 )
 
 // mayOverlap returns the value of txn.Grant.MayOverlap for a task of j.
-func mayOverlap(t *txn.Tx, j *job.Job, queue, kind uint32) bool {
+func mayOverlap(t *txn.Tx, j *job.Job, step, queue, kind uint32) bool {
 	if !t.Since(meta.VersionSilence) || t.M.ForbidsOverlap(queue, kind) {
 		return false
 	}
 	last := t.Op.LastJob
-	exclusive := j.Exclusive(j.Plan.Graph, func(id record.JobID) (*job.Job, *dag.Graph) {
+	exclusive := j.Exclusive(t, j.Plan.Graph, step, func(id record.JobID) (*job.Job, *dag.Graph) {
 		if p := t.Job(id); p != nil {
 			return p, p.Plan.Graph
 		}

@@ -16,6 +16,7 @@ const (
 	Version4 = 4 // commit 98b4efe
 	Version5 = 5 // commit 6d46925
 	Version6 = 6 // commit ea29e96
+	Version7 = 7 // not released yet
 )
 
 // Version gates, named for what they enable. Code passes one of them to txn.Tx.Since, never a
@@ -92,11 +93,15 @@ const (
 	VersionPlanLists      = Version6 // the lists of a dynamic workflow's plan are counted before it is decoded
 	VersionNameReserve    = Version6 // small namespaces may add names after others have reached the limit
 	VersionScopedDefaults = Version6 // a scoped worker's task defaults apply only in its queues, and changes are audited
+
+	VersionWorkerLoss     = Version7 // a worker that is lost while it drains has not crashed, and trials admit other work
+	VersionRetryPlacement = Version7 // sessions count their failures, and retries avoid those that keep failing
+	VersionAtMostOnce     = Version7 // dag.Options.AtMostOnce, ReleaseTask.unstarted and CloseSession.unstarted
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later
 // version is rejected with record.ErrFormat.
-const Version = Version6
+const Version = Version7
 
 // CheckVersion panics with a record.Fault if this binary does not support cluster version v.
 func CheckVersion(v uint32) {

@@ -15,6 +15,11 @@ type LostWorker struct {
 	SilentMS, TTLMS          int64 // how long it was known to be away (0: not at all), and how long it could be
 	Requeued, Dead           uint32
 	Tasks                    []LostTask // the oldest
+
+	GraceMS int64 // how long it lived after it had announced its shutdown; 0: it announced none
+	// Interrupted is the one of its tasks that such losses have cut off most often: Interruptions times.
+	Interrupted   LostTask
+	Interruptions uint32
 }
 
 // LostTask is a task that a lost worker held.

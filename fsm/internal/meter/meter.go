@@ -65,10 +65,11 @@ type Sample struct {
 // Meter holds the statistics of one route. Each job.StepPlan points to its meters, so counting
 // needs no lookup.
 type Meter struct {
-	route   Route
-	Waiting int64 // change in runnable tasks since the machine was opened
-	sample  *Sample
-	round   uint64 // Meters.round when sample was created
+	route       Route
+	Waiting     int64 // change in runnable tasks since the machine was opened
+	SucceededMS int64 // wall time of the latest success since then, or 0
+	sample      *Sample
+	round       uint64 // Meters.round when sample was created
 }
 
 // Meters is the set of all meters of a node, with the samples that have not been taken yet. The
@@ -108,6 +109,17 @@ func (ms *Meters) Waiting() map[Route]int64 {
 	for _, m := range ms.all {
 		if m.Waiting != 0 {
 			all[m.route] = m.Waiting
+		}
+	}
+	return all
+}
+
+// LastSuccesses returns the latest Meter.SucceededMS of each task of a namespace.
+func (ms *Meters) LastSuccesses(namespace string) map[string]int64 {
+	all := map[string]int64{}
+	for _, m := range ms.all {
+		if m.route.Namespace == namespace {
+			all[m.route.Task] = max(all[m.route.Task], m.SucceededMS)
 		}
 	}
 	return all

@@ -298,6 +298,8 @@ func (g *generator) attemptOptions(o *dag.Options) {
 		r.DeadlineMS, r.JitterPercent = unit*3/2, -1
 	case 6:
 		r.PermanentOn, r.DiscardOn = []string{"Fatal"}, []string{"Unwanted"}
+	case 7:
+		o.AtMostOnce = true
 	}
 	if o.Retry.CapMS == 0 && o.Retry.MaxAttempts == 3 {
 		o.Retry.FactorMilli = 1000

@@ -182,7 +182,7 @@ func (w *world) runnable(g *Grant) (*step, *task) {
 	if j := w.byName[g.Job]; j != nil {
 		if s := j.step(g.Step); s != nil && w.mayDispatch(s) {
 			for _, t := range s.tasks {
-				second := s.Options.CopySlow && len(t.leases) == 1 && !t.saved
+				second := s.Options.CopySlow && !s.Options.AtMostOnce && len(t.leases) == 1 && !t.saved
 				// The limit does not hold back items that had begun before it was lowered, nor the
 				// nodes of a fold that wait for other tasks.
 				unlimited := s.maxParallel != 0 && t.key != "" || s.Kind == dag.StepFold && (s.streamsFrom() != nil || t.shard>>48 > 1)

@@ -409,13 +409,15 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		}
 		return
 	}
-	permanent := c.Verb == "die" || slices.Contains(policy.PermanentOn, c.Name)
+	permanent := c.Verb == "die" || s.Options.AtMostOnce || slices.Contains(policy.PermanentOn, c.Name)
 	discard := c.Verb == "discard" || slices.Contains(policy.DiscardOn, c.Name)
 	if len(t.leases) > 0 && !permanent && !discard {
 		return // the item's other attempt continues
 	}
 	t.unknown, t.leases = t.unknown || len(t.leases) > 0, nil
 	switch {
+	case s.Options.AtMostOnce && (c.Verb == "release" || c.Verb == "lost"):
+		s.die(t)
 	case c.Verb == "release":
 		t.state = ready
 		if t.firstAt == l.grantedAt {

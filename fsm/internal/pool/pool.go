@@ -55,6 +55,11 @@ func (r Rank) Before(o Rank) bool {
 
 // Pool is a set of workers with the same key.
 type Pool[T any] struct {
+	// Model is a present or former member, which shows what all members have in common.
+	Model T
+	// Health is maintained by the members.
+	Health Health
+
 	key     Key
 	members int
 	// The members that can take a task. The first is outside the tree, so that a pool of one
@@ -102,16 +107,11 @@ func (p *Pool[T]) FirstFrom(r Rank) (worker T, ok bool) {
 	return worker, ok
 }
 
-// AppendFree appends the workers that can take a task.
-func (p *Pool[T]) AppendFree(all []T) []T {
-	if worker, ok := p.First(); ok {
-		all = append(all, worker)
+// Free yields the workers that can take a task, in the order of their ranks.
+func (p *Pool[T]) Free(yield func(T) bool) {
+	if worker, ok := p.First(); ok && yield(worker) {
+		p.rest.Ascend(func(e entry[T]) bool { return yield(e.worker) })
 	}
-	p.rest.Ascend(func(e entry[T]) bool {
-		all = append(all, e.worker)
-		return true
-	})
-	return all
 }
 
 // List holds the pools that serve one queue.
@@ -150,6 +150,9 @@ func (m *Member[T]) Leave(lists ...*List[T]) {
 		*l = slices.DeleteFunc(*l, func(o *Pool[T]) bool { return o == p })
 	}
 }
+
+// Pool returns the pool that m has joined, or nil.
+func (m *Member[T]) Pool() *Pool[T] { return m.pool }
 
 // Rank returns the rank of the latest Update.
 func (m *Member[T]) Rank() Rank { return m.rank }

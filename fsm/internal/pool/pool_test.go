@@ -36,7 +36,7 @@ func TestPool_AgreesWithSortingAllWorkers(t *testing.T) {
 			}
 			sort.Slice(want, func(a, b int) bool { return ranks[want[a]].Before(ranks[want[b]]) })
 			p, from := list[0], draw(random.IntN(workers))
-			if got := p.AppendFree(nil); !slices.Equal(got, want) {
+			if got := slices.Collect(p.Free); !slices.Equal(got, want) {
 				t.Fatalf("ranks %v: the order is %v, want %v", ranks, got, want)
 			}
 			if got, ok := p.First(); ok != (len(want) > 0) || ok && got != want[0] {

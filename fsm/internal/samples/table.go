@@ -207,4 +207,6 @@ var Table = []Row{
 	{Golden: &fsmpb.CompleteTask{Session: 1, Replies: []*fsmpb.Reply{{Request: id, Value: emptyJSON}, {Request: id, Rejection: &fsmpb.Error{Type: "test"}}}}},
 	{Golden: &fsmpb.SendSignal{Namespace: "ns", Job: id, Name: "yes", Key: "k", Request: true}},
 	{Golden: submitWith(&fsmpb.JobOptions{Unique: &fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_WAIT, SharedScope: "s"}})},
+	{Golden: &fsmpb.ReleaseTask{Session: 9, Unstarted: true}},
+	{Golden: &fsmpb.CloseSession{Session: 9, Unstarted: true}},
 }

@@ -2,7 +2,6 @@ package submit
 
 import (
 	"bytes"
-	"cmp"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -46,12 +45,8 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	}
 	graph, err := t.Graph(hash, c.Graph)
 	if err != nil {
-		// The error of a graph that the cluster submits is stored, so old entries must keep their
-		// wording.
-		if from == txn.FromCluster && !t.Since(meta.VersionWording) {
-			err = cmp.Or(dag.Version4Error(c.Graph), err)
-		} else if from == txn.FromCluster && !t.Since(meta.VersionTypedValues) {
-			err = cmp.Or(dag.Version5Error(c.Graph), err)
+		if from == txn.FromCluster {
+			err = t.StoredGraphError(c.Graph, err)
 		}
 		return txn.Reject(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}

@@ -9,6 +9,10 @@
 // groups smaller. Testing all of them could take days. So a host that has survived two rounds and
 // some time opens: it takes any number of suspects, and other tasks beside them. A culprit is still
 // found, because every crash replaces the host, and the rounds of the new one clear more suspects.
+//
+// A round can take hours, and after an eviction every worker is a host. So a host admits ordinary
+// tasks after a few seconds, while its trials continue. A crash there still divides the group, but
+// convicts nobody: the last suspect repeats its trial on a host that stays closed.
 package trial
 
 import "github.com/fanfold/fanfold/fsm/record"
@@ -18,6 +22,8 @@ const (
 	// trial, or the wait for the host's earlier tasks. Each takes at most the duration of a task.
 	closedRounds = 2
 	closedMS     = 40_000
+	// admitMS is how long after its reservation a host admits ordinary tasks.
+	admitMS = 10_000
 )
 
 // GroupSize returns how many suspects may share a trial of the given length, after n were lost
@@ -37,9 +43,10 @@ type Suspect struct {
 // Host is the stored state of a session that runs trials. The zero value is an ordinary session.
 type Host struct {
 	Reserved bool
-	SinceMS  int64        // nothing has been granted to it since this time, unless it is open
+	SinceMS  int64        // nothing has been granted to it since this time, while it is closed
 	First    record.Fence // the fencing token of the first suspect on trial; zero: no trial is running
 	UntilMS  int64        // the end of the trial
+	Admits   bool         // it takes ordinary tasks beside its trials; from meta.VersionWorkerLoss on
 
 	group
 }
@@ -57,7 +64,10 @@ type group struct {
 }
 
 // Closed reports whether the host takes no ordinary tasks.
-func (h *Host) Closed() bool { return h.Reserved && !h.open }
+func (h *Host) Closed() bool { return h.Reserved && !h.open && !h.Admits }
+
+// AdmitAtMS returns the time from which a closed host should admit ordinary tasks.
+func (h *Host) AdmitAtMS() int64 { return h.openAtMS - closedMS + admitMS }
 
 // Open reports whether the host is reserved, but has stopped separating suspects.
 func (h *Host) Open() bool { return h.open }
@@ -68,7 +78,7 @@ func (h *Host) OpenAtMS() int64 { return h.openAtMS }
 // Running reports whether a trial is running.
 func (h *Host) Running() bool { return h.First != record.Fence{} }
 
-// Isolating reports whether a trial is running that no other task can have disturbed.
+// Isolating reports whether a trial is running that is limited to one group of suspects.
 func (h *Host) Isolating() bool { return h.Running() && !h.mixed }
 
 // Repeats reports whether the suspect on trial was also alone on trial at its last crash.
@@ -93,7 +103,7 @@ func (h *Host) Reserve(now int64) {
 	h.Reserved, h.SinceMS, h.rounds, h.openAtMS = true, now, 1, now+closedMS
 }
 
-// OpenNow opens a closed host without waiting for its rounds.
+// OpenNow opens a reserved host without waiting for its rounds.
 func (h *Host) OpenNow(now int64) {
 	h.open, h.mixed, h.rounds, h.openAtMS = true, h.Running(), max(h.rounds, closedRounds), min(h.openAtMS, now)
 }
@@ -105,7 +115,7 @@ func (h *Host) Release() bool {
 	case !h.Running():
 		*h = Host{}
 	case h.mixed && h.Reserved:
-		h.Reserved, h.open = false, false
+		h.Reserved, h.open, h.Admits = false, false, false
 	default:
 		return false
 	}
@@ -114,7 +124,8 @@ func (h *Host) Release() bool {
 
 // Accepts reports whether a session with a free slot may take a suspect now. A new trial needs a
 // session that is empty, or that has started nothing for the length of the trial: any of its other
-// tasks that crashes as quickly would already have done so.
+// tasks that crashes as quickly would already have done so. A host that admits ordinary tasks is
+// never quiet, and does not wait for that.
 func (h *Host) Accepts(s Suspect, now int64, empty bool) bool {
 	switch {
 	case h.open:
@@ -122,7 +133,7 @@ func (h *Host) Accepts(s Suspect, now int64, empty bool) bool {
 	case h.Isolating():
 		return h.taken < min(h.size, s.Size)
 	}
-	return empty || h.Reserved && now >= h.SinceMS+s.LengthMS
+	return empty || h.Admits || h.Reserved && now >= h.SinceMS+s.LengthMS
 }
 
 // Take adds a suspect that gets the fencing token f to the running trial, or starts one with it.

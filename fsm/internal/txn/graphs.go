@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
@@ -147,6 +148,20 @@ func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
 	t.M.decoded.Put(h, g, GraphBytes(g, b))
 	t.M.Did.Steps += g.Len()
 	return g, nil
+}
+
+// StoredGraphError returns the form of an error of Graph that may be stored: the one that the release
+// of the cluster's version gives for the graph b.
+func (t *Tx) StoredGraphError(b []byte, err error) error {
+	switch {
+	case !t.Since(meta.VersionWording):
+		return cmp.Or(dag.Version4Error(b), err)
+	case !t.Since(meta.VersionTypedValues):
+		return cmp.Or(dag.Version5Error(b), err)
+	case !t.Since(meta.VersionAtMostOnce):
+		return cmp.Or(dag.Version6Error(b), err)
+	}
+	return err
 }
 
 // graphRefs is the reference count of a stored graph: the number of jobs and job sources, such as

@@ -16,10 +16,14 @@ func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *meter.Sample {
 	if sp.Meter == nil || !t.M.Meters.Counts(t.Index) {
 		return nil
 	}
+	return t.M.Meters.SampleAt(meterOf(sp, ref), t.Wall)
+}
+
+func meterOf(sp *job.StepPlan, ref record.TaskRef) *meter.Meter {
 	if sp.KindOf(ref) != sp.Kind {
-		return t.M.Meters.SampleAt(sp.MergeMeter, t.Wall)
+		return sp.MergeMeter
 	}
-	return t.M.Meters.SampleAt(sp.Meter, t.Wall)
+	return sp.Meter
 }
 
 // MeterStart counts n attempts that start now, and their queue wait. For the items of a map, the
@@ -43,6 +47,7 @@ func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.AttemptEnd, grante
 	if s := t.sample(&j.Plan.Steps[ref.Step], ref); s != nil {
 		if why == job.EndSuccess {
 			s.Succeeded += uint64(n)
+			meterOf(&j.Plan.Steps[ref.Step], ref).SucceededMS = t.Wall
 		} else {
 			s.Failed += uint64(n)
 		}

@@ -116,6 +116,7 @@ type Grant struct {
 	// MayOverlap lets the attempt continue when its worker cannot renew the lease. It is never set
 	// before VersionSilence.
 	MayOverlap bool
+	AtMostOnce bool // see dag.Options.AtMostOnce
 	// Journal is set for a durable function that has one.
 	Journal *job.Excerpt
 	// Input is the task's input, if Apply had it in memory. If it is nil, kernel.Machine.GrantInput

@@ -110,6 +110,7 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	}
 	t.Charge(j, uint64(size))
 	t.M.State.Completions += uint64(n)
+	t.M.NoteSuccess(s, x.Kind)
 	t.MeterEnd(j, x.Ref, job.EndSuccess, x.GrantedMS, n)
 	t.MarkChanged(j)
 

@@ -31,8 +31,8 @@ const (
 	// quickTrialMS is the longest trial for a task that has not had a crash at its limit. Tasks with
 	// slower crashes get one more ordinary run, since evictions are the likelier cause.
 	quickTrialMS = 30_000
-	// crashBackoffStepMS rounds the backoff, so that thousands of suspects return in a few entries.
-	crashBackoffStepMS = 100
+	// backoffStepMS rounds a backoff, so that thousands of tasks return in a few entries.
+	backoffStepMS = 100
 )
 
 // crashBackoff is the delay before a suspect runs again. It spreads the suspects out in time and
@@ -45,7 +45,7 @@ type sessionLoss struct {
 	culprit  record.Fence // the only attempt that can have caused the loss; zero if there is none
 	hadTrial bool         // suspects were on trial
 	onTrial  uint32       // the number of their leases
-	isolated bool         // there was one, and nothing else had started recently
+	isolated bool         // there was one, on a host that had not opened
 	others   uint32       // the number of other tasks that need a trial after this loss
 }
 
@@ -83,12 +83,15 @@ func analyzeLoss(t *txn.Tx, s *dispatch.Session, fences []record.Fence) sessionL
 			v.others++
 		}
 	}
+	// A long task is often the last one on its worker, so being alone says little about a late crash.
+	alone := len(fences) == 1 && (v.trialMS(s.Lease(fences[0])) <= quickTrialMS || !t.Since(meta.VersionWorkerLoss))
 	// Blame a task if it alone is at its crash limit. Another such task, whose trial is over, may just
 	// have taken longer to crash this time, but that does not explain two crashes in a row.
 	switch {
+	case host.Admits && !alone:
 	case v.isolated && host.Repeats() && slices.Contains(atLimit, host.First):
 		v.culprit = host.First
-	case len(atLimit) == 1 && (len(fences) == 1 || v.isolated && s.OnTrial(atLimit[0])):
+	case len(atLimit) == 1 && (alone || v.isolated && s.OnTrial(atLimit[0])):
 		v.culprit = atLimit[0]
 	}
 	return v
@@ -144,7 +147,7 @@ func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
-	delay := crashBackoff.DelayMS(tk.Crashes, jitterSeed(j, ref)) / crashBackoffStepMS * crashBackoffStepMS
+	delay := crashBackoff.DelayMS(tk.Crashes, jitterSeed(j, ref)) / backoffStepMS * backoffStepMS
 	if s.OnTrial(f) {
 		delay = 1 // the tasks that were on trial get the next empty worker
 	}

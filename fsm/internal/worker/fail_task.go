@@ -127,6 +127,7 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 		lease.CancelOtherAttempt(t, ref, tk, f)
 	}
 	t.M.State.Failures++
+	t.M.NoteFailure(s, l.Kind)
 	lease.RecordAttempt(t, ref, tk, s, f, l, a.why, a.err)
 	tk.Attempts++
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {

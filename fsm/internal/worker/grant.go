@@ -85,7 +85,14 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		lease.AddPending(t, j, sp, -1)
 	} else {
 		tk = t.Task(j, ref)
+		var waitMS int64
+		if tk.Attempts > 0 && !tk.AwaitsTrial() {
+			g, waitMS = t.M.PlaceRetry(from, g)
+		}
 		lease.DequeueTask(t, j, ref, tk)
+		if waitMS > 0 && deferRetry(t, j, ref, tk, waitMS) {
+			return
+		}
 	}
 	tk.SetState(ref, record.TaskStarted)
 	tk.Session, tk.Fence, tk.Speculative = g.Session.ID, lease.NextFence(t), job.AttemptOwner{}
@@ -107,6 +114,19 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		t.Result.Grants = make([]txn.Grant, 0, min(len(t.Result.Answers), 1+int(g.Free())))
 	}
 	t.Result.Grants = append(t.Result.Grants, gr)
+}
+
+// deferRetry gives a dequeued task another backoff of up to waitMS, which costs no attempt. At the
+// head of its lane it would hold up the first attempts behind it. It reports false if the task's
+// retry deadline leaves no time for that.
+func deferRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, waitMS int64) bool {
+	delay := dag.Retry{FirstMS: waitMS, JitterPercent: 80}.DelayMS(1, jitterSeed(j, ref)+t.Index)
+	due := t.Now + delay/backoffStepMS*backoffStepMS
+	if expiry := j.Plan.Steps[ref.Step].RetryExpiry(tk); expiry > 0 && due >= expiry {
+		return false
+	}
+	lease.EnterRetry(t, j, ref, tk, due)
+	return true
 }
 
 // RangesPerPrefetch is the minimum number of lease ranges into which a session's prefetch allowance

@@ -21,11 +21,21 @@ func (r *lossReport) add(j *job.Job, ref record.TaskRef, tk *job.Task, task stri
 	default: // it continues with its speculative attempt, or its job has ended
 		return
 	}
-	if sp := &j.Plan.Steps[ref.Step]; len(r.Tasks) < meter.MaxLostTasks {
-		r.Tasks = append(r.Tasks, meter.LostTask{
-			Job: j.ID.String(), Step: sp.Step.Name, Task: task, Shard: ref.Shard, Item: !sp.Plain(), Dead: tk.State == record.TaskDead,
-		})
+	if len(r.Tasks) < meter.MaxLostTasks {
+		r.Tasks = append(r.Tasks, lostTask(j, ref, task, tk.State == record.TaskDead))
 	}
+}
+
+// addInterrupted notes a task that shutdowns have cut off the given number of times.
+func (r *lossReport) addInterrupted(j *job.Job, ref record.TaskRef, task string, times uint32) {
+	if times > r.Interruptions {
+		r.Interrupted, r.Interruptions = lostTask(j, ref, task, false), times
+	}
+}
+
+func lostTask(j *job.Job, ref record.TaskRef, task string, dead bool) meter.LostTask {
+	sp := &j.Plan.Steps[ref.Step]
+	return meter.LostTask{Job: j.ID.String(), Step: sp.Step.Name, Task: task, Shard: ref.Shard, Item: !sp.Plain(), Dead: dead}
 }
 
 // file hands the report to the meters.
@@ -33,6 +43,9 @@ func (r *lossReport) file(t *txn.Tx, s *dispatch.Session) {
 	if t.M.Meters.Counts(t.Index) {
 		r.Session, r.Namespace, r.Name, r.Version = s.ID, s.Namespace, s.Worker, s.Version
 		r.WallMS, r.SilentMS, r.TTLMS = t.Wall, s.SilenceMS(t.Now), s.TtlMS
+		if s.DrainedMS != 0 {
+			r.GraceMS = max(t.Now-r.SilentMS-s.DrainedMS, 1)
+		}
 		t.M.Meters.AddLost(r.LostWorker)
 	}
 }

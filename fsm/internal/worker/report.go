@@ -56,7 +56,7 @@ func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Le
 
 // ReleaseTask requeues a task that its worker gives up unfinished, for example while it shuts down.
 // The task keeps its position in the queue, and the attempt does not count. If the worker could not
-// renew the lease, endLostLease applies instead.
+// renew the lease, endLostLease applies instead. An at-most-once task dies, unless it has not started.
 //
 // Refusals: STALE, CANCELED and INVALID as for CompleteTask.
 //
@@ -75,19 +75,22 @@ func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
 	}
 	j := t.Job(ref.Job)
 	dead := t.M.State.Dead
-	if lostLease(t, c, s, j.CrashLimit(ref)) {
-		endLostLease(t, j, ref, t.Task(j, ref), s, fence, l)
-	} else {
-		requeueReleased(t, j, ref, t.Task(j, ref), s, fence, l)
+	switch tk := t.Task(j, ref); {
+	case j.AtMostOnce(ref) && !c.Unstarted:
+		giveUpInterrupted(t, j, ref, tk, s, fence, l)
+	case lostLease(t, c, s, j.CrashLimit(ref)):
+		endLostLease(t, j, ref, tk, s, fence, l)
+	default:
+		requeueReleased(t, j, ref, tk, s, fence, l, nil)
 	}
 	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
 // requeueReleased records a released attempt, without counting it, and returns the task to its
-// position in the queue.
-func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+// position in the queue. why is nil if the worker has released it itself.
+func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why *fsmpb.Error) {
 	t.M.State.Releases++
-	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)
+	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, why)
 	lease.LogRepeatedReleases(t, j, ref, tk)
 	if lease.ContinueWithOtherAttempt(t, j, ref, tk, f) {
 		return

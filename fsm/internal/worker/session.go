@@ -168,6 +168,7 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 // crash. A worker starts tasks in the order of their leases, so those beyond its slots were only
 // prefetched, and are released; otherwise a task that crashes its workers would kill hundreds of
 // others. For a worker that has announced isolation, the rules of crash_isolation.go apply instead.
+// A worker that is lost while it drains has not crashed: its supervisor has stopped waiting for it.
 //
 // If repeated: closing an unknown session succeeds and changes nothing.
 func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
@@ -177,7 +178,8 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	}
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Session == s })
 	held := make(map[uint32]uint32) // leases seen so far, by queue; never iterated
-	fences, isolate := s.Fences(), c.Lost && s.Isolates()
+	killed := c.Lost && s.Draining && t.Since(meta.VersionWorkerLoss)
+	fences, isolate := s.Fences(), c.Lost && s.Isolates() && !killed
 	var verdict sessionLoss
 	var report lossReport
 	if isolate {
@@ -197,10 +199,15 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 		switch {
 		case isolate && j.CrashLimit(l.Ref) > 1:
 			retrySuspect(t, j, l.Ref, tk, s, f, l, verdict)
+		case j.AtMostOnce(l.Ref) && !c.Unstarted:
+			giveUpInterrupted(t, j, l.Ref, tk, s, f, l)
+		case killed && begun && j.CrashLimit(l.Ref) > 1:
+			requeueReleased(t, j, l.Ref, tk, s, f, l, shutdownError(s))
+			report.addInterrupted(j, l.Ref, t.M.Names.Kinds[l.Kind].Name, countShutdowns(t, l.Ref, tk))
 		case c.Lost && begun:
 			countCrash(t, j, l.Ref, tk, s, f, l)
 		default:
-			requeueReleased(t, j, l.Ref, tk, s, f, l)
+			requeueReleased(t, j, l.Ref, tk, s, f, l, nil)
 		}
 		report.add(j, l.Ref, tk, t.M.Names.Kinds[l.Kind].Name)
 	}

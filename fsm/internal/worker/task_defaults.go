@@ -52,7 +52,10 @@ func parseDefaults(t *txn.Tx, c *fsmpb.Announce) (all []dag.Options, r *refusal.
 		if string(d.Options) != "{}" {
 			encoded := d.Options
 			if !t.Since(meta.VersionFunctions) {
-				encoded = withoutVersion6(encoded)
+				encoded = withoutMembers(encoded, "durable", "partition_as", "lock_by", "lock_scope")
+			}
+			if !t.Since(meta.VersionAtMostOnce) {
+				encoded = withoutMembers(encoded, "at_most_once")
 			}
 			var err error
 			if o, err = dag.ParseDefaults(encoded); err != nil {
@@ -64,9 +67,9 @@ func parseDefaults(t *txn.Tx, c *fsmpb.Announce) (all []dag.Options, r *refusal.
 	return all, nil
 }
 
-// withoutVersion6 blanks out the members of encoded defaults that older releases ignore whatever
+// withoutMembers blanks out members of encoded defaults that older releases ignore whatever
 // their values are. It returns a document that they reject unchanged.
-func withoutVersion6(encoded []byte) []byte {
+func withoutMembers(encoded []byte, names ...string) []byte {
 	if len(encoded) > dag.MaxDefaults || !json.Valid(encoded) {
 		return encoded
 	}
@@ -79,7 +82,7 @@ func withoutVersion6(encoded []byte) []byte {
 		key, _ := d.Token()
 		name, _ := key.(string)
 		_ = d.Decode(new(json.RawMessage)) // the document is valid
-		if slices.ContainsFunc([]string{"durable", "partition_as", "lock_by", "lock_scope"}, func(s string) bool { return portable.EqualFold(s, name) }) {
+		if slices.ContainsFunc(names, func(s string) bool { return portable.EqualFold(s, name) }) {
 			member := out[start:d.InputOffset()]
 			member = member[bytes.IndexByte(member, '"'):]
 			copy(member, `"":0`+strings.Repeat(" ", len(member)))

@@ -1,0 +1,48 @@
+package dispatch
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/pool"
+)
+
+// admitWork lets the hosts whose time has come take ordinary tasks. Only a repeated trial, which
+// can convict its suspect, keeps a host closed, and only half of a pool's live workers, rounded up.
+// A disconnected host has probably crashed, and stays as it is, as evidence.
+func (d *Dispatcher) admitWork() {
+	closed := make(map[*pool.Pool[*SlotGroup]]int) // never iterated
+	full := func(g *SlotGroup) bool { return 2*closed[g.member.Pool()] >= g.member.Pool().Health.Live }
+	// A trial that is running goes before one that is only awaited.
+	for _, running := range []bool{true, false} {
+		for _, s := range d.trialHosts {
+			switch {
+			case s.host.Isolating() != running || !s.host.Closed() || !s.Live() || d.state.NowMS < s.host.AdmitAtMS():
+			case !slices.ContainsFunc(s.pooled(), full) && d.hostsRepeat(s):
+				for _, g := range s.pooled() {
+					closed[g.member.Pool()]++
+				}
+			default:
+				s.host.Admits = true
+				d.touchSession(s)
+				d.lookAtQueuesOf(s)
+			}
+		}
+	}
+}
+
+// hostsRepeat reports whether a host runs a repeated trial, or may get one next.
+func (d *Dispatcher) hostsRepeat(s *Session) bool {
+	if s.host.Isolating() {
+		return s.host.Repeats()
+	}
+	d.work.Visits += len(s.Slots)
+	for _, g := range s.Slots {
+		q := d.names.Queues[g.Queue]
+		for _, c := range q.trialClasses() {
+			if l, head := d.firstSuspect(c); l != nil && !q.Paused && s.mayHost(c) && d.granter.SuspectAt(l, head).Repeat {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,144 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/pool"
+)
+
+// A worker that fails quickly always has the most free slots, so the usual choice would give it
+// every retry. Ejecting it would also eject healthy workers when a task fails everywhere. Instead,
+// retries prefer the worker with the fewest consecutive failures, and wait a while for a busy one
+// that has none. First attempts still go anywhere, which is how a repaired worker clears its record.
+
+const (
+	// maxRetryCandidates is how many free workers of a pool a retry considers.
+	maxRetryCandidates = 32
+	// A worker is avoided for a second per failure, up to maxAvoidSeconds. After that it gets a retry
+	// again, so that a task which fails everywhere uses up its attempts.
+	maxAvoidSeconds = 60
+)
+
+// Failures describes a session's consecutive failed attempts of one kind of task.
+type Failures struct {
+	Kind            uint32
+	Count           uint64
+	FirstMS, LastMS int64
+}
+
+func (s *Session) findFailures(kind uint32) (int, bool) {
+	return slices.BinarySearchFunc(s.Failures, kind, func(f Failures, kind uint32) int { return cmp.Compare(f.Kind, kind) })
+}
+
+func (s *Session) failuresOf(kind uint32) Failures {
+	if i, ok := s.findFailures(kind); ok {
+		return s.Failures[i]
+	}
+	return Failures{}
+}
+
+// NoteFailure counts a failed attempt against its session.
+func (d *Dispatcher) NoteFailure(s *Session, kind uint32) {
+	if d.state.Version < meta.VersionRetryPlacement {
+		return
+	}
+	i, ok := s.findFailures(kind)
+	if !ok {
+		s.Failures = slices.Insert(s.Failures, i, Failures{Kind: kind, FirstMS: d.state.NowMS})
+		s.countAsFailing(kind, 1)
+	}
+	s.Failures[i].Count++
+	s.Failures[i].LastMS = d.state.NowMS
+	d.touchSession(s)
+}
+
+// NoteSuccess clears a session's failures of a kind.
+func (d *Dispatcher) NoteSuccess(s *Session, kind uint32) {
+	if i, ok := s.findFailures(kind); ok {
+		s.Failures = slices.Delete(s.Failures, i, i+1)
+		s.countAsFailing(kind, -1)
+		d.touchSession(s)
+	}
+}
+
+func (s *Session) countAsFailing(kind uint32, delta int) {
+	if s.counted {
+		for _, g := range s.pooled() {
+			g.member.Pool().Health.AddFailing(kind, delta)
+		}
+	}
+}
+
+// PlaceRetry returns the slots for the retry at the head of a lane, given those that a first attempt
+// would get. If waitMS is not 0, the retry should rather wait up to that long for a better worker.
+func (d *Dispatcher) PlaceRetry(from *Lane, usual *SlotGroup) (best *SlotGroup, waitMS int64) {
+	kind := from.kind & kindMask
+	if usual.Session.failuresOf(kind).Count == 0 {
+		return usual, 0
+	}
+	q := d.names.Queues[from.queue]
+	search := retrySearch{d: d, queue: q.ID, kind: kind, prefetch: d.mayPrefetch(q), best: usual}
+	healthy := false
+	// A bad release is a pool of its own, so all pools count. Their order is not replicated.
+	for _, pools := range []pool.List[*SlotGroup]{q.pools, q.sharedPools} {
+		d.work.Visits += len(pools)
+		for _, p := range pools {
+			if p.Model.Session.offersLane(from.kind) {
+				search.visit(p)
+				healthy = healthy || p.Health.HasHealthy(kind)
+			}
+		}
+	}
+	f := search.best.Session.failuresOf(kind)
+	if f.Count > 0 && healthy && !search.incomplete && d.state.NowMS < f.LastMS+avoidMS(f.Count-1) {
+		return search.best, avoidMS(f.Count)
+	}
+	return search.best, 0
+}
+
+func avoidMS(failures uint64) int64 { return 1000 * int64(min(failures, maxAvoidSeconds)) }
+
+// retrySearch finds the free worker with the fewest failures, and among equals the first in rank.
+type retrySearch struct {
+	d           *Dispatcher
+	queue, kind uint32
+	prefetch    bool
+	best        *SlotGroup
+	incomplete  bool // a pool may have more free workers than were considered
+}
+
+func (r *retrySearch) visit(p *pool.Pool[*SlotGroup]) {
+	seen := 0
+	for member := range p.Free {
+		r.d.work.Visits++
+		g := member.Session.Group(r.queue)
+		if !g.accepts(r.prefetch) { // nor do the rest, which have no more idle slots
+			return
+		}
+		if !r.d.owesSlotToAnotherQueue(g) {
+			n, least := g.Session.failuresOf(r.kind).Count, r.best.Session.failuresOf(r.kind).Count
+			if n < least || n == least && g.rank().Before(r.best.rank()) {
+				r.best = g
+			}
+			if n == 0 {
+				return
+			}
+		}
+		seen++
+		if seen == maxRetryCandidates {
+			r.incomplete = true
+			return
+		}
+	}
+}
+
+// owesSlotToAnotherQueue reports whether a session with strict priorities could take a task from a
+// queue that comes before that of g.
+func (d *Dispatcher) owesSlotToAnotherQueue(g *SlotGroup) bool {
+	return g.Session.Strict && slices.ContainsFunc(g.Session.Slots, func(o *SlotGroup) bool {
+		q := d.names.Queues[o.Queue]
+		return o.Slots > g.Slots && q.Pending > 0 && !q.Paused
+	})
+}

@@ -1,0 +1,149 @@
+package kernel_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// runWithBadWorkers runs all jobs to their end. The first bad sessions fail each task, and the others
+// complete it after taskMS. Time advances by whole seconds.
+func runWithBadWorkers(h *fsmtest.Harness, bad uint64, taskMS int64, cmds ...*fsmpb.Command) {
+	due := map[int64][]*fsmpb.Command{}
+	for second := int64(0); second < 3_600; {
+		r := h.Apply(cmds...)
+		cmds = nil
+		for _, g := range r.Grants {
+			if g.Session <= bad {
+				cmds = append(cmds, fsmtest.Failure(g, "no mount", false))
+			} else {
+				due[second+taskMS/1000] = append(due[second+taskMS/1000], fsmtest.Complete(g, `1`))
+			}
+		}
+		if s := h.M.State; s.JobsSucceeded+s.JobsFailed == s.JobsSubmitted {
+			return
+		}
+		if cmds == nil && !r.More {
+			second++
+			h.Now += 1000
+			cmds = due[second]
+		}
+	}
+}
+
+func TestRetry_AvoidsWorkersThatKeepFailing(t *testing.T) {
+	ten := dag.Options{Retry: dag.Retry{MaxAttempts: 10, FirstMS: 50, FactorMilli: 1000}}
+	same := func(int, *fsmpb.OpenSession) {}
+	for _, c := range []struct {
+		name                string
+		workers, bad, tasks int
+		items               bool
+		change              func(i int, o *fsmpb.OpenSession)
+	}{
+		{"1 of 3", 3, 1, 500, false, same},
+		{"5 of 50", 50, 5, 500, false, same},
+		{"5 of 50, idle", 50, 5, 3, false, same},
+		{"map with prefetch", 3, 1, 500, true, same},
+		{"shared slots", 3, 1, 60, true, func(_ int, o *fsmpb.OpenSession) { o.Slots = 8 }},
+		{"a pool for each", 5, 2, 60, false, func(i int, o *fsmpb.OpenSession) { o.Version, o.Slots = fmt.Sprint("v", i), uint32(i*5%7) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			h := atLatestVersion(t)
+			h.M.Opts.CheckInvariants = c.tasks < 100
+			for i := range c.workers {
+				open := fsmtest.OpenWorker(fmt.Sprint("w", i), 8, "t")
+				c.change(i, open.GetOpenSession())
+				h.Apply(open)
+			}
+			var cmds []*fsmpb.Command
+			if c.items {
+				g := fsmtest.Build(t, "m", func(b *dag.Builder) { b.Output(b.Map("t", dag.Step{Task: "t", Input: dag.Input(), Options: ten})) })
+				cmds = append(cmds, fsmtest.Prefetch(1, "default", 64), fsmtest.Submit("m", g, "[1"+strings.Repeat(",1", c.tasks-1)+"]"))
+			}
+			for i := 0; i < c.tasks && !c.items; i++ {
+				cmds = append(cmds, fsmtest.Submit(fmt.Sprint("j", i), oneTask(t, "t", ten), `1`))
+			}
+			runWithBadWorkers(h, uint64(c.bad), 5_000, cmds...)
+			if s := h.M.State; s.Completions != uint64(c.tasks) || s.Failures == 0 {
+				t.Errorf("%d of %d tasks have succeeded, after %d failures", s.Completions, c.tasks, s.Failures)
+			}
+			if c.tasks < 100 {
+				h.CheckColdReplica()
+			}
+		})
+	}
+}
+
+// besideABusyWorker returns a machine whose first session is idle, and whose second never finishes
+// its task.
+func besideABusyWorker(t *testing.T) *fsmtest.Harness {
+	h := atLatestVersion(t)
+	h.Apply(fsmtest.OpenWorker("idle", 1, "t"), fsmtest.OpenWorker("busy", 1, "t", "long"), fsmtest.Submit("long", oneTask(t, "long", dag.Options{}), `1`))
+	return h
+}
+
+// failAll fails every attempt of a job, and returns them.
+func failAll(t *testing.T, h *fsmtest.Harness, retry dag.Retry) (all []txn.Grant) {
+	for r := h.Apply(fsmtest.Submit("j", oneTask(t, "t", dag.Options{Retry: retry}), `1`)); h.State("j") == record.JobRunning && h.Index < 1_000; {
+		if len(r.Grants) == 0 {
+			h.Now = r.NextDueMS
+			r = h.Apply()
+			continue
+		}
+		all = append(all, r.Grants[0])
+		r = h.Apply(fsmtest.Failure(r.Grants[0], "no", false))
+	}
+	return all
+}
+
+func TestRetry_ATaskThatFailsEverywhereUsesUpItsAttempts(t *testing.T) {
+	h := besideABusyWorker(t)
+	began := h.Now
+	// It waits for the busy worker after the second failure for 1 s, after the third for 2 s, and so on.
+	if all := failAll(t, h, dag.Retry{MaxAttempts: 10, FirstMS: 1, FactorMilli: 1000}); len(all) != 10 || h.Now-began < 36_000 || h.Now-began > 90_000 {
+		t.Errorf("%d attempts took %d ms", len(all), h.Now-began)
+	}
+
+	h = besideABusyWorker(t)
+	began = h.Now
+	h.Apply(drainWorker(2))
+	if all := failAll(t, h, dag.Retry{MaxAttempts: 10, FirstMS: 1, FactorMilli: 1000}); len(all) != 10 || h.Now-began > 1_000 {
+		t.Errorf("with no other worker to wait for, %d attempts took %d ms", len(all), h.Now-began)
+	}
+
+	h = besideABusyWorker(t)
+	if all := failAll(t, h, dag.Retry{MaxAttempts: 10, FirstMS: 1, FactorMilli: 1000, DeadlineMS: 300}); len(all) != 10 {
+		t.Errorf("the wait for another worker has left %d attempts before the deadline", len(all))
+	}
+}
+
+func TestRetry_OneSuccessClearsAWorker(t *testing.T) {
+	h := besideABusyWorker(t)
+	failing := func() (names []string) {
+		v := h.M.View()
+		defer v.Close()
+		all, err := v.FailingWorkers("default", 5)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, w := range all {
+			names = append(names, fmt.Sprint(w.Worker, " ", w.Task, " ", w.Failures))
+		}
+		return names
+	}
+	failAll(t, h, dag.Retry{MaxAttempts: 6})
+	if got := failing(); !slices.Equal(got, []string{"idle t 6"}) {
+		t.Errorf("the failing workers are %q", got)
+	}
+	h.Apply(fsmtest.Complete(h.Apply(fsmtest.Submit("next", oneTask(t, "t", dag.Options{}), `1`)).Grants[0], `1`))
+	if got := failing(); got != nil {
+		t.Errorf("after a success, the failing workers are %q", got)
+	}
+}
