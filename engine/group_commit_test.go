@@ -16,7 +16,7 @@ func TestEntry_PiecesAddUpToTheMachinesEncoding(t *testing.T) {
 	graph := single(t, "a")
 	cmds := []*fsmpb.Command{
 		{Kind: &fsmpb.Command_SubmitJob{SubmitJob: job(graph, `{"n":1}`)}},
-		closeCommand(7, true),
+		closeCommand(7, true, false),
 		{Kind: &fsmpb.Command_SubmitJob{SubmitJob: job(graph, `"`+strings.Repeat("x", 300)+`"`)}},
 		{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{}}},
 	}

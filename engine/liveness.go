@@ -309,7 +309,7 @@ func (e *Engine) releaseUnsent(sess *session) {
 	}
 	var cmds []*fsmpb.Command
 	for _, g := range fsm.EachGrant(sess.unsent) {
-		cmds = append(cmds, releaseCommand(sess.id, g.Fence, g.Task))
+		cmds = append(cmds, releaseUnstarted(g))
 	}
 	if len(cmds) > 0 {
 		e.markAway(sess) // or it could be granted them again

@@ -100,10 +100,17 @@ func releaseCommand(session uint64, f fsm.Fence, t fsm.TaskRef) *fsmpb.Command {
 		ReleaseTask: &fsmpb.ReleaseTask{Session: session, Fence: f.Proto(), Task: t.Proto()}}}
 }
 
+// releaseUnstarted returns the command that releases a grant which its worker has not received.
+func releaseUnstarted(g fsm.Grant) *fsmpb.Command {
+	c := releaseCommand(g.Session, g.Fence, g.Task)
+	c.GetReleaseTask().Unstarted = g.AtMostOnce // such a grant also shows that the cluster knows the field
+	return c
+}
+
 // Release requeues an attempt that cannot be sent to the worker, for instance because the node is
 // closing its state. It does not wait for the answer.
 func (s *Stream) Release(g fsm.Grant) {
-	s.e.enqueue(s.namespace(), releaseCommand(g.Session, g.Fence, g.Task))
+	s.e.enqueue(s.namespace(), releaseUnstarted(g))
 }
 
 // Fail fails an attempt that cannot be sent to the worker. Unlike a release, it counts as an

@@ -93,13 +93,16 @@ func (s *sessions) end(err error) {
 	}
 }
 
+// closeSession ends a session that is lost, or else one whose worker was never welcomed.
 func (e *Engine) closeSession(sess *session, lost bool) {
 	sess.closing = true
-	e.enqueue(sess.namespace, closeCommand(sess.id, lost))
+	e.enqueue(sess.namespace, closeCommand(sess.id, lost, !lost && e.knowsUnstarted()))
 }
 
-func closeCommand(id uint64, lost bool) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: id, Lost: lost}}}
+func (e *Engine) knowsUnstarted() bool { return e.cfg.Machine.Version() >= fsm.VersionAtMostOnce }
+
+func closeCommand(id uint64, lost, unstarted bool) *fsmpb.Command {
+	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: id, Lost: lost, Unstarted: unstarted}}}
 }
 
 // enqueue queues commands of the engine itself, whose answers are discarded.

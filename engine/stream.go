@@ -193,8 +193,12 @@ type QueueTasks struct {
 
 // Goodbye closes the session. Its remaining tasks are requeued, which does not count as an attempt.
 // Earlier reports are applied first. The stream then ends with ErrSessionClosed.
-func (s *Stream) Goodbye(ctx context.Context) error {
-	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false))
+func (s *Stream) Goodbye(ctx context.Context) error { return s.Leave(ctx, false) }
+
+// Leave is Goodbye for a worker that can tell whether all of the remaining tasks are unstarted. Only
+// then do those that run at most once survive.
+func (s *Stream) Leave(ctx context.Context, unstarted bool) error {
+	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false, unstarted && s.e.knowsUnstarted()))
 	return err
 }
 

@@ -53,6 +53,12 @@ func (s *server) listProblems(v *fsm.View, q *apiv1.ListProblemsRequest) (*apiv1
 	if facts.Attempts, err = v.LongAttempts(ns, now-problems.LongAttempt.Milliseconds()); err != nil {
 		return nil, err
 	}
+	if facts.Failing, err = v.FailingWorkers(ns, problems.MinWorkerFailures); err != nil {
+		return nil, err
+	}
+	if len(facts.Failing) > 0 {
+		facts.Succeeded = s.host.Machine().LastSuccesses(ns)
+	}
 	res := &apiv1.ListProblemsResponse{Problems: problems.Find(facts)}
 	if q.GetWithLostWorkers() {
 		res.LostWorkers = problems.LostWorkers(facts.Lost)

@@ -118,7 +118,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	if s.host.Machine().Version() >= fsm.VersionSessionKeys {
 		open.Key = engine.NewSessionKey()
 	}
-	announcement, err := announcementOf(ctx, hello)
+	announcement, err := s.announcementOf(ctx, hello)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -147,7 +147,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	return w, &apiv1.Welcome{
 		Session: welcome.Key, Id: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
 		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces, Journals: true,
-		MarksOverlap: s.host.Machine().Version() >= fsm.VersionSilence,
+		MarksOverlap: s.host.Machine().Version() >= fsm.VersionSilence, UnstartedReports: s.supportsAtMostOnce(),
 	}, nil
 }
 
@@ -248,7 +248,7 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	}
 	if msg.GetGoodbye() {
 		w.goodbye.Store(true)
-		return w.out.Goodbye(ctx)
+		return w.out.Leave(ctx, msg.GetUnstarted())
 	}
 	return nil
 }
@@ -279,6 +279,7 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		if r := c.GetReleaseTask(); r != nil {
 			supported := w.s.host.Machine().Version() >= fsm.VersionSilence
 			r.LeaseLost = r.LeaseLost && supported
+			r.Unstarted = r.Unstarted && w.s.supportsAtMostOnce()
 			r.AfterReconnect = supported && !leaving && w.out.SpansReconnect(fences[i])
 		}
 	}
@@ -370,7 +371,7 @@ func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Out
 
 // announcementOf extracts the task defaults and isolation setting from a Hello. It returns nil for
 // a worker that announces nothing.
-func announcementOf(ctx context.Context, h *apiv1.Hello) (*fsmpb.Announce, error) {
+func (s *server) announcementOf(ctx context.Context, h *apiv1.Hello) (*fsmpb.Announce, error) {
 	c := &fsmpb.Announce{Isolate: h.GetIsolate(), Scoped: authz.FromContext(ctx).ScopedToQueues()}
 	for _, k := range h.GetKinds() {
 		options := []byte(k.GetDefaults())
@@ -381,6 +382,10 @@ func announcementOf(ctx context.Context, h *apiv1.Hello) (*fsmpb.Announce, error
 			o, err := dag.ParseDefaults(options)
 			if err != nil {
 				return nil, convert.Invalid("the defaults of task %q are invalid: %.1024v", k.GetName(), err)
+			}
+			if o.AtMostOnce && !s.supportsAtMostOnce() { // ignoring it would let the task run twice
+				return nil, convert.Invalid("task %q runs at most once, which needs cluster version %d: "+
+					"when all nodes run this release, run `fanfold cluster upgrade finish`", k.GetName(), fsm.VersionAtMostOnce)
 			}
 			options = dag.EncodeDefaults(o)
 		}
@@ -393,6 +398,10 @@ func announcementOf(ctx context.Context, h *apiv1.Hello) (*fsmpb.Announce, error
 }
 
 func (s *server) supportsAnnounce() bool { return s.host.Machine().Version() >= fsm.VersionAnnounce }
+
+func (s *server) supportsAtMostOnce() bool {
+	return s.host.Machine().Version() >= fsm.VersionAtMostOnce
+}
 
 func (s *server) hasAnnounced(session uint64) bool {
 	v := s.host.Machine().View()

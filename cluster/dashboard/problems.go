@@ -42,9 +42,9 @@ func problemPage(ns string, p *apiv1.Problem) string {
 	switch code := p.GetCode(); {
 	case code == checks.Code:
 		return "cluster"
-	case code == "WORKER_LOST":
+	case code == "WORKER_LOST", code == "INTERRUPTED":
 		return address("workers", "namespace", ns) + "#lost"
-	case code == "WORKER_STUCK":
+	case code == "WORKER_STUCK", code == "WORKER_FAILING":
 		return address("workers", "namespace", ns)
 	case p.GetJob() != "" && (code == "SLOW_ATTEMPT" || code == "NOT_STOPPING" || code == "ISOLATION"):
 		return taskPage(ns, p.GetJob(), p.GetStep(), p.Shard)

@@ -25,6 +25,7 @@ type submitRequest struct {
 	Queue       string          `json:"queue"`
 	DelayMS     int64           `json:"delayMs"`
 	MaxAttempts uint32          `json:"maxAttempts"`
+	AtMostOnce  bool            `json:"atMostOnce"`
 	TimeoutMS   int64           `json:"timeoutMs"`
 	Unique      *uniqueKey      `json:"unique"`
 }
@@ -56,7 +57,7 @@ func (h *handler) submitWith(ctx context.Context, q *submitRequest, signal *apiv
 	}
 	b := dag.NewBuilder(q.Task)
 	b.Output(b.Task(q.Task, dag.Step{Task: q.Task, Input: dag.Input(),
-		Options: dag.Options{Queue: q.Queue, TimeoutMS: q.TimeoutMS, Retry: dag.Retry{MaxAttempts: q.MaxAttempts}}}))
+		Options: dag.Options{Queue: q.Queue, TimeoutMS: q.TimeoutMS, Retry: dag.Retry{MaxAttempts: q.MaxAttempts}, AtMostOnce: q.AtMostOnce}}))
 	graph, err := b.Build()
 	if err != nil {
 		return nil, invalid("%.1000v", wording.Error(err))

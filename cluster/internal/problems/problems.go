@@ -29,7 +29,9 @@ type Facts struct {
 	Waiting   []fsm.WaitingRoute
 	Attempts  []fsm.LongAttempt // those that have run for LongAttempt
 	Timelines []history.Timeline
-	Lost      []fsm.LostWorker // newest first
+	Lost      []fsm.LostWorker    // newest first
+	Failing   []fsm.FailingWorker // those with MinWorkerFailures
+	Succeeded map[string]int64    // by task: when it last succeeded; needed only with Failing
 	// CommonError returns the error that most retrying tasks of a name have, or "". It is called
 	// only for a few failing tasks, and may be nil.
 	CommonError func(task string) string
@@ -60,9 +62,11 @@ type check struct {
 var checks = []check{
 	{"NO_WORKERS", (*Facts).queuesWithoutWorkers, "more queues have no workers", []string{"queue", "list"}},
 	{"NO_WORKER_FOR_TASK", (*Facts).tasksWithoutWorkers, "more tasks have no worker", []string{"worker", "list"}},
+	{"WORKER_FAILING", (*Facts).failingWorkers, "more workers fail tasks that others complete", []string{"worker", "list"}},
 	{"FAILING", (*Facts).failingTasks, "more tasks have had many failures", []string{"job", "list", "--state", "RETRY"}},
 	{"WORKER_STUCK", (*Facts).stuckWorkers, "more workers are stuck", []string{"worker", "list"}},
 	{"WORKER_LOST", (*Facts).lostWorkers, "more workers were lost", []string{"worker", "list", "--lost"}},
+	{"INTERRUPTED", (*Facts).interruptedTasks, "more tasks keep being interrupted by shutdowns", []string{"worker", "list", "--lost"}},
 	{"NOT_STOPPING", (*Facts).attemptsNotStopping, "more canceled tasks have not stopped", []string{"worker", "list"}},
 	{"ISOLATION", (*Facts).isolatingQueues, "more queues are isolating tasks", []string{"worker", "list", "--lost"}},
 	{"QUEUE_PAUSED", (*Facts).pausedQueues, "more queues are paused", []string{"queue", "list"}},

@@ -195,3 +195,29 @@ func TestLostWorkers_SayWhyAndWhatWasRequeued(t *testing.T) {
 		}
 	}
 }
+
+func TestFind_NamesAWorkerThatFailsWhatOthersComplete(t *testing.T) {
+	failing := func(session uint64, task string, last time.Duration) fsm.FailingWorker {
+		return fsm.FailingWorker{Session: session, Worker: fmt.Sprint("w", session), Task: task, Failures: 9, FirstMS: ago(last + time.Minute), LastMS: ago(last)}
+	}
+	got := titles(find(Facts{
+		Failing:   []fsm.FailingWorker{failing(1, "a", 0), failing(1, "b", 0), failing(2, "down", 0), failing(3, "a", 2*time.Hour)},
+		Succeeded: map[string]int64{"a": now, "b": now, "down": ago(61 * time.Second)},
+	}))
+	if diff := cmp.Diff([]string{"Worker w1 fails tasks that others complete"}, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestFind_OnlyRepeatedInterruptionsByShutdownsAreAProblem(t *testing.T) {
+	var lost []fsm.LostWorker
+	for times := range uint32(4) {
+		w := fsm.LostWorker{Name: "w", WallMS: now, GraceMS: 10_000, Requeued: 1, Interruptions: times + 1}
+		w.Interrupted.Task = "export"
+		lost = slices.Insert(lost, 0, w)
+		got := find(Facts{Lost: lost})
+		if want := int(times / 2); len(got) != want || want > 0 && !strings.Contains(got[0].Evidence, "a grace period of 10") {
+			t.Errorf("after %d interruptions: %v", times+1, got)
+		}
+	}
+}

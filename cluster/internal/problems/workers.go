@@ -104,13 +104,15 @@ func (f *Facts) usualMS(task string) (p99 int64, known bool) {
 	return p99, latest != 0
 }
 
-// lostWorkers reports the latest loss of each worker name.
+// lostWorkers reports the latest loss of each worker name. One that was shutting down is no problem
+// unless it has cost a task.
 func (f *Facts) lostWorkers() (all []found) {
+	lost := slices.DeleteFunc(slices.Clone(f.Lost), func(w fsm.LostWorker) bool { return w.GraceMS > 0 && w.Dead == 0 })
 	times := map[string]int{}
-	for _, w := range f.Lost {
+	for _, w := range lost {
 		times[w.Name]++
 	}
-	for _, w := range f.Lost {
+	for _, w := range lost {
 		n := times[w.Name]
 		if delete(times, w.Name); n == 0 {
 			continue
@@ -135,6 +137,8 @@ func (f *Facts) lostWorkers() (all []found) {
 // given up long before its TTL is over.
 func lossReason(w fsm.LostWorker) string {
 	switch {
+	case w.GraceMS > 0:
+		return "it ended " + humanize.Millis(w.GraceMS) + " into its shutdown"
 	case w.SilentMS >= w.TTLMS*9/10:
 		return "it sent no heartbeat for " + humanize.Millis(w.TTLMS)
 	case w.SilentMS > 0:

@@ -2978,7 +2978,9 @@ type WorkRequest struct {
 	Heartbeat bool                   `protobuf:"varint,3,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"` // any message counts as one
 	Drain     bool                   `protobuf:"varint,4,opt,name=drain,proto3" json:"drain,omitempty"`         // stop sending assignments
 	Goodbye   bool                   `protobuf:"varint,5,opt,name=goodbye,proto3" json:"goodbye,omitempty"`     // close the session and release its remaining tasks
-	Progress  []*Progress            `protobuf:"bytes,6,rep,name=progress,proto3" json:"progress,omitempty"`
+	// With goodbye: the worker has started none of the remaining tasks; see Report.unstarted.
+	Unstarted bool        `protobuf:"varint,8,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	Progress  []*Progress `protobuf:"bytes,6,rep,name=progress,proto3" json:"progress,omitempty"`
 	// How many tasks of each queue the worker wants beyond its slots, until it sends another number.
 	// Not available when queues share slots.
 	Prefetch []*QueueSlots `protobuf:"bytes,7,rep,name=prefetch,proto3" json:"prefetch,omitempty"`
@@ -3052,6 +3054,13 @@ func (x *WorkRequest) GetDrain() bool {
 func (x *WorkRequest) GetGoodbye() bool {
 	if x != nil {
 		return x.Goodbye
+	}
+	return false
+}
+
+func (x *WorkRequest) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
 	}
 	return false
 }
@@ -3610,6 +3619,9 @@ type Report struct {
 	// With release: the handler had started, and the worker gave up because it could not reach the
 	// cluster. A task with a crash limit of 1 does not run again.
 	LeaseLost bool `protobuf:"varint,6,opt,name=lease_lost,json=leaseLost,proto3" json:"lease_lost,omitempty"`
+	// With release: the handler was not called. Without this mark, an at-most-once task does not run
+	// again.
+	Unstarted bool `protobuf:"varint,7,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
 	// With result: replies that commit together with it. At most 1,000, and 256 KiB in total. From
 	// cluster version 6.
 	Replies []*Reply `protobuf:"bytes,70,rep,name=replies,proto3" json:"replies,omitempty"`
@@ -3701,6 +3713,13 @@ func (x *Report) GetRelease() bool {
 func (x *Report) GetLeaseLost() bool {
 	if x != nil {
 		return x.LeaseLost
+	}
+	return false
+}
+
+func (x *Report) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
 	}
 	return false
 }
@@ -3945,17 +3964,18 @@ type Welcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The session's key, which the worker passes in its later requests. From cluster version 6, it is
 	// a secret: log id instead.
-	Session       uint64   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Id            uint64   `protobuf:"varint,20,opt,name=id,proto3" json:"id,omitempty"` // identifies the session in lists and logs; 0 from nodes before 0.4
-	TtlMs         int64    `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	HeartbeatMs   int64    `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
-	Resumed       bool     `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
-	Drop          []*Fence `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                       // held attempts whose lease the worker has lost
-	StuckReports  bool     `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"`  // the cluster supports Failure.stuck
-	MarksOverlap  bool     `protobuf:"varint,21,opt,name=marks_overlap,json=marksOverlap,proto3" json:"marks_overlap,omitempty"` // the cluster sets Assignment.may_overlap wherever it applies
-	Journals      bool     `protobuf:"varint,22,opt,name=journals,proto3" json:"journals,omitempty"`                             // the node understands WorkRequest.journal_writes
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Session          uint64   `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Id               uint64   `protobuf:"varint,20,opt,name=id,proto3" json:"id,omitempty"` // identifies the session in lists and logs; 0 from nodes before 0.4
+	TtlMs            int64    `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	HeartbeatMs      int64    `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	Resumed          bool     `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
+	Drop             []*Fence `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                                   // held attempts whose lease the worker has lost
+	StuckReports     bool     `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"`              // the cluster supports Failure.stuck
+	MarksOverlap     bool     `protobuf:"varint,21,opt,name=marks_overlap,json=marksOverlap,proto3" json:"marks_overlap,omitempty"`             // the cluster sets Assignment.may_overlap wherever it applies
+	Journals         bool     `protobuf:"varint,22,opt,name=journals,proto3" json:"journals,omitempty"`                                         // the node understands WorkRequest.journal_writes
+	UnstartedReports bool     `protobuf:"varint,23,opt,name=unstarted_reports,json=unstartedReports,proto3" json:"unstarted_reports,omitempty"` // the cluster supports Report.unstarted and WorkRequest.unstarted
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
@@ -4051,6 +4071,13 @@ func (x *Welcome) GetJournals() bool {
 	return false
 }
 
+func (x *Welcome) GetUnstartedReports() bool {
+	if x != nil {
+		return x.UnstartedReports
+	}
+	return false
+}
+
 type Assignment struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Fence     *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -4080,8 +4107,11 @@ type Assignment struct {
 	Outcome *JobResult `protobuf:"bytes,55,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// The attempt continues when the worker cannot renew its lease. Without this mark, which clusters
 	// before version 6 never set, the worker must stop it then, because it must not overlap with
-	// whatever the cluster starts next.
+	// whatever the cluster starts next. Nor may a shutdown release it while its handler runs.
 	MayOverlap bool `protobuf:"varint,13,opt,name=may_overlap,json=mayOverlap,proto3" json:"may_overlap,omitempty"`
+	// The task does not run again if it is interrupted, so a shutdown should let it run for as long as
+	// it can.
+	AtMostOnce bool `protobuf:"varint,14,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
 	// For a durable function that has a journal: its length, and the entries that the function most
 	// likely needs next. ListJournal has the others.
 	Journal *JournalExcerpt `protobuf:"bytes,56,opt,name=journal,proto3" json:"journal,omitempty"`
@@ -4268,6 +4298,13 @@ func (x *Assignment) GetOutcome() *JobResult {
 func (x *Assignment) GetMayOverlap() bool {
 	if x != nil {
 		return x.MayOverlap
+	}
+	return false
+}
+
+func (x *Assignment) GetAtMostOnce() bool {
+	if x != nil {
+		return x.AtMostOnce
 	}
 	return false
 }
@@ -7680,13 +7717,14 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04Task\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\x82\x03\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xa0\x03\n" +
 	"\vWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12,\n" +
 	"\areports\x18\x02 \x03(\v2\x12.fanfold.v1.ReportR\areports\x12\x1c\n" +
 	"\theartbeat\x18\x03 \x01(\bR\theartbeat\x12\x14\n" +
 	"\x05drain\x18\x04 \x01(\bR\x05drain\x12\x18\n" +
-	"\agoodbye\x18\x05 \x01(\bR\agoodbye\x120\n" +
+	"\agoodbye\x18\x05 \x01(\bR\agoodbye\x12\x1c\n" +
+	"\tunstarted\x18\b \x01(\bR\tunstarted\x120\n" +
 	"\bprogress\x18\x06 \x03(\v2\x14.fanfold.v1.ProgressR\bprogress\x122\n" +
 	"\bprefetch\x18\a \x03(\v2\x16.fanfold.v1.QueueSlotsR\bprefetch\x12'\n" +
 	"\x04logs\x182 \x03(\v2\x13.fanfold.v1.TaskLogR\x04logs\x12?\n" +
@@ -7738,7 +7776,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bTaskKind\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05types\x18\x02 \x01(\tR\x05types\x12\x1a\n" +
-	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\xbe\x02\n" +
+	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\xdc\x02\n" +
 	"\x06Report\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12+\n" +
@@ -7746,7 +7784,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\v2\x13.fanfold.v1.FailureH\x00R\afailure\x12\x1a\n" +
 	"\arelease\x18\x05 \x01(\bH\x00R\arelease\x12\x1d\n" +
 	"\n" +
-	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12+\n" +
+	"lease_lost\x18\x06 \x01(\bR\tleaseLost\x12\x1c\n" +
+	"\tunstarted\x18\a \x01(\bR\tunstarted\x12+\n" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
 	"\aoutcome\"\xc9\x02\n" +
@@ -7766,7 +7805,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
 	"\x04acks\x18\x03 \x03(\v2\x0f.fanfold.v1.AckR\x04acks\x12,\n" +
 	"\arevokes\x18\x04 \x03(\v2\x12.fanfold.v1.RevokeR\arevokes\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\x94\x02\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xc1\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x0e\n" +
 	"\x02id\x18\x14 \x01(\x04R\x02id\x12\x15\n" +
@@ -7776,7 +7815,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04drop\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\x04drop\x12#\n" +
 	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\x12#\n" +
 	"\rmarks_overlap\x18\x15 \x01(\bR\fmarksOverlap\x12\x1a\n" +
-	"\bjournals\x18\x16 \x01(\bR\bjournals\"\xa1\x06\n" +
+	"\bjournals\x18\x16 \x01(\bR\bjournals\x12+\n" +
+	"\x11unstarted_reports\x18\x17 \x01(\bR\x10unstartedReports\"\xc3\x06\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -7802,7 +7842,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06undone\x186 \x01(\rR\x06undone\x12/\n" +
 	"\aoutcome\x187 \x01(\v2\x15.fanfold.v1.JobResultR\aoutcome\x12\x1f\n" +
 	"\vmay_overlap\x18\r \x01(\bR\n" +
-	"mayOverlap\x124\n" +
+	"mayOverlap\x12 \n" +
+	"\fat_most_once\x18\x0e \x01(\bR\n" +
+	"atMostOnce\x124\n" +
 	"\ajournal\x188 \x01(\v2\x1a.fanfold.v1.JournalExcerptR\ajournal\x12&\n" +
 	"\x0fhard_timeout_ms\x18$ \x01(\x03R\rhardTimeoutMs\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05items\x1a:\n" +

@@ -82,7 +82,7 @@ func (o *reportMessages) fill(session uint64, r *apiv1.Report) *fsm.Refusal {
 		}}
 	case *apiv1.Report_Release:
 		o.cmd.Kind = &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
-			Session: session, Fence: &o.fence, Task: &o.task, LeaseLost: r.GetLeaseLost(),
+			Session: session, Fence: &o.fence, Task: &o.task, LeaseLost: r.GetLeaseLost(), Unstarted: r.GetUnstarted(),
 		}}
 	default:
 		return Refuse(fsm.CodeInvalid, "a report needs a result, a failure or a release")

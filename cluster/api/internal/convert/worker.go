@@ -167,7 +167,7 @@ func (a *AssignmentBuffer) Fill(g *fsm.Grant, input []byte, large bool) *apiv1.A
 	m.Large = large
 	m.Saved = g.Saved
 	m.Journal = journalExcerpt(g.Journal)
-	m.MayOverlap = g.MayOverlap
+	m.MayOverlap, m.AtMostOnce = g.MayOverlap, g.AtMostOnce
 	m.Headers = g.Headers
 	m.Items = g.Items
 	return m
