@@ -94,8 +94,9 @@ type Client struct {
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
 
-	life context.Context // canceled by Close
-	end  context.CancelCauseFunc
+	life        context.Context // canceled by Close
+	end         context.CancelCauseFunc
+	connections *conn.Lifetime // outlasts life while a worker keeps leases after its Run
 
 	mu    sync.Mutex                            // guards stubs and bases
 	stubs map[string]apiv1connect.FanfoldClient // by base URL
@@ -160,7 +161,8 @@ func newClient(cfg ClientConfig, urls []string, folder *certs.Folder) *Client {
 	}
 	c.life, c.end = context.WithCancelCause(context.Background())
 	c.reach = &reachability{nodes: cfg.Addresses}
-	c.router = conn.NewRouter(c.life, conn.Config{
+	c.connections = conn.NewLifetime()
+	c.router = conn.NewRouter(c.connections.Context(), conn.Config{
 		URLs: urls, Secure: c.secure, Status: c.clusterStatus, TestStream: c.testStream, OnSearch: c.reach.record,
 	})
 	if c.http == nil {
@@ -182,9 +184,10 @@ func newClient(cfg ClientConfig, urls []string, folder *certs.Folder) *Client {
 }
 
 // Close closes the client's connections. Calls in progress fail with [ErrClosed]. Jobs are not
-// affected.
+// affected, and a task that has outlasted [Worker.Run] keeps its lease.
 func (c *Client) Close() error {
 	c.end(ErrClosed)
+	c.connections.Close()
 	if c.ownsHTTP {
 		c.http.CloseIdleConnections()
 	}

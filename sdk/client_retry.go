@@ -157,10 +157,14 @@ func (c *Client) callContext(ctx context.Context, p callOptions) (context.Contex
 // untilClosed returns a context that is also canceled when the client is closed.
 func (c *Client) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if c.life.Err() != nil { // AfterFunc is asynchronous, so a call could slip in before it runs
+	life := c.life
+	if ctx.Value(workerKey{}) != nil {
+		life = c.connections.Context()
+	}
+	if life.Err() != nil { // AfterFunc is asynchronous, so a call could slip in before it runs
 		cancel(ErrClosed)
 	}
-	stop := context.AfterFunc(c.life, func() { cancel(ErrClosed) })
+	stop := context.AfterFunc(life, func() { cancel(ErrClosed) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
@@ -168,7 +172,7 @@ func (c *Client) untilClosed(ctx context.Context) (context.Context, context.Canc
 type verdict struct {
 	err     error
 	final   bool          // retrying is pointless
-	atOnce  bool          // the leader's address is known, so retry without a pause
+	atOnce  bool          // a leader is known, so retry without a pause
 	unknown bool          // the try may have had an effect
 	after   time.Duration // the minimum pause that the node asked for
 }
@@ -181,9 +185,15 @@ func (c *Client) classify(base string, err error) verdict {
 		switch api.Code {
 		case "NOT_LEADER":
 			c.router.Forget(base)
-			return verdict{err: err, atOnce: api.Leader != "" && c.router.Learn(api.Leader)}
+			if api.Leader != "" {
+				c.router.Learn(api.Leader)
+			}
+			return verdict{err: err, atOnce: api.Leader != ""}
 		case "NO_LEADER":
 			c.router.Forget(base)
+			if c.router.IsDetour(base) { // the leader has died, and its successor may come sooner than RetryAfter
+				return verdict{err: err}
+			}
 			return verdict{err: err, after: api.RetryAfter}
 		case "OVERLOADED":
 			return verdict{err: err, after: api.RetryAfter}

@@ -62,7 +62,8 @@ var (
 	// running it.
 	ErrLeaseLost = errors.New("lease lost")
 	// ErrDraining means that the worker is shutting down. If the handler now returns an error, the
-	// task is released and the attempt does not count.
+	// task is released and the attempt does not count. A handler may also return it by itself, from the
+	// start of the shutdown.
 	ErrDraining = errors.New("worker draining")
 )
 

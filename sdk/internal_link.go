@@ -20,6 +20,7 @@ func init() {
 	link.Submit = submitDeferred
 	link.Describe = describeSubmission
 	link.Tasks = listTasks
+	link.Abandon = func(worker any) { worker.(*Worker).abandon() }
 	link.SetIsolated = func(worker any, isolated bool) { worker.(*Worker).isolated.Store(isolated) }
 	link.Context = detachedContext
 }

@@ -158,6 +158,14 @@ func Retry(p RetryPolicy) AnyOption {
 // NoRetry disables retries after an error. The crash limit keeps its default.
 func NoRetry() AnyOption { return Retry(RetryPolicy{MaxAttempts: 1}) }
 
+// AtMostOnce makes a task fail instead of running a second time, whether an error, a timeout, a crash
+// or a shutdown has ended its attempt. It overrides [Retry] and [CopySlow]. The task runs again only
+// if its handler asks for that, as with [Snooze], or if its job is retried.
+//
+// A shutdown cancels its context at the end of DrainTimeout, not halfway. A durable function cannot
+// have this option, but the tasks that it calls can. It requires cluster version 7.
+func AtMostOnce() AnyOption { return func(s *settings) { s.options.AtMostOnce = true } }
+
 func (p RetryPolicy) convert(s *settings) dag.Retry {
 	if p.MaxAttempts < 0 || p.MaxAttempts > 10_000 {
 		s.fail("Retry: MaxAttempts %d is not between 1 and 10,000 (0: default 25)", p.MaxAttempts)

@@ -47,7 +47,7 @@ type WorkerConfig struct {
 	// the tasks under a concurrency limit, a unique key or a compensation, with [ErrLeaseLost].
 	LeaseTTL time.Duration
 	// DrainTimeout is the grace period for running tasks at shutdown. Halfway through it their
-	// contexts are canceled, and at its end they are released. Default 25 s.
+	// contexts are canceled, and at its end Run returns. Default 25 s.
 	DrainTimeout time.Duration
 	// ExitWhenStuck makes Run shut down and return [ErrStuck] when [Worker.Healthy] would fail. End
 	// the process then, so that its supervisor restarts it: nothing else stops a stuck handler.
@@ -205,6 +205,10 @@ func (w *Worker) Register(units ...Registrable) {
 // the running ones. After half of DrainTimeout it cancels their contexts with cause [ErrDraining].
 // At the end of DrainTimeout it releases the remaining tasks, without counting an attempt, and
 // returns nil.
+//
+// A task under a concurrency limit, a unique key, a compensation or [AtMostOnce] is not released
+// while its handler runs. It keeps its lease after Run has returned, until the handler returns or the
+// process ends.
 //
 // Run keeps reconnecting while no leader is reachable. It returns an error only if the
 // configuration is invalid or the cluster rejects the worker, or for ExitWhenStuck. It may be

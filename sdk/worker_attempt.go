@@ -49,6 +49,7 @@ type attempt struct {
 	replies stagedReplies // to requests; sent with its result
 
 	function    atomic.Pointer[functionAttempt] // set once its durable function runs
+	compensated bool                            // that function has recorded a compensation since its dispatch
 	hardTimeout *time.Timer                     // nil if it has none
 
 	watchdog *time.Timer // started by its cancellation; marks it as stuck
@@ -124,6 +125,9 @@ func (a *attempt) do() (result []byte, err error) {
 		return nil, err // another worker may have the key
 	}
 	if result, err = a.session.worker.intercept(core.run)(a.ctx, input); err != nil {
+		if a.session.isStopping() && finite(err) && errors.Is(err, ErrDraining) {
+			a.cancel(ErrDraining)
+		}
 		return nil, describe(err)
 	}
 	return result, nil
@@ -178,10 +182,12 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 		return nil
 	}
 	var transfer *transferError
-	if errors.As(err, &transfer) || errors.Is(err, errUnknownTask) || a.interrupted() {
-		if errors.Is(context.Cause(a.ctx), ErrLeaseLost) && transfer == nil || transfer != nil && transfer.ran {
-			return lostLease(r.Fence, r.Task)
-		}
+	switch {
+	case errors.As(err, &transfer) && !transfer.ran, errors.Is(err, errUnknownTask):
+		return unstarted(r.Fence, r.Task)
+	case transfer != nil, errors.Is(context.Cause(a.ctx), ErrLeaseLost):
+		return lostLease(r.Fence, r.Task)
+	case a.interrupted():
 		return released(r.Fence, r.Task)
 	}
 	f := failure(err)
@@ -201,9 +207,13 @@ func (a *attempt) value(result []byte) (*apiv1.Value, error) {
 		return &apiv1.Value{Inline: result}, nil
 	}
 	ctx := context.WithoutCancel(a.ctx) // a result that arrives after the timeout still counts
+	wanted := func() bool {
+		draining := errors.Is(context.Cause(a.ctx), ErrDraining) && a.session.life.Err() == nil
+		return !a.interrupted() || draining && !a.reported.Load() && !a.leaseLost.Load()
+	}
 	for {
-		value, err := a.session.worker.client.valueWhile(ctx, result, true, func() bool { return !a.interrupted() })
-		if err == nil || !errors.Is(err, context.DeadlineExceeded) || a.interrupted() {
+		value, err := a.session.worker.client.valueWhile(ctx, result, true, wanted)
+		if err == nil || !errors.Is(err, context.DeadlineExceeded) || !wanted() {
 			return value, err
 		}
 	}
@@ -224,6 +234,13 @@ func (a *attempt) interrupted() bool {
 // released returns the report that requeues a task without counting the attempt.
 func released(f *apiv1.Fence, t *apiv1.Task) *apiv1.Report {
 	return &apiv1.Report{Fence: f, Task: t, Outcome: &apiv1.Report_Release{Release: true}}
+}
+
+// unstarted is released for a task whose handler was not called.
+func unstarted(f *apiv1.Fence, t *apiv1.Task) *apiv1.Report {
+	r := released(f, t)
+	r.Unstarted = true
+	return r
 }
 
 // report queues r for sending, unless the attempt has already been reported. took is the handler's
@@ -287,7 +304,7 @@ func (s *session) finish(a *attempt, r *apiv1.Report, took time.Duration) (next 
 		s.post(a.fence, r)
 	}
 	next = s.freeSlot(a, took)
-	s.checkQuiet()
+	s.noteChange()
 	return next
 }
 
@@ -410,7 +427,7 @@ func (s *session) markStuck(a *attempt) {
 			}
 		}
 	}
-	s.checkQuiet()
+	s.noteChange()
 }
 
 // unwatch is called when an attempt has ended. Precondition: mu is held.

@@ -259,12 +259,13 @@ type journalWrite struct {
 	answered chan struct{}
 	lent     bool // see session.lend
 	ack      *apiv1.Ack
-	yield    bool // the worker is shutting down, or has no slot for the function
+	yield    bool // the function must give up its attempt; see answerWrite
 }
 
 // answerWrite lets the function of an acknowledged write continue. Precondition: mu is held.
 func (s *session) answerWrite(w *journalWrite, withoutSlot bool) {
-	w.yield = withoutSlot || s.draining
+	// A lease that has already run out would not stop a function that has just become exclusive.
+	w.yield = withoutSlot || s.draining || w.attempt.compensated && s.leaseOver()
 	close(w.answered)
 }
 
@@ -287,6 +288,10 @@ func (s *session) queueWrite(w *journalWrite) (ok bool) {
 		q.all = make(map[fence]*journalWrite)
 	}
 	q.all[w.attempt.fence], q.waiting = w, append(q.waiting, w.msg)
+	// The leader marks only the next assignment, and the step to compensate may run in this one.
+	if slices.ContainsFunc(w.msg.Records, replay.IsCompensation) {
+		w.attempt.compensated = true
+	}
 	s.lend(w)
 	s.wakeUp()
 	return true

@@ -293,7 +293,7 @@ func (b *itemBatch) finish() (next *attempt) {
 		l.n += b.at - 1 // session.freeSlot counts one more
 	}
 	next = s.freeSlot(b.owner, time.Since(b.began))
-	s.checkQuiet()
+	s.noteChange()
 	b.owner.cancel(nil)
 	return next
 }

@@ -351,6 +351,9 @@ func (o *outage) ends() {
 // leases for it, or is only out of its reach, and has given its tasks to others. Most tasks may run
 // twice, so they continue. Those that must not overlap with their successors stop.
 
+// exclusive reports whether the attempt must not overlap. Precondition: mu is held.
+func (a *attempt) exclusive() bool { return !a.msg.MayOverlap || a.compensated }
+
 // renew extends the lease from the send time of an acknowledged message. Precondition: mu is held.
 func (s *session) renew(sent time.Time) {
 	s.leaseUntil = sent.Add(s.ttl)
@@ -375,7 +378,7 @@ func (s *session) expire() {
 	s.releaseAllUnstarted()
 	stopped := 0
 	for _, a := range s.running {
-		if !a.msg.MayOverlap || s.worker.isolated.Load() {
+		if a.exclusive() || s.worker.isolated.Load() {
 			a.cancel(ErrLeaseLost)
 			stopped++
 		}

@@ -224,7 +224,7 @@ func (s *session) overdue(l *lane) {
 	s.log.Debug("releasing prefetched tasks because the running tasks are slow", "queue", l.queue, "tasks", len(l.waiting))
 	s.releaseWaiting(l)
 	l.suspend()
-	s.checkQuiet()
+	s.noteChange()
 }
 
 // A durable function spends most of a short step waiting for the commit of its journal write. It
@@ -305,7 +305,7 @@ func (s *session) releaseUnstarted(a *attempt) {
 		a.batch.releaseUnstarted()
 		return
 	}
-	s.post(a.fence, released(a.msg.Fence, a.msg.Task))
+	s.post(a.fence, unstarted(a.msg.Fence, a.msg.Task))
 }
 
 // dismiss drops an attempt that has not started, without a report. Precondition: mu is held.

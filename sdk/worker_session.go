@@ -11,23 +11,24 @@ import (
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // session is a worker's state across reconnects: its running attempts, its unacknowledged reports,
-// and the expiry of its leases. worker_link.go connects it to the leader.
+// and the expiry of its leases. worker_link.go connects it to the leader, and worker_shutdown.go ends it.
 type session struct {
-	worker *Worker
-	log    *slog.Logger
-	base   context.Context // parent of the tasks' contexts: Run's values without its cancellation
-	life   context.Context // ends when Run returns
-	slots  int
-	work   chan *attempt // passes an attempt to an idle goroutine
-	idlers atomic.Int32
-	over   chan struct{} // closed when Run returns
-	wake   chan struct{} // capacity 1; tells the sender that there is something to send
-	// quiet, capacity 1, tells drain that nothing is running or left to report.
-	quiet   chan struct{}
+	worker   *Worker
+	log      *slog.Logger
+	base     context.Context // parent of the tasks' contexts: Run's values without its cancellation
+	life     context.Context // ends with the session, which can be after Run has returned
+	end      context.CancelFunc
+	stopping <-chan struct{} // closed when the context of Run is done
+	slots    int
+	work     chan *attempt // passes an attempt to an idle goroutine
+	idlers   atomic.Int32
+	over     chan struct{} // closed when the session has ended
+	wake     chan struct{} // capacity 1; tells the sender that there is something to send
+	// changed, capacity 1, tells a drain that an attempt has ended or a report was answered.
+	changed chan struct{}
 	giveUp  chan error    // capacity 1; the worker is stuck and must exit
 	joining chan struct{} // capacity 1; full while a hello awaits its welcome
 
@@ -63,6 +64,7 @@ type session struct {
 	failures     map[fence]*apiv1.Assignment
 	stuck        int  // running attempts that are stuck
 	stuckReports bool // the cluster supports Failure.stuck
+	marksOverlap bool // the cluster sets Assignment.may_overlap
 
 	ttl, beat time.Duration
 	beatSent  time.Time // of the unacknowledged heartbeat, or zero
@@ -76,14 +78,18 @@ type session struct {
 	outage outage
 }
 
+// workerKey marks the contexts of a session and its tasks.
+type workerKey struct{}
+
 func newSession(ctx context.Context, w *Worker) *session {
 	s := &session{
 		worker: w, log: w.cfg.Logger.With("worker", w.cfg.Name),
-		base:     context.WithoutCancel(ctx),
+		base:     context.WithValue(context.WithoutCancel(ctx), workerKey{}, w),
+		stopping: ctx.Done(),
 		work:     make(chan *attempt),
 		over:     make(chan struct{}),
 		wake:     make(chan struct{}, 1),
-		quiet:    make(chan struct{}, 1),
+		changed:  make(chan struct{}, 1),
 		giveUp:   make(chan error, 1),
 		joining:  make(chan struct{}, 1),
 		failures: map[fence]*apiv1.Assignment{},
@@ -91,6 +97,7 @@ func newSession(ctx context.Context, w *Worker) *session {
 		running:  map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
 		uploads: map[fence][]byte{}, stats: make(map[string]*taskStats, len(w.tasks)),
 	}
+	s.life, s.end = context.WithCancel(s.base)
 	for name := range w.tasks {
 		s.stats[name] = new(taskStats)
 	}
@@ -114,128 +121,12 @@ func newNonce() []byte {
 	return b
 }
 
-// run is Worker.Run.
-func (s *session) run(ctx context.Context) error {
-	life, end := context.WithCancel(s.base)
-	s.life = life
-	var streams sync.WaitGroup
-	failed := make(chan error, 1)
-	streams.Go(func() { failed <- s.keepConnected(life) })
-	defer close(s.over)
-	defer s.stopLease()
-	defer streams.Wait()
-	defer end()
-	select {
-	case err := <-failed:
-		s.cancelAll(ErrDraining)
-		return err
-	case <-ctx.Done():
-		return s.drain(failed)
-	case err := <-s.giveUp:
-		return errors.Join(err, s.drain(failed))
-	}
-}
-
-// leaveTime limits the wait for a response to the goodbye. Without one, the session ends by its
-// TTL.
-const leaveTime = 2 * time.Second
-
-// drain waits for the running tasks, and then closes the session.
-func (s *session) drain(failed <-chan error) error {
-	limit := s.worker.cfg.DrainTimeout
-	s.log.Info("worker drains", "running", s.startDrain(), "timeout", limit)
-	half, full := time.NewTimer(limit/2), time.NewTimer(limit)
-	defer half.Stop()
-	defer full.Stop()
-	for waiting := true; waiting; {
-		select {
-		case <-s.quiet:
-			waiting = false
-		case <-half.C:
-			s.cancelAll(ErrDraining)
-		case <-full.C:
-			s.log.Warn("releasing unfinished tasks", "tasks", s.releaseAll())
-			waiting = false
-		case err := <-failed:
-			return err
-		}
-	}
-	s.leave()
-	late := make(chan struct{})
-	stop := conn.AfterFunc(leaveTime, func() { close(late) })
-	defer stop()
-	select {
-	case <-failed: // the leader has closed the stream
-	case <-late:
-	}
-	s.log.Info("worker stopped")
-	return nil
-}
-
-func (s *session) startDrain() (running int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.draining = true
-	s.releaseAllUnstarted()
-	s.wakeUp()
-	s.checkQuiet()
-	return len(s.running)
-}
-
-func (s *session) leave() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.leaving = true
-	s.wakeUp()
-}
-
-// checkQuiet tells drain when only stuck handlers remain. Precondition: mu is held.
-func (s *session) checkQuiet() {
-	if s.draining && len(s.running) == s.stuck && len(s.reports) == 0 {
-		select {
-		case s.quiet <- struct{}{}:
-		default:
-		}
-	}
-}
-
 // wakeUp tells the sender that there is something to send. Precondition: mu is held.
 func (s *session) wakeUp() {
 	select {
 	case s.wake <- struct{}{}:
 	default: // a wake-up is already pending
 	}
-}
-
-// cancelAll cancels the running attempts and releases the prefetched ones.
-func (s *session) cancelAll(cause error) {
-	s.mu.Lock()
-	s.releaseAllUnstarted()
-	s.mu.Unlock()
-	for _, a := range s.attempts() {
-		a.cancel(cause)
-	}
-}
-
-// releaseAll releases the running attempts without waiting for their handlers, and returns their
-// number.
-func (s *session) releaseAll() (n int) {
-	for _, a := range s.attempts() {
-		a.cancel(ErrDraining)
-		if a.batch != nil {
-			s.release(a.batch)
-		} else {
-			a.reportAndStartNext(released(a.msg.Fence, a.msg.Task), 0)
-		}
-		n++
-	}
-	return n
-}
-
-func (s *session) release(b *itemBatch) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	b.release()
 }
 
 func (s *session) attempts() []*attempt {
@@ -261,7 +152,7 @@ func (s *session) assign(assignments []*apiv1.Assignment) {
 		case s.running[f] != nil, s.reports[f] != nil:
 		case s.draining, stale:
 			for i := range 1 + len(m.Items) {
-				s.post(f.after(i), released(f.after(i).proto(), taskAfter(m.Task, i)))
+				s.post(f.after(i), unstarted(f.after(i).proto(), taskAfter(m.Task, i)))
 			}
 		default:
 			a := &attempt{session: s, msg: m, fence: f}
@@ -318,7 +209,7 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 	}
 	s.fillVacated()
 	s.assign(m.Assignments)
-	s.checkQuiet()
+	s.noteChange()
 }
 
 // acknowledge handles the response to a report. Precondition: mu is held.

@@ -103,7 +103,7 @@ func (s *session) welcome(l *workLink, w *apiv1.Welcome, sent time.Time) {
 		s.beat = max(s.ttl/3, 100*time.Millisecond)
 	}
 	s.renew(sent)
-	s.stuckReports = w.StuckReports
+	s.stuckReports, s.marksOverlap = w.StuckReports, w.MarksOverlap
 	for _, f := range w.Drop {
 		s.revoke(fenceOf(f), ErrLeaseLost)
 	}
@@ -219,7 +219,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 		m.Drain, s.drainSent = true, true
 	}
 	if s.leaving && len(s.waiting) == 0 && !s.goodbyeSent {
-		m.Goodbye = true
+		m.Goodbye, m.Unstarted = true, s.holdsOnlyUnstarted()
 	}
 	// Progress alone is not worth a message until flushInterval has passed. An empty message is sent
 	// if a heartbeat is due but the last one is unanswered: this process may be too busy to read.

@@ -155,6 +155,7 @@ func overlay(o *dag.Options, defaults, given dag.Options) {
 	pick(&o.TimeoutMS, defaults.TimeoutMS, given.TimeoutMS)
 	pick(&o.HardTimeoutMS, defaults.HardTimeoutMS, given.HardTimeoutMS)
 	pick(&o.HeartbeatMS, defaults.HeartbeatMS, given.HeartbeatMS)
+	pick(&o.AtMostOnce, defaults.AtMostOnce, given.AtMostOnce)
 	pick(&o.Retry, defaults.Retry, given.Retry)
 }
 

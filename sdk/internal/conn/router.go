@@ -53,6 +53,7 @@ type Router struct {
 	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host
 	leader  string           // base URL of the leader or of a node that forwards to it; "" if unknown
+	detour  string           // the node that the last search chose because a configured leader did not respond, or ""
 	next    int              // position in Config.URLs
 	cluster string           // the cluster ID that the configured addresses last reported
 	// recheck is when to check whether leader is still the best choice. It is zero if there is no
@@ -97,7 +98,7 @@ func (r *Router) Pick(ctx context.Context) string {
 			return r.leader
 		}
 		if r.searching == nil {
-			r.searching = make(chan struct{})
+			r.searching, r.detour = make(chan struct{}), ""
 			r.mu.Unlock()
 			return r.search(ctx)
 		}
@@ -188,9 +189,20 @@ func (r *Router) relayThrough(o leaderView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cluster = o.cluster
-	if !r.consider(o.leader) && r.leader == "" {
-		r.use(r.cfg.URLs[o.url], false)
+	r.consider(o.leader)
+	if r.leader == "" {
+		r.use(r.cfg.URLs[o.url], !o.proxied) // noteFollower asks again: it may have named a leader that has just died
 	}
+	if base, _ := r.urlOf(o.leader); slices.Contains(r.cfg.URLs, base) {
+		r.detour = r.cfg.URLs[o.url]
+	}
+}
+
+// IsDetour reports whether base stands in for a configured leader that has not responded.
+func (r *Router) IsDetour(base string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return base == r.detour
 }
 
 func (r *Router) endSearch() {
@@ -232,13 +244,11 @@ func (r *Router) ask(ctx context.Context, base string, url int) leaderView {
 	}
 }
 
-// Learn handles a redirect to the leader's advertised address, and reports whether it changed the
-// route.
-func (r *Router) Learn(address string) bool {
+// Learn handles a redirect to the leader's advertised address.
+func (r *Router) Learn(address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	before := r.leader
-	return r.consider(address) && r.leader != before
+	r.consider(address)
 }
 
 // use sends future calls to base. Unless it is the best possible route, it is rechecked later.
@@ -273,8 +283,9 @@ func (r *Router) Forget(base string) {
 }
 
 // A leader's advertised address may be unreachable from the client, or may lead to another cluster,
-// as when a container's port is published under another number. The router therefore tests the
-// address before using it, in the background so that no call waits.
+// as when a container's port is published under another number. Even a configured address may be
+// behind a wrong firewall rule. The router therefore tests every address before using it, in the
+// background so that no call waits.
 
 const (
 	// retestAfter is the pause before an advertised address that failed its test is tested again.
@@ -287,20 +298,13 @@ const (
 // ErrBetterRoute is the cause with which a context of UntilBetter is canceled.
 var ErrBetterRoute = errors.New("sdk: a better route to the leader is available")
 
-// consider switches to the named leader and returns true if it is a configured node. Any other
-// address is tested first. Precondition: mu is held.
-func (r *Router) consider(named string) (configured bool) {
-	base, may := r.urlOf(named)
-	switch now := time.Now(); {
-	case !may:
-	case slices.Contains(r.cfg.URLs, base):
-		r.use(base, true)
-		return true
-	case base != r.leader && !now.Before(r.tried[base]):
-		r.tried[base] = now.Add(retestAfter)
+// consider starts the test of a leader's address, unless it is in use or has just failed.
+// Precondition: mu is held.
+func (r *Router) consider(named string) {
+	if base, may := r.urlOf(named); may && base != r.leader && !time.Now().Before(r.tried[base]) {
+		r.tried[base] = time.Now().Add(retestAfter)
 		go r.testAddress(base)
 	}
-	return false
 }
 
 // testAddress switches to an advertised address if the node there leads the same cluster as the
@@ -309,18 +313,19 @@ func (r *Router) testAddress(base string) {
 	ctx, cancel := context.WithTimeout(r.life, askTimeout)
 	defer cancel()
 	o := r.ask(ctx, base, 0)
+	configured := slices.Contains(r.cfg.URLs, base)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// A node of release 0.2 denies its status to a worker's token. That identifies the cluster too,
 	// because no other cluster knows the token's role.
 	knowsToken := connect.CodeOf(o.err) == connect.CodePermissionDenied
-	if !knowsToken && (o.err != nil || o.cluster != r.cluster) {
+	if !knowsToken && (o.err != nil || o.cluster != r.cluster && !configured) {
 		return
 	}
 	delete(r.tried, base)
 	if o.leads || knowsToken {
 		r.term = o.term
-		r.use(base, false)
+		r.use(base, configured && !o.proxied)
 	}
 }
 

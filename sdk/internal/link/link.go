@@ -40,6 +40,8 @@ var (
 	// SetIsolated tells an *sdk.Worker whether it is cut off from a running cluster, which a real
 	// worker cannot know. It then stops all its tasks when its lease runs out.
 	SetIsolated func(worker any, isolated bool)
+	// Abandon ends the session of an *sdk.Worker whose Run has returned, as the end of its process would.
+	Abandon func(worker any)
 	// Context returns a handler's context for an attempt on an *sdk.Worker that is not running.
 	Context func(ctx context.Context, worker any, task *apiv1.Assignment) context.Context
 )

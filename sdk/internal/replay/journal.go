@@ -264,3 +264,6 @@ func (x *Execution) await(numbers []uint64, atLeast time.Duration) {
 		x.suspend(slices.Clone(numbers[:min(len(numbers), maxAwaited)]), atLeast)
 	}
 }
+
+// IsCompensation reports whether a record registers a compensation.
+func IsCompensation(r *apiv1.JournalRecord) bool { return r.Kind == kindCompensation }
