@@ -25,6 +25,8 @@ class Attempt:
         self.fence = fence_of(message["fence"])
         self.session = session
         self.may_overlap: bool = message.get("mayOverlap", False)  # with a later attempt
+        self.at_most_once: bool = message.get("atMostOnce", False)
+        self.kept = False  # it has outlasted the shutdown, and still has its lease
         self.stop = StopSignal()
         self.received = now
         self.started: float | None = None  # None while it waits for a slot

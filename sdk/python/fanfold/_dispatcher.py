@@ -13,7 +13,7 @@ from ._errors import Error
 from ._failure_log import FailureLog
 from ._lane import HOLD, Lane
 from ._outbox import Outbox
-from ._outcome import RELEASE, Outcome, plain_failure
+from ._outcome import RELEASE, UNSTARTED, Outcome, plain_failure
 from ._pool import Events, Pool
 from ._task import Task
 from ._values import millis
@@ -42,6 +42,7 @@ class Dispatcher:
         self.draining = False
         self.reports_stuck = False  # the cluster accepts failures of attempts that still run
         self.marks_overlap = False  # the cluster says which attempts may outlast the lease
+        self.reports_unstarted = False  # the cluster accepts the mark "unstarted"
         self.lease_until = 0.0
         self.reports_due = 0.0
         self.updates_due: float | None = None
@@ -84,10 +85,23 @@ class Dispatcher:
         self.lock.notify_all()
 
     def release_all(self) -> None:
-        """Gives up the tasks that are still running at the end of a shutdown."""
+        """Gives up the tasks that are still running at the end of a shutdown.
+
+        A thread cannot be killed, so one that must not overlap with a later run keeps its lease.
+        """
         for a in list(self.attempts.values()):
-            self.pool.kill(a)
-            self._report(a, RELEASE)
+            exclusive = self.marks_overlap and (a.at_most_once or not a.may_overlap)
+            a.kept = not self.pool.kill(a) and exclusive
+            if not a.kept:
+                self._report(a, RELEASE)
+
+    def kept(self) -> list[Attempt]:
+        return [a for a in self.attempts.values() if a.kept and not a.gone]
+
+    def holds_only_unstarted(self) -> bool:
+        """Whether the leader has the outcome of every attempt that has started."""
+        reports = self.outbox.unanswered.values()
+        return not self.attempts and all(r.report.get("unstarted") for r in reports)
 
     def check_clocks(self, now: float) -> None:
         for lane in self.lanes:
@@ -156,7 +170,10 @@ class Dispatcher:
         if a.reported or a.gone:
             return
         a.reported = True
-        if "release" in outcome and a.started is not None and a.stop.cause == "lost":
+        if a.started is None or outcome == UNSTARTED:
+            if self.reports_unstarted or a.at_most_once:
+                outcome = {"unstarted": True} | outcome
+        elif "release" in outcome and a.stop.cause == "lost":
             outcome = {"lease_lost": True} | outcome
         due = time.monotonic() + delay
         if not self.outbox.unsent or due < self.reports_due:

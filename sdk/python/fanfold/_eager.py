@@ -121,7 +121,8 @@ class LocalJob:
                     return Done(value, doc, task._parameters.result)
             checkpoint = seen.checkpoint
             if not isinstance(error, Snooze):
-                if not _is_retried(error, task.definition.retry, attempt):
+                declared = task.definition
+                if declared.at_most_once or not _is_retried(error, declared.retry, attempt):
                     break
                 attempt += 1
         if isinstance(error, (Permanent, RetryAfter)) and error.__cause__:

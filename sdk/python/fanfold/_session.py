@@ -82,6 +82,7 @@ class Session:
         work.lease_until = hello_sent + self._ttl
         work.reports_stuck = w.get("stuckReports", False)
         work.marks_overlap = w.get("marksOverlap", False)
+        work.reports_unstarted = w.get("unstartedReports", False)
         lost = w.get("drop", [])
         if not w.get("resumed"):
             lost = [a.message["fence"] for a in work.attempts.values()]  # of the previous session
@@ -147,6 +148,8 @@ class Session:
             m["drain"] = self._drain_sent = True
         if self.leaving and not work.outbox.unsent and not self.closed:
             m["goodbye"] = self.closed = True
+            if work.reports_unstarted and work.holds_only_unstarted():
+                m["unstarted"] = True  # any other lease is an assignment that crossed the drain
         return m
 
     def next_due(self) -> float:

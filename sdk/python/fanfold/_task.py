@@ -37,6 +37,7 @@ class Task(Generic[In, Out]):
     kill_after: Span | None = None  # from the timeout until a process pool kills the task
     # Set for an @app.task, whose values are converted by its type hints.
     _parameters: Parameters | None = field(default=None, repr=False, compare=False)
+    at_most_once: bool = False  # fail instead of running again, even after a crash or a shutdown
 
     def __call__(self, value: In) -> Out:
         if self.run is None:
@@ -95,6 +96,10 @@ def step_options(task: Task[Any, Any]) -> dict[str, Any]:
         raise Invalid(f"retry {task.retry!r} is not a policy: pass Retry(attempts=...)")
     if retry := task.retry._json():
         o["retry"] = retry
+    if not isinstance(task.at_most_once, bool):
+        raise Invalid(f"at_most_once {task.at_most_once!r} is not True or False")
+    if task.at_most_once:
+        o["at_most_once"] = True
     return o
 
 
@@ -109,6 +114,7 @@ def task(
     priority: int | None = None,
     timeout: Span | None = None,
     retry: Retry = _DEFAULT_RETRY,
+    at_most_once: bool = False,
 ) -> Callable[[Callable[[In], Out]], Task[In, Out]]: ...
 def task(
     given: Any = "",
@@ -118,6 +124,7 @@ def task(
     priority: int | None = None,
     timeout: Span | None = None,
     retry: Retry = _DEFAULT_RETRY,
+    at_most_once: bool = False,
 ) -> Any:
     """Declares a task that takes one JSON value and returns one, without any conversion.
 
@@ -125,9 +132,8 @@ def task(
     """
 
     def declare(function: Callable[[In], Out]) -> Task[In, Out]:
-        made = Task(
-            name(named or function.__name__, "task"), function, queue, priority, timeout, retry
-        )
+        task_name = name(named or function.__name__, "task")
+        made = Task(task_name, function, queue, priority, timeout, retry, at_most_once=at_most_once)
         if inspect.iscoroutinefunction(function):
             raise Invalid(f"task {made.name} is a coroutine: declare it with @app.task")
         if not _takes_one_value(function):

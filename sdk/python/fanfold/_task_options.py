@@ -19,6 +19,7 @@ class TaskOptions(TypedDict, total=False):
     priority: int  # 0 goes first, 9 last
     soft_time_limit: Span  # raises SoftTimeLimitExceeded in the task
     time_limit: Span  # kills its process
+    at_most_once: bool  # never runs twice, even after a crash or a shutdown; overrides retries
     retry: Retry  # retries every error; replaces the options below
     max_retries: int | None  # 3; None is the cluster's maximum
     default_retry_delay: Span  # 180 s
@@ -55,6 +56,7 @@ def declaration(default_name: str, options: TaskOptions) -> Task[Any, Any]:
         timeout=timeout,
         retry=options["retry"] if "retry" in options else _celery_policy(options),
         kill_after=kill_after,
+        at_most_once=options.get("at_most_once", False),
     )
     step_options(task)  # reports invalid options at the declaration
     return task

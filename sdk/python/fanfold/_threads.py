@@ -16,6 +16,8 @@ from ._outcome import failure
 from ._pool import Events
 from ._runner import Runner
 
+_RETIRE_CHECK = 0.05  # seconds; the loop outlives the pool while a coroutine keeps its lease
+
 
 class ThreadPool:
     """With `reuse`, a thread runs one task after another and so keeps its database connections."""
@@ -60,6 +62,9 @@ class ThreadPool:
         self._runner.hooks._stopping()
 
     def _retire(self, loop: asyncio.AbstractEventLoop) -> None:
+        if any(a.kept for a in self._coroutines):
+            loop.call_later(_RETIRE_CHECK, self._retire, loop)
+            return
         self._retired.add(loop)
         loop.stop()
 

@@ -99,6 +99,7 @@ class Nodes:
         self.routes = Routes(self._status, self._use)
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
         self._closed = False
+        self.holders: set[object] = set()  # sessions that need connections even after close
         if hasattr(os, "register_at_fork"):
             me = weakref.ref(self)
             os.register_at_fork(after_in_child=lambda: _forked(me()))
@@ -191,7 +192,7 @@ class Nodes:
 
     def connection(self, node: str, timeout: float) -> http.client.HTTPConnection:
         """A new connection, or Lost."""
-        if self._closed:
+        if self._closed and not self.holders:
             raise Invalid("the client is closed")
         u = urlsplit(node)
         host, port = u.hostname or "", u.port

@@ -23,6 +23,7 @@ from ._output import write_by_line
 from ._pool import Events, Pool
 from ._runner import Runner
 from ._session import Session
+from ._shutdown import Shutdown
 from ._signals import handling
 from ._task import HasTask, Task, as_task, step_options
 from ._threads import ThreadPool
@@ -32,7 +33,6 @@ _log = logging.getLogger("fanfold")
 
 _TICK = 0.05
 _ALONE = 5.0  # seconds without a leader before a warning
-_LAST_CHANCE = 1.0  # between the exception and the kill at the end of a shutdown
 _POOLS = ("processes", "threads", "asyncio", "thread-per-task")
 
 
@@ -51,6 +51,7 @@ class Worker:
     exit_when_stuck: raise from run() if every slot is held by a thread that does not stop
     lease: how long after the last heartbeat the worker's tasks are given to others
     drain: the shutdown period. Tasks are asked to stop at half of it, and released at its end.
+        A thread whose task must not overlap keeps its lease until it returns or the process ends.
     version: the worker version, for pinned jobs
     """
 
@@ -156,31 +157,10 @@ class Worker:
                 if self._exit_when_stuck and self._pool != "processes" and work.stuck():
                     work.broken = Error("every slot is held by a task that does not stop")
             time.sleep(_TICK)
-        self._shut_down(connection, 0.0 if work.broken or connection.error else self._drain)
+        period = 0.0 if work.broken or connection.error else self._drain
+        Shutdown(work, self._session, connection, nodes).drain(period)
         if error := connection.error or work.broken:
             raise error
-
-    def _shut_down(self, connection: Connection, period: float) -> None:
-        work, began = self._work, time.monotonic()
-        with work.lock:
-            work.drain()
-        while True:
-            with work.lock:
-                now = time.monotonic()
-                work.check_clocks(now)
-                if now - began >= period / 2:
-                    last = now - began >= period - min(_LAST_CHANCE, period / 4)
-                    for a in list(work.attempts.values()):
-                        work.stop(a, "lost" if connection.error else "draining", interrupt=last)
-                quiet = not work.attempts and not work.outbox.unanswered
-                if quiet or now - began >= period or not connection.is_alive():
-                    work.release_all()
-                    self._session.leaving = True
-                    work.lock.notify_all()
-                    break
-            time.sleep(0.01)
-        connection.join(2.0)  # without an answer to the goodbye, the session expires
-        self._session.closed = True
 
     def _lanes_for(
         self,

@@ -81,7 +81,9 @@ function work() {
   const worker = ff.worker([echo, act], { concurrency: 4, leaseTtl: Number(CONFORMANCE_LEASE_MS) });
   process.once("SIGTERM", async () => {
     await worker.close({ drain: Number(CONFORMANCE_DRAIN_MS) });
-    process.exit(0); // a handler that ignores its signal would keep the process alive
+    if (!process.env.CONFORMANCE_LINGER) process.exit(0); // a handler that ignores its signal would keep the process alive
+    await ff.close();
+    note("worker", "stopped");
   });
 }
 

@@ -17,6 +17,8 @@ export interface TaskOptions {
   backoff?: Duration | Backoff;
   /** Of one attempt. 0, the default, is none. */
   timeout?: Duration;
+  /** Fails the task instead of running it again after an error, a crash or a shutdown. It overrides `attempts`. */
+  atMostOnce?: boolean;
 }
 
 /** Exponential backoff. */
@@ -81,7 +83,7 @@ export interface Unique {
 }
 
 /** @internal */
-export const taskOptionNames = ["queue", "priority", "attempts", "backoff", "timeout"];
+export const taskOptionNames = ["queue", "priority", "attempts", "backoff", "timeout", "atMostOnce"];
 /** @internal */
 export const jobOptionNames = ["priority", "jobTimeout", "retain", "partition", "headers"];
 /** @internal */
@@ -120,6 +122,11 @@ export function checkInteger(n: number, low: number, high: number, what: string)
   throw invalid(`${what} ${inspect(n)} is not an integer from ${low} to ${high}`);
 }
 
+function checkBoolean(value: boolean, what: string): boolean {
+  if (typeof value === "boolean") return value;
+  throw invalid(`${what} ${inspect(value)} is not true or false`);
+}
+
 function scaled(n: number, low: number, high: number, scale: number, what: string): number {
   if (typeof n === "number" && n >= low && n <= high) return Math.round(n * scale);
   throw invalid(`${what} ${inspect(n)} is not a number from ${low} to ${high}`);
@@ -139,7 +146,7 @@ export function optional<T, R>(value: T | undefined, convert: (value: T, what: s
 const priorityOf = (n: number, what: string): number => checkInteger(n, 0, 9, what) + 1;
 
 /** @internal Returns the options of a graph's step (docs/reference/graphs.md). */
-export function stepOptions({ queue, priority, attempts, backoff, timeout }: TaskOptions): object {
+export function stepOptions({ queue, priority, attempts, backoff, timeout, atMostOnce }: TaskOptions): object {
   const retry = {
     max_attempts: optional(attempts, (n, what) => checkInteger(n, 1, 10_000, what), "attempts"),
     ...optional(backoff, backoffOf, "backoff"),
@@ -149,6 +156,7 @@ export function stepOptions({ queue, priority, attempts, backoff, timeout }: Tas
     priority: optional(priority, priorityOf, "priority"),
     timeout_ms: optional(timeout, millis, "timeout") || undefined,
     retry: attempts === undefined && backoff === undefined ? undefined : retry,
+    at_most_once: optional(atMostOnce, checkBoolean, "atMostOnce") || undefined,
   };
 }
 

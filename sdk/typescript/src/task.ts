@@ -180,8 +180,9 @@ export class Task<In, Out> extends Submittable<In, Received<Out>, TaskOptions> {
   }
 
   /** @internal */
-  protected override graph({ queue, attempts, backoff, timeout }: TaskOptions): string {
-    return (queue ?? attempts ?? backoff ?? timeout) === undefined ? this.#graph : this.#build({ queue, attempts, backoff, timeout });
+  protected override graph({ queue, attempts, backoff, timeout, atMostOnce }: TaskOptions): string {
+    if ((queue ?? attempts ?? backoff ?? timeout ?? atMostOnce) === undefined) return this.#graph;
+    return this.#build({ queue, attempts, backoff, timeout, atMostOnce });
   }
 
   #build(options: TaskOptions): string {

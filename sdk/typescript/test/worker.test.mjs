@@ -226,6 +226,20 @@ describe("a worker", { concurrency: true }, () => {
     assert.deepEqual(over.map(({ value, reason }) => value ?? reason.code), ["a", "JOB_FAILED", "b"]);
   });
 
+  test("reports a task that outlasts close before the process exits", async (t) => {
+    const { ff, namespace } = node.client(t);
+    const job = await ff.task("t").add(null, { atMostOnce: true });
+    const { stdout, stderr } = await runWorker(namespace, `ff.worker([ff.task("t", async () => {
+      await ff.close({ drain: 100 });
+      console.log("closed");
+      await require("timers/promises").setTimeout(200);
+      return "paid";
+    })]);`);
+    assert.equal(stdout, "closed\n");
+    assert.match(stderr, new RegExp(`waits for task t of job ${job.id}`));
+    assert.equal(await job.result({ timeout: "30s" }), "paid");
+  });
+
   test("closes with its client, even without a cluster, and lets the process exit", async () => {
     const address = await unusedAddress();
     const { stdout } = await runWorker("", `

@@ -58,25 +58,26 @@ export const Failure = message({
 });
 export const Report = message({
   fence: [1, opaque], task: [2, opaque], result: [3, Value], failure: [4, Failure], release: [5, bool], leaseLost: [6, bool],
+  unstarted: [7, bool],
 });
 export const Progress = message({ fence: [1, opaque], done: [2, uint], total: [3, uint], note: [4, text] });
 export const LogLine = message({ timeMs: [1, uint], text: [3, text] });
 export const TaskLog = message({ fence: [1, opaque], task: [2, opaque], lines: [3, list(LogLine)], dropped: [4, uint] });
 export const WorkRequest = message({
   hello: [1, Hello], reports: [2, list(Report)], heartbeat: [3, bool], drain: [4, bool], goodbye: [5, bool],
-  progress: [6, list(Progress)], prefetch: [7, list(QueueSlots)], logs: [50, list(TaskLog)],
+  progress: [6, list(Progress)], prefetch: [7, list(QueueSlots)], unstarted: [8, bool], logs: [50, list(TaskLog)],
 });
 export const PollWorkRequest = message({ hello: [1, Hello], resumeOnly: [2, bool], revoked: [3, list(opaque)], waitMs: [4, uint] });
 export const SendWorkRequest = message({ session: [1, uint64], namespace: [2, text], work: [3, WorkRequest] });
 
 export const Welcome = message({
   session: [1, uint64], ttlMs: [2, uint], heartbeatMs: [3, uint], resumed: [4, bool], drop: [5, list(opaque)],
-  stuckReports: [6, bool],
+  stuckReports: [6, bool], marksOverlap: [21, bool],
 });
 export const Assignment = message({
   fence: [1, opaque], task: [2, opaque], kind: [3, text], step: [4, text], job: [5, text], attempt: [7, uint],
   timeoutMs: [9, uint], input: [10, text], large: [11, bool], queue: [12, text], mayOverlap: [13, bool],
-  hardTimeoutMs: [36, uint], headers: [51, list(MapEntry)], undone: [54, uint],
+  atMostOnce: [14, bool], hardTimeoutMs: [36, uint], headers: [51, list(MapEntry)], undone: [54, uint],
 });
 export const Ack = message({ fence: [1, opaque], accepted: [2, bool], code: [3, text], message: [4, text], dead: [5, bool] });
 export const Revoke = message({ fence: [1, opaque], cause: [2, text], reason: [50, text] });

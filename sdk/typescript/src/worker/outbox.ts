@@ -55,6 +55,11 @@ export class Outbox {
     return this.#unsent.length === 0;
   }
 
+  /** No unanswered report is that of a handler that has run. */
+  get onlyUnstarted(): boolean {
+    return [...this.#entries.values()].every(({ report }) => report.unstarted);
+  }
+
   get hasUpdates(): boolean {
     return this.#logs.size + this.#progress.size > 0;
   }

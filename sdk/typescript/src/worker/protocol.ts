@@ -17,7 +17,10 @@ export interface Setup {
 export type Ticket = number;
 
 /** A string is the JSON of a result. */
-export type Outcome = string | { failure: Failure } | { release: true; leaseLost: boolean };
+export type Outcome = string | { failure: Failure } | { release: true; leaseLost: boolean; unstarted?: true };
+
+/** The outcome of an attempt whose handler was not called. */
+export const unstarted: Outcome = { release: true, leaseLost: false, unstarted: true };
 
 export type FromSession =
   | ["tasks", Ticket[], Assignment[]]
@@ -26,6 +29,8 @@ export type FromSession =
   | ["acknowledged", Ticket, accepted: boolean, dead: boolean]
   | ["connected"]
   | ["warn", string]
+  // The drain is over, and the session remains only to renew the leases of these attempts.
+  | ["lingering", Ticket[]]
   | ["ended", error?: { code: string; message: string }];
 
 export type ToSession =

@@ -7,7 +7,7 @@ import type { Assignment, Failure } from "../wire/messages";
 import { Attempt, type Host } from "./attempt";
 import type { Context } from "./context";
 import { failureOf } from "./failure";
-import type { Outcome, Ticket } from "./protocol";
+import { type Outcome, type Ticket, unstarted } from "./protocol";
 
 /** How long a handler may outlast its timeout before the attempt fails without it. */
 const timeoutGrace = 10_000;
@@ -54,6 +54,10 @@ export class Runner {
     if (revoked) this.#vacate(running);
   }
 
+  runs(ticket: Ticket): boolean {
+    return this.#running.has(ticket);
+  }
+
   /** Is called when the session has ended. */
   stopAll(): void {
     for (const lane of this.#lanes.values()) lane.waiting = [];
@@ -69,7 +73,7 @@ export class Runner {
     while (lane.free > 0 && lane.waiting.length > 0 && this.#slice < maxSlice) {
       const { ticket, assignment } = lane.waiting.shift()!;
       if (!shared.claim(ticket)) continue; // the session has released it
-      if (shared.leaseOver) this.host.post(["done", ticket, { release: true, leaseLost: false }, false, 0, 0]);
+      if (shared.leaseOver) this.host.post(["done", ticket, unstarted, false, 0, 0]);
       else void this.#run(lane, ticket, assignment);
     }
   }

@@ -9,12 +9,16 @@ import type { Assignment, Hello, Welcome, WorkRequest, WorkResponse } from "../w
 import type { Nodes } from "../wire/nodes";
 import { Lane } from "./lane";
 import { Outbox, type Place } from "./outbox";
-import { type FromSession, maxSlots, type Outcome, type Setup, Shared, type Ticket, type ToSession } from "./protocol";
+import { type FromSession, maxSlots, type Outcome, type Setup, Shared, type Ticket, type ToSession, unstarted } from "./protocol";
 
 /** How long log lines and progress wait for a message. */
 const updateInterval = 250;
 
-const release: Outcome = { release: true, leaseLost: false };
+/** How long a drain waits before it says for what. */
+const drainWarning = 2000;
+
+/** How long `close` waits for the leader's answers after the drain. */
+const answerTimeout = 2000;
 
 /** An attempt that has not been reported. */
 interface Lease extends Place {
@@ -22,7 +26,10 @@ interface Lease extends Place {
   lane: Lane<Lease>;
   since: number;
   bytes: number;
+  kind: string;
+  job: string;
   mayOverlap: boolean;
+  atMostOnce: boolean;
   /** The leader no longer knows the attempt, so it needs no report. */
   revoked: boolean;
   stuck: boolean;
@@ -55,6 +62,7 @@ export class Session {
   #ttl = 0;
   #expiry: NodeJS.Timeout | undefined;
   #stuckReports = false;
+  #marksOverlap = false;
   #heartbeatDue = false;
   /** Only one heartbeat is unanswered at a time, so that each answer has its send time. */
   #heartbeatSent: number | undefined;
@@ -62,6 +70,11 @@ export class Session {
   #updatesDue = false;
   #draining = false;
   #drainSent = false;
+  /** The drain is over, but handlers that must not overlap are still running. */
+  #lingering = false;
+  #answerTimer: NodeJS.Timeout | undefined;
+  /** How long to wait for answers while lingering. It is short until `close` may return. */
+  #answerTimeout = answerTimeout;
 
   constructor(readonly setup: Setup, readonly nodes: Nodes, readonly post: (message: FromSession) => void) {
     this.#shared = new Shared(setup.memory);
@@ -95,6 +108,7 @@ export class Session {
     this.#ttl = welcome.ttlMs;
     this.heartbeatInterval = welcome.heartbeatMs || Math.max(welcome.ttlMs / 3, 100);
     this.#stuckReports = welcome.stuckReports;
+    this.#marksOverlap = welcome.marksOverlap;
     this.#heartbeatSent = undefined;
     this.#drainSent = this.goodbyeSent = false;
     if (!welcome.resumed) this.#nonce = randomBytes(16);
@@ -148,16 +162,18 @@ export class Session {
     const tickets: Ticket[] = [];
     const inline: Assignment[] = [];
     for (const assignment of assignments) {
-      const { fence, task, mayOverlap, input } = assignment;
+      const { fence, task, kind, job, mayOverlap, atMostOnce, input } = assignment;
       if (this.#byFence.has(fence) || this.#outbox.fences.has(fence)) continue; // repeated after a reconnect
       const lane = this.#lanes.get(assignment.queue);
       if (!accepts || !lane) {
-        this.#outbox.report(assignment, release);
+        this.#outbox.report(assignment, unstarted);
         continue;
       }
       do this.#ticket = (this.#ticket % 0x7fffffff) + 1;
       while (this.#byTicket.has(this.#ticket) || !this.#shared.offer(this.#ticket));
-      const lease = { fence, task, ticket: this.#ticket, lane, since, bytes: input.length, mayOverlap, revoked: false, stuck: false };
+      const lease = {
+        fence, task, kind, job, ticket: this.#ticket, lane, since, bytes: input.length, mayOverlap, atMostOnce, revoked: false, stuck: false,
+      };
       this.#byTicket.set(lease.ticket, lease);
       this.#byFence.set(fence, lease);
       lane.add(lease);
@@ -203,7 +219,7 @@ export class Session {
     let any = false;
     for (const lease of leases) {
       if (!this.#shared.claim(lease.ticket)) continue;
-      this.#finish(lease, release);
+      this.#finish(lease, unstarted);
       any = true;
     }
     return any;
@@ -257,23 +273,64 @@ export class Session {
   #drain(limit: number): void {
     this.#draining = true;
     this.#releaseUnstarted(this.#byFence.values());
-    after(limit / 2, () => {
-      for (const ticket of this.#byTicket.keys()) this.post(["stop", ticket, "shutdown", "the worker is shutting down", false]);
+    after(Math.min(drainWarning, limit / 2), () => {
+      if (this.leaving || this.#lingering || limit === 0) return;
+      const what = describe([...this.#byTicket.values()]) || "the cluster to answer its reports";
+      this.post(["warn", `the shutdown waits for ${what}: the grace period of its supervisor must exceed the drain of ${limit} ms`]);
     });
+    // Stopping an at-most-once task early would only make it fail.
+    after(limit / 2, () => this.#stopForShutdown((lease) => !lease.atMostOnce));
     after(limit, () => {
-      const count = this.#byFence.size;
+      this.#stopForShutdown((lease) => lease.atMostOnce);
+      const released = [...this.#byTicket.values()].filter((lease) => !this.#keeps(lease));
+      const count = released.filter((lease) => !lease.revoked).length;
       if (count > 0) this.post(["warn", `the shutdown is requeuing ${count} tasks whose handlers are still running`]);
-      for (const lease of this.#byTicket.values()) this.#finish(lease, release);
-      this.#leave();
+      for (const lease of released) this.#finish(lease, { release: true, leaseLost: false });
+      this.#endDrain();
     });
     this.#checkDrained();
     this.#wake();
   }
 
+  #stopForShutdown(chosen: (lease: Lease) => boolean): void {
+    for (const { ticket } of [...this.#byTicket.values()].filter(chosen)) this.post(["stop", ticket, "shutdown", "the worker is shutting down", false]);
+  }
+
+  /** The process may live on after `close`, so a release would start a second copy beside the handler. */
+  #keeps(lease: Lease): boolean {
+    return this.#marksOverlap && (!lease.mayOverlap || lease.atMostOnce) && !lease.revoked;
+  }
+
+  #kept(): Lease[] {
+    return [...this.#byTicket.values()].filter((lease) => this.#keeps(lease));
+  }
+
   #checkDrained(): void {
-    if (!this.#draining || this.#outbox.fences.size > 0) return;
-    for (const lease of this.#byTicket.values()) if (!lease.stuck) return;
-    this.#leave();
+    if (!this.#draining) return;
+    if (this.#lingering) {
+      if (this.#outbox.fences.size === 0) this.#linger();
+      else this.#answerTimer ??= setTimeout(() => this.#linger(), this.#answerTimeout);
+    } else if (this.#outbox.fences.size === 0 && [...this.#byTicket.values()].every((lease) => lease.stuck)) {
+      this.#endDrain();
+    }
+  }
+
+  #endDrain(): void {
+    if (this.#lingering) return;
+    const kept = this.#kept();
+    if (kept.length === 0) return this.#leave();
+    this.post(["warn", `the worker has closed, but keeps the lease of ${describe(kept)} until the handler returns or the process ends`]);
+    this.#lingering = true;
+    this.#checkDrained();
+  }
+
+  /** Is called whenever a lingering session has no more answers to wait for. */
+  #linger(): void {
+    clearTimeout(this.#answerTimer);
+    [this.#answerTimer, this.#answerTimeout] = [undefined, this.#ttl];
+    const kept = this.#kept();
+    if (kept.length === 0) this.#leave();
+    else this.post(["lingering", kept.map((lease) => lease.ticket)]);
   }
 
   #leave(): void {
@@ -303,10 +360,19 @@ export class Session {
       lane.changed = false;
     }
     if (this.#draining && !this.#drainSent) message.drain = this.#drainSent = true;
-    if (this.leaving && this.#outbox.allSent) message.goodbye = this.goodbyeSent = true;
+    if (this.leaving && this.#outbox.allSent) {
+      message.goodbye = this.goodbyeSent = true;
+      // Any other lease is then an assignment that has crossed the drain.
+      message.unstarted = this.#byFence.size === 0 && this.#outbox.onlyUnstarted;
+    }
     const { reports, logs, progress, heartbeat, prefetch, drain, goodbye } = message;
     return beat || heartbeat || prefetch || drain || goodbye || reports?.length || logs?.length || progress?.length ? message : undefined;
   }
+}
+
+function describe(leases: Lease[]): string {
+  const names = leases.slice(0, 10).map(({ kind, job }) => `task ${kind} of job ${job}`).join(", ");
+  return leases.length > 10 ? `${names} and ${leases.length - 10} more` : names;
 }
 
 const causes: Record<string, [StopKind, string]> = {

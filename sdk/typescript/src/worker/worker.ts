@@ -55,6 +55,8 @@ export class Worker extends EventEmitter<WorkerEvents> {
   /** @internal Resolves when the worker has stopped, for whatever reason. */
   readonly ended: Promise<void>;
   #closing = false;
+  #lingering = false;
+  #onEnded!: () => void;
   #onConnected!: { resolve(): void; reject(error: Error): void };
   #error: FanfoldError | undefined;
   #warnings = { count: 0, until: 0 };
@@ -82,20 +84,24 @@ export class Worker extends EventEmitter<WorkerEvents> {
     const thread = (this.#thread = new Thread(join(__dirname, "thread.js"), { workerData: setup, execArgv: [] }));
     const host = {
       shared,
-      post: (message: ToSession) => thread.postMessage(message),
+      post: (message: ToSession) => {
+        if (this.#lingering && message[0] === "done") thread.ref(); // the process must not exit before the report
+        thread.postMessage(message);
+      },
       warn: this.#warn.bind(this),
       finished: this.#finished.bind(this),
     };
     this.#runner = new Runner(host, new Map([...byName].map(([name, task]) => [name, task.handler!])), slots);
     this.#connected = new Promise((resolve, reject) => (this.#onConnected = { resolve, reject }));
     this.#connected.catch(() => {}); // nobody has to call ready
-    this.ended = new Promise((resolve) => thread.once("exit", () => resolve()));
+    this.ended = new Promise((resolve) => (this.#onEnded = resolve));
     thread.on("message", (message: FromSession) => this.#receive(message));
     thread.on("error", (cause: NodeJS.ErrnoException) => {
       const hint = cause.code === "MODULE_NOT_FOUND" ? "; if you use a bundler, mark fanfold as external" : "";
       this.#error = new FanfoldError("INTERNAL", `the worker's thread has failed: ${cause.message}${hint}`, { cause });
     });
     thread.on("exit", () => {
+      this.#onEnded();
       this.#runner.stopAll();
       this.#onConnected.reject(this.#error ?? new FanfoldError("CLOSED", "the worker is closed"));
       if (this.#error) this.emit("error", this.#error);
@@ -112,6 +118,9 @@ export class Worker extends EventEmitter<WorkerEvents> {
    * Shuts down gracefully. Running handlers continue, and their signals are aborted halfway through
    * `drain` (25 s by default). Tasks that then throw, or are still running at its end, are requeued
    * without using up an attempt.
+   *
+   * A task under a concurrency limit, a unique key, a compensation or `atMostOnce` is not requeued
+   * while its handler runs. It keeps its lease until the handler returns or the process ends.
    */
   async close(options: { drain?: Duration } = {}): Promise<void> {
     const drain = drainOf(options);
@@ -140,9 +149,19 @@ export class Worker extends EventEmitter<WorkerEvents> {
         return this.#onConnected.resolve();
       case "warn":
         return this.#warn(message[1]);
+      case "lingering":
+        return this.#linger(message[1]);
       case "ended":
         if (message[1]) this.#error = new FanfoldError(message[1].code, message[1].message);
     }
+  }
+
+  /** Lets `close` return. Only the handlers keep the process alive from here on. */
+  #linger(tickets: Ticket[]): void {
+    if (!tickets.every((ticket) => this.#runner.runs(ticket))) return; // a report is on its way, and another message follows it
+    this.#lingering = true;
+    this.#thread.unref();
+    this.#onEnded();
   }
 
   #finished(ticket: Ticket, context: Context, value: unknown, failure?: Failure): boolean {
