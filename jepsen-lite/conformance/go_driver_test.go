@@ -56,7 +56,13 @@ func goWorker(client *sdk.Client) error {
 	})
 	prefix := os.Getenv("CONFORMANCE_PREFIX")
 	worker.Register(sdk.NewTask(prefix+".echo", func(_ context.Context, in any) (any, error) { return in, nil }), sdk.NewTask(prefix+".act", goAct))
-	return worker.Run(ctx)
+	if err := worker.Run(ctx); err != nil || os.Getenv("CONFORMANCE_LINGER") == "" {
+		return err
+	}
+	err := client.Close()
+	action{ID: "worker"}.record("stopped")
+	time.Sleep(time.Hour)
+	return err
 }
 
 type declined struct {

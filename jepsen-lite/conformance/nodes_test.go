@@ -21,11 +21,12 @@ import (
 
 // nodes is a cluster of real processes.
 type nodes struct {
-	t         *testing.T
-	layout    []child.Node
-	flags     []string
-	processes []*child.Process
-	access    sdk.ClientConfig // for the suite's own clients
+	t          *testing.T
+	layout     []child.Node
+	flags      []string
+	advertised []string // the nodes' API addresses for others, if they differ from the layout
+	processes  []*child.Process
+	access     sdk.ClientConfig // for the suite's own clients
 }
 
 // newNodes lays out a cluster, which start then starts.
@@ -54,9 +55,16 @@ func (c *nodes) start() *nodes {
 func (c *nodes) startNode(i int) {
 	cluster := child.Cluster{Executable: *fanfold, Command: []string{"server"}}
 	if len(c.layout) > 1 {
-		cluster.Peers = c.layout
+		cluster.Peers = slices.Clone(c.layout)
 	}
-	p, err := cluster.Start(c.layout[i], c.flags...)
+	flags := c.flags
+	for n, address := range c.advertised {
+		cluster.Peers[n].API = address
+		if n == i {
+			flags = append(slices.Clone(flags), "--api-advertise", address)
+		}
+	}
+	p, err := cluster.Start(c.layout[i], flags...)
 	must(c.t, err)
 	c.processes[i] = p
 	c.t.Cleanup(p.Kill)

@@ -53,6 +53,7 @@ const (
 	errorOptions   feature = "permanent and declared errors"
 	progress       feature = "progress and logs"
 	blocking       feature = "heartbeats that are independent of its handlers"
+	embedding      feature = "a shutdown that is separate from the end of its process"
 	mutualTLS      feature = "client certificates"
 	errorCallbacks feature = "error callbacks"
 )
@@ -70,7 +71,7 @@ func builtInDrivers(t *testing.T) []driver {
 	self, err := os.Executable()
 	must(t, err)
 	python := func(pool string) []string { return []string{"python3", absolute(t, "drivers/driver.py"), pool} }
-	plain := []feature{client, namespaces, errorOptions, progress, blocking, mutualTLS, errorCallbacks}
+	plain := []feature{client, namespaces, errorOptions, progress, blocking, embedding, mutualTLS, errorCallbacks}
 	return []driver{
 		{name: "go", command: []string{self, goDriverArgument}, lacks: []feature{errorCallbacks}},
 		{name: "python", command: python("processes")},
@@ -116,11 +117,15 @@ type scenario struct {
 // scenarios lists the slowest first, so that they overlap with the others.
 var scenarios = []scenario{
 	{"Outage", outage, ""},
+	{"HiddenLeader", hiddenLeader, ""},
 	{"Failover", failover, ""},
 	{"LostSession", lostSession, ""},
 	{"Heartbeats", heartbeats, ""},
 	{"BlockedRuntime", blockedRuntime, blocking},
 	{"Proxy", behindProxy, ""},
+	{"ShutdownKeeps", shutdownKeeps, embedding},
+	{"ShutdownReports", shutdownReports, ""},
+	{"ShutdownExits", shutdownExits, ""},
 	{"ShutdownReleases", shutdownReleases, ""},
 	{"ShutdownFinishes", shutdownFinishes, ""},
 	{"Timeout", timeout, ""},

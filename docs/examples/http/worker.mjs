@@ -104,7 +104,6 @@ function renewLease(sent) {
   leaseTimer = setTimeout(expire, sent + ttlMs - performance.now());
 }
 
-// Closing the session releases the tasks that have not stopped.
 for (const name of ["SIGTERM", "SIGINT"]) {
   process.once(name, () => {
     stopBy ??= performance.now() + drainMs;
@@ -128,5 +127,6 @@ while (!stopBy || (running.size && performance.now() < stopBy)) { // a poll is a
   renewLease(response.sent);
   response.tasks.forEach(run);
 }
-await post("heartbeat", JSON.stringify({ session, close: true }));
+// Closing the session releases the tasks that have not stopped. An exclusive one must end with the process first.
+if (![...running.values()].some(({ task }) => task.exclusive)) await post("heartbeat", JSON.stringify({ session, close: true }));
 process.exit(0);

@@ -4,7 +4,7 @@ require "net/http"
 require "securerandom"
 
 HANDLERS = {
-  # A long handler should return early once task["canceled"] is set.
+  # A long handler should raise an error once task["canceled"] is set. One that returns has succeeded.
   "ruby.shout" => ->(input, _task) { { text: input["text"].upcase } }
 }.freeze
 SLOTS = 8
@@ -61,13 +61,12 @@ def attempt(task)
     json = encode(task, result: HANDLERS.fetch(task["task"]).call(task["input"], task))
     raise RangeError, "the result exceeds 64 MiB" if json.bytesize > 64 << 20
   rescue Exception => e # LoadError, NotImplementedError and SystemExit are no StandardError
-    json = encode(task, error: describe(e))
+    json = encode(task, task["canceled"] ? { release: true, leaseLost: task["canceled"] == :lease_lost || nil }.compact : { error: describe(e) })
   end
   timer&.kill
   return encode(task, error: { type: "fanfold.Timeout", message: "the task exceeded its timeout of #{timeout} s" }) if now >= deadline
-  return encode(task, release: true, leaseLost: true) if task["canceled"] == :lease_lost
 
-  task["canceled"] ? encode(task, release: true) : json # the handler may have returned early
+  json
 end
 
 def run(task)
@@ -87,7 +86,7 @@ session = lease_until = stopping_since = nil
   end
 end
 
-# Tells tasks to stop. At shutdown, closing the session releases those that do not.
+# Tells tasks to stop.
 Thread.new do
   loop do
     sleep 0.1
@@ -119,4 +118,6 @@ loop do # a poll is also a heartbeat
     running[task["lease"]] = [task, Thread.new { run(task) }]
   end
 end
-post("heartbeat", JSON.generate(session: session, close: true)) if session
+# Closing the session releases the tasks that have not stopped. An exclusive one must end with the process first.
+exclusive = running.values.any? { |task, _| task["exclusive"] }
+post("heartbeat", JSON.generate(session: session, close: true)) if session && !exclusive

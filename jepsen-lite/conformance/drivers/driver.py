@@ -166,7 +166,14 @@ def main(pool: str, role: str) -> None:
             print(json.dumps(respond(json.loads(line))), flush=True)
         return
     lease, drain = (int(os.environ[f"CONFORMANCE_{x}_MS"]) / 1000 for x in ("LEASE", "DRAIN"))
+    lingers = "CONFORMANCE_LINGER" in os.environ
+    if lingers:
+        pool = "threads"  # the process pool kills its tasks at the end of a shutdown
     app.worker(pool=pool, concurrency=4, lease=lease, drain=drain).run()
+    if lingers:
+        app.client.close()
+        record("worker", "stopped")
+        time.sleep(3600)
 
 
 if __name__ == "__main__":

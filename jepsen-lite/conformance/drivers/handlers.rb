@@ -23,8 +23,10 @@ module Conformance
 
   def self.hold(id, task)
     until File.exist?(File.join(EVENTS, "#{id}.go"))
-      return record(id, "stop #{task["canceled"].to_s.delete_prefix("lease_")}") if task["canceled"]
-
+      if task["canceled"]
+        record(id, "stop #{task["canceled"].to_s.delete_prefix("lease_")}")
+        raise "stopped"
+      end
       sleep 0.02
     end
     id
