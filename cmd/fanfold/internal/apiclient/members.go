@@ -89,7 +89,13 @@ func (c *Client) leaderOf(ctx context.Context, address, named string) string {
 		return ""
 	}
 	given := slices.ContainsFunc(c.addresses, func(a string) bool { base, _ := c.baseURL(a); return base == to })
-	if !given {
+	if given { // it may be out of reach all the same
+		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		if !c.isLive(probe, to) {
+			return ""
+		}
+	} else {
 		here, there := c.status(ctx, address), c.status(ctx, to)
 		if here == nil || there == nil || here.GetClusterId() != there.GetClusterId() {
 			return ""

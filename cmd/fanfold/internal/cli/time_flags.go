@@ -23,6 +23,7 @@ type TimeFlags struct {
 	startWithin, jobTimeout                                  time.Duration
 	startBy                                                  string
 	crashLimit                                               uint32
+	atMostOnce                                               bool
 	factor, jitter                                           float64
 	given                                                    func(flag string) bool
 }
@@ -54,6 +55,7 @@ func (f *TimeFlags) AddStepFlags(cmd *cobra.Command) {
 		"random fraction of the backoff, up to 1; 0 disables jitter (default 0.1)")
 	userinput.CountVar(flags, &f.crashLimit, "crash-limit", 0, "use 1 to fail a task on the first worker crash",
 		"number of worker crashes after which a task fails (default 3)")
+	flags.BoolVar(&f.atMostOnce, "at-most-once", false, "fail a task instead of running it again after an error, a crash or a shutdown")
 	userinput.DurationVar(flags, &f.deadline, "retry-deadline", 0,
 		"stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
 	flags.StringSliceVar(&f.permanentOn, "permanent-on", nil, "non-retryable error types")
@@ -114,6 +116,9 @@ func (f *TimeFlags) Override(g *dag.Graph) (*dag.Graph, error) {
 		}
 		if f.crashLimit != 0 {
 			o.Retry.CrashLimit = f.crashLimit
+		}
+		if f.given("at-most-once") {
+			o.AtMostOnce = f.atMostOnce
 		}
 		if f.factor != 0 {
 			o.Retry.FactorMilli = uint32(math.Round(f.factor * 1000))

@@ -98,6 +98,8 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 		return nil, fmt.Errorf("cannot start the command: %w", err)
 	case cmd.ProcessState.Success():
 		return p.result(out.text.Bytes())
+	case EndedByShutdown(ctx, cmd.ProcessState):
+		return nil, sdk.ErrDraining
 	}
 	failed := &Failed{status: cmd.ProcessState.String(), lastLine: log.last}
 	switch cmd.ProcessState.ExitCode() {

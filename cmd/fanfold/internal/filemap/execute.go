@@ -1,6 +1,7 @@
 package filemap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,7 +85,7 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	if errors.Is(err, exec.ErrWaitDelay) {
 		end.Stderr += "warning: the command left a process running, which was killed; its output may be incomplete\n"
 	}
-	end.canceled = stopped.Load() && ctx.Err() != nil
+	end.canceled = stopped.Load() && ctx.Err() != nil || !stopped.Load() && exectask.EndedByShutdown(ctx, cmd.ProcessState)
 	if stopped.Load() && !end.canceled {
 		end.Code, end.State = -1, fmt.Sprintf("timed out after %v", timeout) // even if it caught the signal and exited with 0
 	}
@@ -95,7 +96,7 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 func (e *exitStatus) taskError(ctx context.Context) error {
 	switch {
 	case e.canceled:
-		return context.Cause(ctx)
+		return cmp.Or(context.Cause(ctx), sdk.ErrDraining)
 	case e.Code == exectask.Again:
 		return sdk.Snooze(snoozeDelay)
 	case e.permanent():

@@ -164,7 +164,7 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 				// serve this queue without declaring it as the task's default
 				worker.Register(sdk.NewTask(task, p.Run).With(sdk.Queue(queue)))
 			}
-			err = worker.Run(cmd.Context())
+			err = worker.Run(exectask.WatchShutdown(cmd.Context()))
 			p.Wait()
 			return workerError(err)
 		},

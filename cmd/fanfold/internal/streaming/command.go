@@ -106,6 +106,9 @@ func (r *runner) run(task context.Context, args, env []string, in io.Reader, out
 		}
 		return err
 	}
+	if exectask.EndedByShutdown(ctx, cmd.ProcessState) {
+		return sdk.ErrDraining
+	}
 	return exitError(cmd.ProcessState, logged.last)
 }
 
