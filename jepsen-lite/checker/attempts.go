@@ -34,7 +34,7 @@ func attempts(all []event) []evidence.Verdict {
 	}
 	redrives := false
 	slots := map[uint64]map[string]uint32{} // by session and queue; nil if the queues share slots
-	isolates := map[uint64]bool{}
+	isolates, draining := map[uint64]bool{}, map[uint64]bool{}
 	for _, e := range all {
 		switch e.kind {
 		case completed:
@@ -69,6 +69,8 @@ func attempts(all []event) []evidence.Verdict {
 			}
 		case opened:
 			slots[e.session], isolates[e.session] = slotsOf(e.open), e.open.GetAnnounce().GetIsolate()
+		case drained:
+			draining[e.session] = true
 		case closed:
 			var held []*taskAttempts
 			for _, k := range tasks {
@@ -77,9 +79,13 @@ func attempts(all []event) []evidence.Verdict {
 					held = append(held, k)
 				}
 			}
-			if e.lost && isolates[e.session] {
+			switch {
+			case !e.lost:
+			case draining[e.session] && e.version >= 7:
+				crash(slices.DeleteFunc(held, func(k *taskAttempts) bool { return k.crashLimit(graph) > 1 }), nil)
+			case isolates[e.session]:
 				suspect(held, graph)
-			} else if e.lost {
+			default:
 				crash(held, slots[e.session])
 			}
 		case continued:
@@ -111,7 +117,7 @@ func attempts(all []event) []evidence.Verdict {
 					e.index, e.ref, e.grant.Attempt, e.grant.Crashes, k.attempts, k.crashes))
 			}
 			if g := graph[e.job]; g != nil {
-				r := g.Step(dag.StepID(e.ref.Step)).Options.Retry.WithDefaults()
+				r := g.Step(dag.StepID(e.ref.Step)).Options.WithDefaults().Retry
 				if k.attempts >= r.MaxAttempts || k.crashes >= r.CrashLimit {
 					charge.Violate(fmt.Sprintf("index %d: task %s is dispatched after %d attempts and %d crashes; its limits are %d and %d",
 						e.index, e.ref, k.attempts, k.crashes, r.MaxAttempts, r.CrashLimit))
@@ -158,10 +164,7 @@ func suspect(held []*taskAttempts, graph map[fsm.JobID]*dag.Graph) {
 	var counted []*taskAttempts
 	lastRun := false
 	for _, k := range held {
-		limit := uint32(dag.DefaultCrashLimit)
-		if g := graph[k.held.job]; g != nil {
-			limit = g.Step(dag.StepID(k.held.ref.Step)).Options.Retry.WithDefaults().CrashLimit
-		}
+		limit := k.crashLimit(graph)
 		if limit > 1 && k.crashes+1 >= limit {
 			lastRun = true
 			continue
@@ -176,6 +179,13 @@ func suspect(held []*taskAttempts, graph map[fsm.JobID]*dag.Graph) {
 			k.excusable++
 		}
 	}
+}
+
+func (k *taskAttempts) crashLimit(graph map[fsm.JobID]*dag.Graph) uint32 {
+	if g := graph[k.held.job]; g != nil {
+		return g.Step(dag.StepID(k.held.ref.Step)).Options.WithDefaults().Retry.CrashLimit
+	}
+	return dag.DefaultCrashLimit
 }
 
 // fail counts a failed attempt and sets the earliest time of the next one. after is the delay that

@@ -35,6 +35,7 @@ const (
 	continued // a job continued as new, so none of its tasks is done
 	renewed   // after a retry, the step of ref starts clean under a new idempotency key
 	serving   // a new leader started to serve
+	drained   // a worker announced its shutdown
 )
 
 // event is one effect recorded in the log. Rejected commands produce no event, except for
@@ -57,17 +58,18 @@ type event struct {
 	cause   string // for revoked
 	limit   *fsmpb.Limit
 	state   fsm.JobState
-	more    bool // the entry could not process everything that was due
-	dates   bool // cluster version 1: start times are dates, not relative delays
+	more    bool   // the entry could not process everything that was due
+	version uint32 // of the cluster
 	// progressed is set for saved and released if a durable function has moved on to another step.
 	progressed bool
 	servingMS  int64 // for serving: when the leader started, which is after nowMS
 }
 
-// start returns the wall time at which a submitted job may start, or 0 for immediately.
+// start returns the wall time at which a submitted job may start, or 0 for immediately. At cluster
+// version 1, start times are dates, not relative delays.
 func (e *event) start() int64 {
 	var o fsmpb.JobOptions
-	if !e.dates && proto.Unmarshal(e.submit.Options, &o) == nil && o.StartInMs > 0 {
+	if e.version != 1 && proto.Unmarshal(e.submit.Options, &o) == nil && o.StartInMs > 0 {
 		return e.wallMS + o.StartInMs // NotBeforeMs is only a fallback for older binaries
 	}
 	return e.submit.NotBeforeMs
@@ -82,7 +84,7 @@ func events(entries []ledger.Entry) (all []event) {
 			continue
 		}
 		now = max(now, entry.NowMS) // as the state machine does: its time never goes back
-		at := event{index: entry.Index, nowMS: now, wallMS: now + entry.Ahead(), more: entry.Result.More, dates: version < 2}
+		at := event{index: entry.Index, nowMS: now, wallMS: now + entry.Ahead(), more: entry.Result.More, version: version}
 		silent := map[fsm.Fence]bool{}
 		for _, c := range entry.Commands {
 			if k, ok := c.Kind.(*fsmpb.Command_TimeOutTask); ok {
@@ -104,7 +106,7 @@ func events(entries []ledger.Entry) (all []event) {
 			}
 			if k, ok := c.Kind.(*fsmpb.Command_FinishUpgrade); ok && a.Refusal == nil {
 				version = k.FinishUpgrade.Version
-				at.dates = version < 2
+				at.version = version
 			}
 			if a.Refusal == nil {
 				if e, ok := command(at, c, a); ok {
@@ -186,6 +188,9 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 		e.kind = opened
 		e.session = a.Session
 		e.open = k.OpenSession
+		return e, true
+	case *fsmpb.Command_DrainSession:
+		e.kind, e.session = drained, k.DrainSession.Session
 		return e, true
 	case *fsmpb.Command_CloseSession:
 		e.kind = closed

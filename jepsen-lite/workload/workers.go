@@ -25,10 +25,15 @@ func init() {
 	register(w)
 }
 
-// runWorkers submits jobs without waiting for them, and keeps about half of the slots busy.
+// runWorkers keeps about half of the slots busy.
 func runWorkers(ctx context.Context, l *Load) error {
+	return submitRecorded(ctx, l, 300*time.Millisecond)
+}
+
+// submitRecorded submits jobs without waiting for them: on average one per worker and interval.
+func submitRecorded(ctx context.Context, l *Load, interval time.Duration) error {
 	task := recordedTask(l.Dir)
-	pause := time.Duration(l.Clients) * 300 * time.Millisecond / time.Duration(len(l.Site.Workers))
+	pause := time.Duration(l.Clients) * interval / time.Duration(len(l.Site.Workers))
 	var clients sync.WaitGroup
 	for c := range l.Clients {
 		clients.Go(func() {
