@@ -104,7 +104,8 @@ func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Contex
 		if err == nil {
 			return nil
 		}
-		if ctx.Err() != nil { // the caller gave up, so the node is not to blame
+		if ctx.Err() != nil {
+			c.router.NoteAbandoned(base)
 			unknown = true
 			break
 		}

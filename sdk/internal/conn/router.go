@@ -66,6 +66,7 @@ type Router struct {
 	searching chan struct{}
 	term      uint64        // of the last node that reported itself as the leader
 	moved     chan struct{} // closed when a new leader or a better route is found
+	nextCheck time.Time     // the earliest time at which NoteAbandoned tests a node again
 	nextProbe []time.Time   // by position in Config.URLs: the earliest time of the next probe
 }
 

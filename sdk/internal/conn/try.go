@@ -46,6 +46,26 @@ func (r *Router) Try(ctx context.Context, base string, n int, timeout time.Durat
 	return err
 }
 
+// NoteAbandoned records that a caller has given up on a try at base. That proves nothing about the
+// node, but callers with deadlines below TryTimeout would never leave one that is out of reach. So
+// the node is tested in the background.
+func (r *Router) NoteAbandoned(base string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	noOther := len(r.cfg.URLs) == 1 && r.cfg.URLs[0] == base
+	if noOther || time.Now().Before(r.nextCheck) {
+		return
+	}
+	r.nextCheck = time.Now().Add(askTimeout)
+	go func() {
+		ctx, cancel := context.WithTimeout(r.life, askTimeout)
+		defer cancel()
+		if _, err := r.cfg.Status(ctx, base); errors.Is(err, context.DeadlineExceeded) {
+			r.Forget(base)
+		}
+	}()
+}
+
 // probeLeader starts probing the other nodes after a delay, and calls leave if one of them leads
 // before ctx is done. Call stop when base has responded.
 func (r *Router) probeLeader(ctx context.Context, base string, after time.Duration, leave func()) (stop func() bool) {
