@@ -64,6 +64,11 @@ func (g *Graph) WithQueueDefaults(declared func(task, queue string) (Options, bo
 	for i := range g.Steps {
 		s := &g.Steps[i]
 		d, ok := declared(s.Task, s.Options.Queue)
+		if s.Merge != "" {
+			if merge, _ := declared(s.Merge, s.Options.Queue); merge.AtMostOnce {
+				d.AtMostOnce, ok = true, true
+			}
+		}
 		if !ok || s.Waits() {
 			continue
 		}

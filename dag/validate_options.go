@@ -108,6 +108,9 @@ func (c *checker) childOptions(s *Step) {
 	if (o.LockScope != "" || o.LockBy != "") && (!s.Child() || !ValidName(o.LockScope) || !ValidPointer(o.LockBy)) {
 		c.addf("lock_scope and lock_by apply only to the kinds %s, %s and %s, and must be a name and a JSON pointer", StepJob, StepJobs, StepExpand)
 	}
+	if o.AtMostOnce && s.Graph != nil {
+		c.addf("at_most_once does not reach into a child job: give it to the child's tasks")
+	}
 	if o.PlanQueue != "" && s.Kind != StepExpand {
 		c.addf("plan_queue applies only to the kind %s: remove it", StepExpand)
 	}

@@ -127,21 +127,27 @@ func Fold[T any](in Ref[[]T], task *Task[[]T, T], opts ...FoldOption) Ref[T] {
 }
 
 // FoldTo is [Fold] into another type. leaf combines items of the list, and merge combines the
-// results of leaf and merge. Both use leaf's options, overridden by opts.
+// results of leaf and merge. Both use leaf's options, overridden by opts. If either is declared
+// [AtMostOnce], that applies to both.
 func FoldTo[T, A any](in Ref[[]T], leaf *Task[[]T, A], merge *Task[[]A, A], opts ...FoldOption) Ref[A] {
-	return Ref[A]{at: addFold(in.at, caller(1), leaf.def, merge.def.core, opts)}
+	return Ref[A]{at: addFold(in.at, caller(1), leaf.def, merge.def, opts)}
 }
 
 //go:noinline
-func addFold(in anchor, at string, leaf *taskDef, merge *taskCore, opts []FoldOption) anchor {
-	return addStep(in, at, stepSpec{
-		kind: dag.StepFold, core: leaf.core, merge: merge, list: checkList(leaf.core.in), task: applyTask(leaf.opts),
-		step: func(s *settings) {
-			for _, o := range opts {
-				o.foldOption(s)
-			}
-		},
-	})
+func addFold(in anchor, at string, leaf, merge *taskDef, opts []FoldOption) anchor {
+	spec := stepSpec{kind: dag.StepFold, core: leaf.core, list: checkList(leaf.core.in), task: applyTask(leaf.opts)}
+	var ofMerge settings
+	if merge != nil {
+		spec.merge = merge.core
+		applyTask(merge.opts)(&ofMerge)
+	}
+	spec.step = func(s *settings) {
+		s.options.AtMostOnce = s.options.AtMostOnce || ofMerge.options.AtMostOnce
+		for _, o := range opts {
+			o.foldOption(s)
+		}
+	}
+	return addStep(in, at, spec)
 }
 
 // Finally runs a task at the end of the job, whether the job succeeds, fails or is canceled. Use it

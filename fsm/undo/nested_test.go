@@ -190,6 +190,21 @@ func TestFinally_ThatDiesFailsTheJobAndIsNotRepeated(t *testing.T) {
 	s.is(jobA, "FAILURE UNDONE")
 }
 
+func TestFinally_IsRepeatedAfterACancellationUnlessAtMostOnce(t *testing.T) {
+	for once, want := range map[bool]string{false: "notify(0)", true: ""} {
+		s := newScenario(t, meta.Version)
+		s.hangs = set("notify")
+		s.do("work(0) notify(0)", s.submit("0", func(b *dag.Builder) {
+			step := finally(plain(in))
+			step.Options.AtMostOnce = once
+			b.Task("notify", step)
+			b.Output(b.Task("work", plain(in)))
+		}))
+		s.hangs = nil
+		s.do(want, fsmtest.Cancel(jobA))
+	}
+}
+
 func TestCompensate_CannotBeSubmitted(t *testing.T) {
 	s := newScenario(t, meta.Version)
 	s.rejects(s.submit(`["`+record.JobID{1}.String()+`"]`, func(b *dag.Builder) {

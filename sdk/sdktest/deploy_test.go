@@ -187,3 +187,38 @@ func TestCluster_ServesThoseWhoCannotReachTheLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestClient_WithShortDeadlinesLeavesAnUnreachableLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 3)
+		task := sdk.NewTask("t", func(_ context.Context, n int) (int, error) { return n, nil })
+		client := c.NewClient("app")
+		if _, err := task.Submit(t.Context(), client, 0); err != nil {
+			t.Fatal(err)
+		}
+		c.Cut("app", c.Leader())
+		for n := range 8 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := task.Submit(ctx, client, n)
+			cancel()
+			if err != nil && n >= 4 {
+				t.Errorf("call %d: %v", n, err)
+			}
+		}
+	})
+}
+
+func TestAtMostOnce_OfAMergeTaskAppliesToItsFold(t *testing.T) {
+	leaf := sdk.NewTask("leaf", func(_ context.Context, items []int) (int, error) { return len(items), nil })
+	merge := sdk.NewTask("merge", func(ctx context.Context, _ []int) (int, error) {
+		if sdk.Info(ctx).Attempt == 1 {
+			return 0, errors.New("the first attempt fails")
+		}
+		return 0, nil
+	}, sdk.AtMostOnce())
+	w := sdk.NewWorkflow("w", func(in sdk.Ref[[]int]) sdk.Ref[int] { return sdk.FoldTo(in, leaf, merge) })
+	var failed *sdk.JobError
+	if _, err := sdktest.Try(t, w, make([]int, 300)); !errors.As(err, &failed) {
+		t.Errorf("got %v, want the first attempt's error", err)
+	}
+}

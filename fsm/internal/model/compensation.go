@@ -37,6 +37,9 @@ func (s *step) owed() (tasks []*task) {
 // deferred reports whether a finally step has to run in the compensation job.
 func (s *step) deferred() bool {
 	j := s.job
+	if s.Options.AtMostOnce && slices.ContainsFunc(s.tasks, func(t *task) bool { return t.unknown }) {
+		return false
+	}
 	return s.Finally && !s.done() && s.count(dead)+s.count(discarded) == 0 && j.state != "SUCCESS" &&
 		slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.inherited }) &&
 		(j.state == "FAILURE" || slices.ContainsFunc(j.steps, func(d *step) bool {

@@ -167,6 +167,11 @@ func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {
 	if s.Waiting > 0 || s.State == record.TaskSuccess || s.State == record.TaskDead || s.Compensated() {
 		return false
 	}
+	if step.Options.AtMostOnce {
+		if interrupted, _ := HadEffect(t, j, record.TaskRef{Job: j.ID, Step: i}); interrupted {
+			return false
+		}
+	}
 	// This step discarded the job, so it has already run.
 	if j.Failed && j.Reason != "" && j.FailedAt.Step == i && j.State == record.JobCanceled {
 		return false
