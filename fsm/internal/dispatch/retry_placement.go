@@ -117,14 +117,12 @@ func (r *retrySearch) visit(p *pool.Pool[*SlotGroup]) {
 		if !g.accepts(r.prefetch) { // nor do the rest, which have no more idle slots
 			return
 		}
-		if !r.d.owesSlotToAnotherQueue(g) {
-			n, least := g.Session.failuresOf(r.kind).Count, r.best.Session.failuresOf(r.kind).Count
-			if n < least || n == least && g.rank().Before(r.best.rank()) {
-				r.best = g
-			}
-			if n == 0 {
-				return
-			}
+		n, least := g.Session.failuresOf(r.kind).Count, r.best.Session.failuresOf(r.kind).Count
+		if n < least || n == least && g.rank().Before(r.best.rank()) {
+			r.best = g
+		}
+		if n == 0 {
+			return
 		}
 		seen++
 		if seen == maxRetryCandidates {
@@ -132,13 +130,4 @@ func (r *retrySearch) visit(p *pool.Pool[*SlotGroup]) {
 			return
 		}
 	}
-}
-
-// owesSlotToAnotherQueue reports whether a session with strict priorities could take a task from a
-// queue that comes before that of g.
-func (d *Dispatcher) owesSlotToAnotherQueue(g *SlotGroup) bool {
-	return g.Session.Strict && slices.ContainsFunc(g.Session.Slots, func(o *SlotGroup) bool {
-		q := d.names.Queues[o.Queue]
-		return o.Slots > g.Slots && q.Pending > 0 && !q.Paused
-	})
 }
