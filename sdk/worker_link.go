@@ -357,6 +357,7 @@ func (a *attempt) exclusive() bool { return !a.msg.MayOverlap || a.compensated }
 // renew extends the lease from the send time of an acknowledged message. Precondition: mu is held.
 func (s *session) renew(sent time.Time) {
 	s.leaseUntil = sent.Add(s.ttl)
+	s.noteChange()
 	left := time.Until(s.leaseUntil)
 	if s.lease == nil {
 		s.lease = time.AfterFunc(left, s.expire)

@@ -75,7 +75,8 @@ func (d *shutdown) drain() error {
 		return nil
 	}
 	d.warnOf("worker has stopped, but tasks that must not overlap keep their leases until they return or the process ends")
-	d.await(d.allAnswered, time.After(leaveTime))
+	d.noteStall() // the response to a new heartbeat shows that the leader knows of the drain
+	d.await(func() bool { return d.allAnswered() && !d.unconfirmed() }, time.After(leaveTime))
 	go d.linger(d.worker.client.connections.Hold(), d.worker.app.connections.Hold())
 	return nil
 }

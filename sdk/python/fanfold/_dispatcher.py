@@ -186,6 +186,8 @@ class Dispatcher:
             now, lane = time.monotonic(), self._lane(a)
             if a.overdue and a.stop.cause == "timeout":
                 outcome = self._overran(a)
+            elif a.kept and "failure" in outcome and a.stop.cause != "timeout":
+                outcome = RELEASE  # the application may have closed what the task needs
             del self.attempts[a.fence]
             lane.free(now - (a.started or now), now)
             self._report(

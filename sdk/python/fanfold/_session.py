@@ -68,6 +68,12 @@ class Session:
         reported = {f: r.report["fence"] for f, r in work.outbox.unanswered.items()}
         return list({**running, **reported}.values())
 
+    def beat_now(self) -> float:
+        """Makes a heartbeat due, and returns the time to which its answer extends the lease."""
+        self._next_beat = time.monotonic()
+        self.lock.notify_all()
+        return self._next_beat + self._ttl
+
     def polled(self, lost: list[Message], sent: float) -> None:
         """Applies what a poll that was sent at the given time says about the session."""
         self._work.lease_until = max(self._work.lease_until, sent + self._ttl)

@@ -57,7 +57,12 @@ class Shutdown:
             "process ends",
             _describe(kept),
         )
-        self._wait(self._answered, time.monotonic() + _ANSWER_WAIT)
+        with work.lock:
+            renewed = self._session.beat_now()  # shows that the leader knows of the drain
+        self._wait(
+            lambda: self._answered() and work.lease_until >= renewed,
+            time.monotonic() + _ANSWER_WAIT,
+        )
         self._nodes.holders.add(self)
         threading.Thread(target=self._linger, name="fanfold-shutdown", daemon=True).start()
 

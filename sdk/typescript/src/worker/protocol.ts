@@ -94,3 +94,6 @@ export class Shared {
     Atomics.sub(this.#logBacklog, 0, text.length + 64);
   }
 }
+
+/** How long `close` waits for the leader's answers after the drain. */
+export const answerTimeout = 2000;

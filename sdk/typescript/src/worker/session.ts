@@ -9,16 +9,13 @@ import type { Assignment, Hello, Welcome, WorkRequest, WorkResponse } from "../w
 import type { Nodes } from "../wire/nodes";
 import { Lane } from "./lane";
 import { Outbox, type Place } from "./outbox";
-import { type FromSession, maxSlots, type Outcome, type Setup, Shared, type Ticket, type ToSession, unstarted } from "./protocol";
+import { answerTimeout, type FromSession, maxSlots, type Outcome, type Setup, Shared, type Ticket, type ToSession, unstarted } from "./protocol";
 
 /** How long log lines and progress wait for a message. */
 const updateInterval = 250;
 
 /** How long a drain waits before it says for what. */
 const drainWarning = 2000;
-
-/** How long `close` waits for the leader's answers after the drain. */
-const answerTimeout = 2000;
 
 /** An attempt that has not been reported. */
 interface Lease extends Place {
@@ -72,6 +69,8 @@ export class Session {
   #drainSent = false;
   /** The drain is over, but handlers that must not overlap are still running. */
   #lingering = false;
+  /** The leader knows of the drain once it has answered a request from this time or later. */
+  #unconfirmedSince: number | undefined;
   #answerTimer: NodeJS.Timeout | undefined;
   /** How long to wait for answers while lingering. It is short until `close` may return. */
   #answerTimeout = answerTimeout;
@@ -123,6 +122,7 @@ export class Session {
 
   /** Extends the lease from the time at which an answered request was sent, except for the `lost` attempts. */
   renew(sent: number, lost: readonly string[] = []): void {
+    if (sent >= (this.#unconfirmedSince ?? 0)) this.#unconfirmedSince = undefined;
     for (const fence of lost) this.#revoke(fence, "LEASE_LOST", "");
     this.#shared.leaseUntil = Math.max(this.#shared.leaseUntil, sent + this.#ttl);
     this.#expiry ??= setTimeout(() => this.#expire(), this.#shared.leaseUntil - now());
@@ -308,7 +308,7 @@ export class Session {
   #checkDrained(): void {
     if (!this.#draining) return;
     if (this.#lingering) {
-      if (this.#outbox.fences.size === 0) this.#linger();
+      if (this.#outbox.fences.size === 0 && this.#unconfirmedSince === undefined) this.#linger();
       else this.#answerTimer ??= setTimeout(() => this.#linger(), this.#answerTimeout);
     } else if (this.#outbox.fences.size === 0 && [...this.#byTicket.values()].every((lease) => lease.stuck)) {
       this.#endDrain();
@@ -321,12 +321,15 @@ export class Session {
     if (kept.length === 0) return this.#leave();
     this.post(["warn", `the worker has closed, but keeps the lease of ${describe(kept)} until the handler returns or the process ends`]);
     this.#lingering = true;
+    this.#unconfirmedSince = now();
+    this.heartbeat();
     this.#checkDrained();
   }
 
   /** Is called whenever a lingering session has no more answers to wait for. */
   #linger(): void {
     clearTimeout(this.#answerTimer);
+    this.#unconfirmedSince = undefined;
     [this.#answerTimer, this.#answerTimeout] = [undefined, this.#ttl];
     const kept = this.#kept();
     if (kept.length === 0) this.#leave();

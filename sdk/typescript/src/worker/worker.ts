@@ -9,7 +9,7 @@ import { type Handler, Task } from "../task";
 import type { Failure } from "../wire/messages";
 import type { Target } from "../wire/target";
 import type { Context } from "./context";
-import { type FromSession, maxSlots, type Setup, Shared, type Ticket, type ToSession } from "./protocol";
+import { answerTimeout, type FromSession, maxSlots, type Setup, Shared, type Ticket, type ToSession } from "./protocol";
 import { Runner } from "./runner";
 
 /** A task of any type. */
@@ -158,7 +158,11 @@ export class Worker extends EventEmitter<WorkerEvents> {
 
   /** Lets `close` return. Only the handlers keep the process alive from here on. */
   #linger(tickets: Ticket[]): void {
-    if (!tickets.every((ticket) => this.#runner.runs(ticket))) return; // a report is on its way, and another message follows it
+    if (!tickets.every((ticket) => this.#runner.runs(ticket))) {
+      // A report is on its way. Another message follows its answer, but `close` must return without one.
+      setTimeout(this.#onEnded, answerTimeout).unref();
+      return;
+    }
     this.#lingering = true;
     this.#thread.unref();
     this.#onEnded();
