@@ -38,7 +38,7 @@ func init() {
 			Proves: &Rule{"W7", "clients and workers that reach only followers are served, and lose no session"},
 		},
 	} {
-		n.Workload, n.Reachable, n.Lead = "defaults", true, 4*time.Second
+		n.Workload, n.Reachable, n.Lead = "defaults", true, 8*time.Second
 		register(n)
 	}
 }
