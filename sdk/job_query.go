@@ -15,6 +15,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // JobFilter selects jobs for [Client.List]. An empty field matches everything.
@@ -259,7 +260,7 @@ func (w *View[T]) Publish(ctx context.Context, v T) error {
 func publish(ctx context.Context, view string, v any) error {
 	a := attemptOf(ctx, "Publish")
 	doc, err := a.encode(v)
-	if err == nil {
+	if x := replay.Of(ctx); err == nil && (x == nil || ctx.Err() != nil || !x.DeferView(view, doc)) {
 		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: view, Value: doc})
 	}
 	if err != nil {

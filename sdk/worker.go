@@ -86,6 +86,8 @@ type Worker struct {
 	parked   replay.Cache            // suspended durable functions
 	isolated atomic.Bool             // see link.SetIsolated
 
+	viewsDenied atomic.Bool // its token may not read views, so replays do not ask again
+
 	registering sync.Mutex // orders Register and the start of Run
 	started     bool
 }

@@ -53,7 +53,7 @@ func encodeHeld(ctx context.Context, what string, t reflect.Type, v any) ([]byte
 	return doc, nil
 }
 
-func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord, []byte, error) {
+func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord, *replay.Input, error) {
 	u := unit.(Registrable).definition()
 	graph, err := u.encodedGraph()
 	if err != nil {
@@ -85,7 +85,13 @@ func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord
 	if _, err := proto.Marshal(r.Options); err != nil { // it would break the worker's stream
 		return nil, nil, fmt.Errorf("an option is not UTF-8: %w", err)
 	}
-	return r, input, nil
+	return r, &replay.Input{Doc: input, Convert: func(doc []byte) ([]byte, error) {
+		v := reflect.New(u.inputType())
+		if err := decode(doc, v.Interface()); err != nil {
+			return nil, err
+		}
+		return jsontype.Marshal(u.inputType(), v.Elem().Interface())
+	}}, nil
 }
 
 func (a *attempt) core() *taskCore { return a.session.worker.tasks[a.msg.Kind] }
@@ -188,6 +194,29 @@ func (f *functionAttempt) List(q *apiv1.ListJournalRequest) (page *apiv1.ListJou
 func (f *functionAttempt) Read(number uint64) ([]byte, error) {
 	what := &apiv1.ReadValueRequest_Journal{Journal: &apiv1.JournalRef{Step: f.msg.Step, Number: number}}
 	return f.session.worker.client.readAll(f.ctx, &apiv1.ReadValueRequest{Id: f.msg.Job, What: what})
+}
+
+func (f *functionAttempt) ReadInput(job string) ([]byte, error) {
+	doc, err := f.session.worker.client.readAll(f.ctx, &apiv1.ReadValueRequest{Id: job, What: &apiv1.ReadValueRequest_Input{Input: true}})
+	if errors.Is(err, ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	return f.Unseal(doc)
+}
+
+func (f *functionAttempt) Publish(view string, doc []byte, onlyIfUnset bool) {
+	if w := f.session.worker; onlyIfUnset && !w.viewsDenied.Load() {
+		at, _, err := w.client.readView(f.ctx, view, f.msg.Job, new(any))
+		w.viewsDenied.Store(errors.Is(err, ErrDenied))
+		if !at.IsZero() {
+			return
+		}
+	}
+	if err := f.tellJob(f.ctx, &apiv1.TellJobRequest{Show: view, Value: doc}); err != nil && f.ctx.Err() == nil {
+		f.warn("a view was not published", "view", view, "error", err)
+	}
 }
 
 var errNoJournals = errors.New("the cluster's leader does not support durable functions: upgrade the cluster")

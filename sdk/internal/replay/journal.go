@@ -103,7 +103,7 @@ func (j *journal) add(e *Entry) {
 func (x *Execution) merge(all []*apiv1.JournalEntry) {
 	for _, m := range all {
 		if m.Number == x.written+1 {
-			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum, added: m.Added})
+			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum, added: m.Added, Job: m.Job})
 			x.written++
 		}
 		if m.Number == 0 || m.Number > x.written {
@@ -222,6 +222,7 @@ func (x *Execution) flush() {
 
 // write sends w with all that is pending, and returns when the cluster has it.
 func (x *Execution) write(w *apiv1.JournalWrite) {
+	x.publishViews()
 	w.After, w.Records, w.Cancel = x.written, x.pending, x.cancels
 	host := x.host()
 	yield, err := host.Write(w)
@@ -255,7 +256,7 @@ func (x *Execution) awaitRoom() {
 func (x *Execution) resume(awaited []uint64) {
 	before := x.written
 	x.catchUp(awaited)
-	x.host().SetReplaying(x.written > before)
+	x.setReplaying(x.written > before)
 }
 
 // await returns when the given entries have finished.

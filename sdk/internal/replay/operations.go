@@ -56,8 +56,6 @@ func (x *Execution) meet(e *Entry, kind string, sum uint64) {
 		x.mismatch(kind, e.identity, "it was recorded as a %s", e.kind)
 	case e.sum != sum && kind == kindFirst:
 		x.mismatch(kind, e.identity, "it was recorded with other futures")
-	case e.sum != sum:
-		x.mismatch(kind, e.identity, "it was recorded with another input")
 	case !e.added && e.number < x.cursor:
 		later := x.entries[x.cursor-1]
 		x.mismatch(kind, e.identity, "it was recorded before %s %s, and now comes after it", later.kind, later.identity)
@@ -86,7 +84,7 @@ func (x *Execution) decode(e *Entry, doc []byte, into Decoder) {
 }
 
 // Start starts a call. The record has its graph and options.
-func (x *Execution) Start(name string, r *apiv1.JournalRecord, input []byte) *Entry {
+func (x *Execution) Start(name string, r *apiv1.JournalRecord, input *Input) *Entry {
 	x.enter(name)
 	defer x.leave()
 	x.begin(name)
@@ -98,7 +96,7 @@ func (x *Execution) Start(name string, r *apiv1.JournalRecord, input []byte) *En
 
 // Compensate registers a compensation for the step or call with the name undoes. The record has the
 // graph of its task.
-func (x *Execution) Compensate(name, undoes string, r *apiv1.JournalRecord, input []byte) {
+func (x *Execution) Compensate(name, undoes string, r *apiv1.JournalRecord, input *Input) {
 	x.enter(name)
 	defer x.leave()
 	r.Kind, r.Undoes = kindCompensation, x.latest[undoes]
@@ -110,19 +108,16 @@ func (x *Execution) Compensate(name, undoes string, r *apiv1.JournalRecord, inpu
 	}
 }
 
-func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input []byte) *Entry {
+func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Input) *Entry {
 	id := x.next(name)
-	if input != nil {
-		r.Sum = sumOfInput(x.key.job, input)
-		if e := x.byName[id]; e != nil && e.sum != r.Sum {
-			r.Sum = sumOfInput(x.key.job, unescapeInvalid(input))
-		}
-	}
 	if e := x.find(id, r.Kind, r.Sum); e != nil {
+		if input != nil {
+			x.checkInput(e, input)
+		}
 		return e
 	}
 	if input != nil {
-		r.Value = x.store("the input of "+name, input)
+		r.Sum, r.Value = sumOfInput(x.key.job, input.Doc), x.store("the input of "+name, input.Doc)
 	}
 	return x.append(id, r)
 }

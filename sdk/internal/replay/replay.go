@@ -37,6 +37,10 @@ type Host interface {
 	List(q *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error)
 	// Read downloads the value of an entry.
 	Read(number uint64) ([]byte, error)
+	// ReadInput returns the input of a child job, or nil if another attempt could not read it either.
+	ReadInput(job string) ([]byte, error)
+	// Publish sets a view to an encoded value, and logs a failure.
+	Publish(view string, doc []byte, onlyIfUnset bool)
 	// Store applies the codec to a document, and uploads it if it is large.
 	Store(doc []byte) (*apiv1.Value, error)
 	// Unseal reverses the codec.
@@ -92,7 +96,8 @@ type Execution struct {
 	mu     sync.Mutex
 	turn   atomic.Pointer[turn] // the latest; changed under mu
 	busy   atomic.Bool          // an operation is in progress
-	parked *parking
+	parked *parking             // its latest stay in the cache
+	views  deferredViews
 
 	journal
 	yield    bool              // suspend before the next new entry
@@ -175,6 +180,9 @@ func (x *Execution) main(input []byte, handler Handler) {
 		t, err := x.turn.Load(), errGoexit
 		if v := recover(); v != nil {
 			err = t.host.Panicked(v, debug.Stack())
+			if x.cursor == x.ordered {
+				x.publishViews()
+			}
 		}
 		t.finish(Outcome{Err: err}) // unless the turn has its outcome
 		x.cancel(errEnded)
@@ -183,9 +191,10 @@ func (x *Execution) main(input []byte, handler Handler) {
 	if x.run > 0 {
 		input = x.value(x.entries[0])
 	}
-	x.host().SetReplaying(x.written > min(x.run, 1))
+	x.setReplaying(x.written > min(x.run, 1))
 	result, err := handler(x.ctx, input)
 	x.enter("return")
+	x.publishViews()
 	var next *Continuation
 	if errors.As(err, &next) {
 		x.continueAsNew(next.Input)

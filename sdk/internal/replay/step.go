@@ -67,8 +67,11 @@ func (x *Execution) Step(ctx context.Context, name string, pure bool, run StepFu
 		e := x.find(id, kindStep, 0)
 		if e == nil {
 			e = x.tryStep(ctx, id, run, into)
-		} else if e.Err == nil {
-			x.decode(e, x.value(e), into)
+		} else {
+			x.views.noteRecordedStep()
+			if e.Err == nil {
+				x.decode(e, x.value(e), into)
+			}
 		}
 		if e != nil {
 			x.latest[name] = e.number
@@ -84,6 +87,13 @@ func (x *Execution) tryStep(ctx context.Context, id identity, run StepFunc, into
 		return nil
 	}
 	x.stopIfCanceled()
+	// Only a replay renews a deadline that the function has set. Whether the execution has stayed in
+	// memory must make no difference.
+	if x.parked != nil && ctx.Err() == context.DeadlineExceeded {
+		x.write(&apiv1.JournalWrite{Suspend: true})
+		x.halt(Outcome{Suspended: true})
+	}
+	x.publishViews()
 	doc, timedOut, err := x.runStep(ctx, id, run)
 	r := &apiv1.JournalRecord{Kind: kindStep}
 	if err == nil {
@@ -97,7 +107,11 @@ func (x *Execution) tryStep(ctx context.Context, id identity, run StepFunc, into
 		f := x.host().Describe(err)
 		r.Error = f.Error
 		if !f.Permanent || f.Discard || f.Snooze || f.RateLimitedMs > 0 {
-			x.park(nil, Outcome{Err: &StepFailure{id.name, err, f, timedOut}, Step: x.record(id, r)}, 0)
+			o := Outcome{Err: &StepFailure{id.name, err, f, timedOut}, Step: x.record(id, r)}
+			if _, expires := ctx.Deadline(); expires || ctx.Err() != nil {
+				x.halt(o)
+			}
+			x.park(nil, o, 0)
 			x.resume(nil)
 			return nil
 		}

@@ -1,0 +1,87 @@
+package replay
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"reflect"
+)
+
+// Input is the input of a call or compensation.
+type Input struct {
+	Doc []byte
+	// Convert decodes a document into the input's Go type, and encodes it again.
+	Convert func(doc []byte) ([]byte, error)
+}
+
+// hasSum reports whether a document has the checksum that an entry was recorded with.
+func (x *Execution) hasSum(e *Entry, doc []byte) bool {
+	return e.sum == sumOfInput(x.key.job, doc) || e.sum == sumOfInput(x.key.job, unescapeInvalid(doc))
+}
+
+// checkInput does not return unless an input equals the recorded one in the fields that both have.
+func (x *Execution) checkInput(e *Entry, in *Input) {
+	if x.hasSum(e, in.Doc) {
+		return
+	}
+	recorded := x.recordedInput(e)
+	if !x.hasSum(e, recorded) { // the child job is gone, or its input was replaced
+		x.mismatch(e.kind, e.identity, "it was recorded with another input, which is no longer available")
+	}
+	converted, err := in.Convert(recorded) // lacks the removed fields
+	if err != nil || !agree(parse(recorded), parse(converted), parse(in.Doc)) {
+		x.mismatch(e.kind, e.identity, "it was recorded with another input")
+	}
+}
+
+// recordedInput returns nil if the input cannot be read, now or later.
+func (x *Execution) recordedInput(e *Entry) []byte {
+	if e.kind == kindCompensation {
+		return x.value(e)
+	}
+	if e.Job == "" {
+		return nil
+	}
+	doc, err := x.host().ReadInput(e.Job)
+	if err != nil {
+		x.giveUp(fmt.Errorf("read the input of call %s: %w", e.identity, err))
+	}
+	return doc
+}
+
+// parse decodes a document without rounding its numbers. It returns an invalid one as it is.
+func parse(doc []byte) (v any) {
+	d := json.NewDecoder(bytes.NewReader(doc))
+	d.UseNumber()
+	if d.Decode(&v) != nil {
+		return doc
+	}
+	return v
+}
+
+// agree compares two decoded documents, but only in the members of objects that shape has too.
+func agree(shape, a, b any) bool {
+	switch shape := shape.(type) {
+	case map[string]any:
+		left, isObject := a.(map[string]any)
+		if right, ok := b.(map[string]any); ok && isObject {
+			for name, member := range shape {
+				if !agree(member, left[name], right[name]) {
+					return false
+				}
+			}
+			return true
+		}
+	case []any:
+		left, _ := a.([]any)
+		if right, _ := b.([]any); len(shape) > 0 && len(left) == len(shape) && len(right) == len(shape) {
+			for i, item := range shape {
+				if !agree(item, left[i], right[i]) {
+					return false
+				}
+			}
+			return true
+		}
+	}
+	return reflect.DeepEqual(a, b) || dropZeros(a) && dropZeros(b)
+}
