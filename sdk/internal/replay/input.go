@@ -1,8 +1,6 @@
 package replay
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"reflect"
 )
@@ -29,7 +27,10 @@ func (x *Execution) checkInput(e *Entry, in *Input) {
 		x.mismatch(e.kind, e.identity, "it was recorded with another input, which is no longer available")
 	}
 	converted, err := in.Convert(recorded) // lacks the removed fields
-	if err != nil || !agree(parse(recorded), parse(converted), parse(in.Doc)) {
+	shape, _ := parse(recorded)
+	then, _ := parse(converted)
+	now, _ := parse(in.Doc)
+	if err != nil || !agree(shape, then, now) {
 		x.mismatch(e.kind, e.identity, "it was recorded with another input")
 	}
 }
@@ -47,16 +48,6 @@ func (x *Execution) recordedInput(e *Entry) []byte {
 		x.giveUp(fmt.Errorf("read the input of call %s: %w", e.identity, err))
 	}
 	return doc
-}
-
-// parse decodes a document without rounding its numbers. It returns an invalid one as it is.
-func parse(doc []byte) (v any) {
-	d := json.NewDecoder(bytes.NewReader(doc))
-	d.UseNumber()
-	if d.Decode(&v) != nil {
-		return doc
-	}
-	return v
 }
 
 // agree compares two decoded documents, but only in the members of objects that shape has too.

@@ -12,10 +12,7 @@ import (
 // objects that have zero values do not count, nor does their order, so a deploy may add a field.
 func sumOfInput(job string, doc []byte) uint64 {
 	if bytes.IndexByte(doc, '{') >= 0 {
-		d := json.NewDecoder(bytes.NewReader(doc))
-		d.UseNumber()
-		var v any
-		if d.Decode(&v) == nil {
+		if v, valid := parse(doc); valid {
 			dropZeros(v)
 			if canonical, err := json.Marshal(v); err == nil {
 				doc = canonical
@@ -26,6 +23,16 @@ func sumOfInput(job string, doc []byte) uint64 {
 	h.Write([]byte(job))
 	h.Write(doc)
 	return h.Sum64()
+}
+
+// parse decodes a document without rounding its numbers. It returns an invalid one as it is.
+func parse(doc []byte) (v any, valid bool) {
+	d := json.NewDecoder(bytes.NewReader(doc))
+	d.UseNumber()
+	if d.Decode(&v) != nil {
+		return doc, false
+	}
+	return v, true
 }
 
 // unescapeInvalid spells invalid UTF-8 as release 0.4 did when it was built with Go 1.27, so that
