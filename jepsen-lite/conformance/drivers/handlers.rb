@@ -23,10 +23,8 @@ module Conformance
 
   def self.hold(id, task)
     until File.exist?(File.join(EVENTS, "#{id}.go"))
-      if task["canceled"]
-        record(id, "stop #{task["canceled"].to_s.delete_prefix("lease_")}")
-        raise "stopped"
-      end
+      return record(id, "stop #{task["canceled"].to_s.delete_prefix("lease_")}") if task["canceled"]
+
       sleep 0.02
     end
     id

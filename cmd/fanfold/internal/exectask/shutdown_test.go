@@ -11,7 +11,7 @@ import (
 
 func TestEndedByShutdown_BeforeAtAndLongAfterTheSignal(t *testing.T) {
 	for script, want := range map[string]string{
-		"exit 1": "false true false", "exit 143": "false true true", "exit 65": "false false false",
+		"exit 1": "false false false", "kill $$": "false true true", "exit 143": "false true true", "exit 65": "false false false",
 	} {
 		cmd := exec.Command("sh", "-c", script)
 		if err := cmd.Run(); cmd.ProcessState == nil {
@@ -23,7 +23,7 @@ func TestEndedByShutdown_BeforeAtAndLongAfterTheSignal(t *testing.T) {
 			before := EndedByShutdown(ctx, cmd.ProcessState)
 			stop()
 			at := EndedByShutdown(ctx, cmd.ProcessState)
-			time.Sleep(cleanupTime)
+			time.Sleep(time.Minute)
 			if got := fmt.Sprint(before, at, EndedByShutdown(ctx, cmd.ProcessState)); got != want {
 				t.Errorf("%s: got %s, want %s", script, got, want)
 			}
