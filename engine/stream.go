@@ -147,9 +147,14 @@ func (s *Stream) Take(o *Outgoing) error {
 }
 
 // Drain stops grants to the session. Its running tasks continue.
-func (s *Stream) Drain(ctx context.Context) error {
+func (s *Stream) Drain(ctx context.Context) error { return s.drain(ctx, false) }
+
+// EndDrain is Drain for a worker that has stopped waiting for its tasks. Losing it releases them.
+func (s *Stream) EndDrain(ctx context.Context) error { return s.drain(ctx, s.e.knowsUnstarted()) }
+
+func (s *Stream) drain(ctx context.Context, stopped bool) error {
 	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_DrainSession{
-		DrainSession: &fsmpb.DrainSession{Session: s.Session()}}})
+		DrainSession: &fsmpb.DrainSession{Session: s.Session(), Stopped: stopped}}})
 	return err
 }
 

@@ -52,6 +52,7 @@ type session struct {
 	logs           logBuffer                // unsent task logs
 	finalLogs      map[fence]*apiv1.TaskLog // final lines of finished tasks, resent with their reports until acknowledged
 	draining       bool                     // accept no more tasks
+	stopped        bool                     // the drain is over, but some tasks keep their leases
 	drainSent      bool                     // the current stream has been told about the drain
 	leaving        bool                     // send a goodbye once all reports are sent
 	goodbyeSent    bool                     // the goodbye has been sent

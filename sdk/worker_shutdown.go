@@ -75,7 +75,10 @@ func (d *shutdown) drain() error {
 		return nil
 	}
 	d.warnOf("worker has stopped, but tasks that must not overlap keep their leases until they return or the process ends")
-	d.noteStall() // the response to a new heartbeat shows that the leader knows of the drain
+	d.mu.Lock()
+	d.stopped, d.drainSent = true, false
+	d.mu.Unlock()
+	d.noteStall() // the response to a new heartbeat shows that the leader knows of that
 	d.await(func() bool { return d.allAnswered() && !d.unconfirmed() }, time.After(leaveTime))
 	go d.linger(d.worker.client.connections.Hold(), d.worker.app.connections.Hold())
 	return nil

@@ -216,7 +216,7 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	}
 	s.takePrefetch(m)
 	if s.draining && !s.drainSent {
-		m.Drain, s.drainSent = true, true
+		m.Drain, m.Stopped, s.drainSent = true, s.stopped, true
 	}
 	if s.leaving && len(s.waiting) == 0 && !s.goodbyeSent {
 		m.Goodbye, m.Unstarted = true, s.holdsOnlyUnstarted()

@@ -242,7 +242,11 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 		}
 	}
 	if msg.GetDrain() {
-		if err := w.out.Drain(ctx); err != nil {
+		drain := w.out.Drain
+		if msg.GetStopped() {
+			drain = w.out.EndDrain
+		}
+		if err := drain(ctx); err != nil {
 			return err
 		}
 	}

@@ -3816,6 +3816,7 @@ func (x *CloseSession) GetUnstarted() bool {
 type DrainSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Stopped       bool                   `protobuf:"varint,2,opt,name=stopped,proto3" json:"stopped,omitempty"` // the drain is over, and the end of the session releases its tasks; since version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3855,6 +3856,13 @@ func (x *DrainSession) GetSession() uint64 {
 		return x.Session
 	}
 	return 0
+}
+
+func (x *DrainSession) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
 }
 
 // SetPrefetch sets how many tasks of a queue a session may lease beyond its slots. The worker
@@ -8136,9 +8144,10 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\fCloseSession\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x12\n" +
 	"\x04lost\x18\x02 \x01(\bR\x04lost\x12\x1c\n" +
-	"\tunstarted\x18\x03 \x01(\bR\tunstarted\"(\n" +
+	"\tunstarted\x18\x03 \x01(\bR\tunstarted\"B\n" +
 	"\fDrainSession\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\"S\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x18\n" +
+	"\astopped\x18\x02 \x01(\bR\astopped\"S\n" +
 	"\vSetPrefetch\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x14\n" +

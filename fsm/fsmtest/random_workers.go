@@ -111,7 +111,7 @@ func (s *Script) Drain(t *rapid.T) {
 		t.Skip()
 	}
 	id := rapid.SampledFrom(s.sessions).Draw(t, "session")
-	s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: id}}})
+	s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: id, Stopped: id%2 == 0}}})
 }
 
 // Away marks a session as connected or disconnected.

@@ -21,9 +21,12 @@ func drainWorker(session uint64) *fsmpb.Command {
 func TestCloseSession_ADrainingWorkerHasNotCrashed(t *testing.T) {
 	for _, c := range []struct {
 		version, crashLimit uint32
-		oldWorker           bool
+		oldWorker, stopped  bool
 		crashes             uint64
-	}{{meta.Version, 0, false, 0}, {meta.Version, 0, true, 0}, {meta.Version, 1, false, 1}, {meta.Version6, 0, false, 3}} {
+	}{
+		{meta.Version, 0, false, false, 0}, {meta.Version, 0, true, false, 0}, {meta.Version, 1, false, false, 1},
+		{meta.Version, 1, false, true, 0}, {meta.Version6, 0, false, true, 3},
+	} {
 		f := fleet{h: fsmtest.NewHarness(t), slots: 2, old: c.oldWorker}
 		f.apply(kernel.FinishUpgrade(c.version))
 		f.h.M.Meters.Start(0)
@@ -31,7 +34,10 @@ func TestCloseSession_ADrainingWorkerHasNotCrashed(t *testing.T) {
 		f.submit(oneTask(t, "t", dag.Options{Retry: dag.Retry{CrashLimit: c.crashLimit}}), 110_000)
 		for range 5 {
 			f.run(f.h.Now + 6_000)
-			f.apply(drainWorker(session))
+			drain := drainWorker(session)
+			drain.GetDrainSession().Stopped = c.stopped
+			f.apply(drain)
+			f.h.CheckColdReplica()
 			f.h.Now += 10_000
 			session = f.kill(session)
 		}

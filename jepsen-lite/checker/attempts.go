@@ -34,7 +34,7 @@ func attempts(all []event) []evidence.Verdict {
 	}
 	redrives := false
 	slots := map[uint64]map[string]uint32{} // by session and queue; nil if the queues share slots
-	isolates, draining := map[uint64]bool{}, map[uint64]bool{}
+	isolates, draining, stopped := map[uint64]bool{}, map[uint64]bool{}, map[uint64]bool{}
 	for _, e := range all {
 		switch e.kind {
 		case completed:
@@ -70,7 +70,7 @@ func attempts(all []event) []evidence.Verdict {
 		case opened:
 			slots[e.session], isolates[e.session] = slotsOf(e.open), e.open.GetAnnounce().GetIsolate()
 		case drained:
-			draining[e.session] = true
+			draining[e.session], stopped[e.session] = true, stopped[e.session] || e.stopped
 		case closed:
 			var held []*taskAttempts
 			for _, k := range tasks {
@@ -80,7 +80,7 @@ func attempts(all []event) []evidence.Verdict {
 				}
 			}
 			switch {
-			case !e.lost:
+			case !e.lost || stopped[e.session]:
 			case draining[e.session] && e.version >= 7:
 				crash(slices.DeleteFunc(held, func(k *taskAttempts) bool { return k.crashLimit(graph) > 1 }), nil)
 			case isolates[e.session]:

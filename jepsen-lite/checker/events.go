@@ -51,6 +51,7 @@ type event struct {
 	session uint64
 	open    *fsmpb.OpenSession
 	lost    bool // for closed: the session expired
+	stopped bool // the drain is over
 	grant   fsm.Grant
 	submit  *fsmpb.SubmitJob
 	fail    *fsmpb.FailTask
@@ -190,7 +191,7 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 		e.open = k.OpenSession
 		return e, true
 	case *fsmpb.Command_DrainSession:
-		e.kind, e.session = drained, k.DrainSession.Session
+		e.kind, e.session, e.stopped = drained, k.DrainSession.Session, k.DrainSession.Stopped
 		return e, true
 	case *fsmpb.Command_CloseSession:
 		e.kind = closed

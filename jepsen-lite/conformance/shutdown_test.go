@@ -86,7 +86,8 @@ func shutdownKeeps(w *world) {
 func shutdownExits(w *world) {
 	w.drain = time.Second
 	worker := w.startWorkerWithShortLease()
-	exclusive, once := w.started("ignore", sdk.Unique(sdk.UniqueConfig{Key: w.prefix})), w.started("ignore", attempts(5), sdk.AtMostOnce())
+	exclusive := w.started("ignore", sdk.Unique(sdk.UniqueConfig{Key: w.prefix}), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 1, CrashLimit: 1}))
+	once := w.started("ignore", attempts(5), sdk.AtMostOnce())
 	worker.terminate()
 	worker.wantExit(0)
 

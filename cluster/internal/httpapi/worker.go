@@ -161,6 +161,7 @@ type heartbeatRequest struct {
 	Namespace string  `json:"namespace"`
 	Running   []lease `json:"running"`
 	Drain     bool    `json:"drain"`
+	Stopped   bool    `json:"stopped"`
 	Close     bool    `json:"close"`
 }
 
@@ -173,7 +174,7 @@ func (h *handler) heartbeat(ctx context.Context, q *heartbeatRequest) (*heartbea
 		return nil, err
 	}
 	running, held := indexLeases(q.Running)
-	work := &apiv1.WorkRequest{Heartbeat: true, Drain: q.Drain, Goodbye: q.Close}
+	work := &apiv1.WorkRequest{Heartbeat: true, Drain: q.Drain || q.Stopped, Stopped: q.Stopped, Goodbye: q.Close}
 	for _, f := range held { // for tasks with a heartbeat timeout
 		work.Progress = append(work.Progress, &apiv1.Progress{Fence: f})
 	}

@@ -128,5 +128,6 @@ while (!stopBy || (running.size && performance.now() < stopBy)) { // a poll is a
   response.tasks.forEach(run);
 }
 // Closing the session releases the tasks that have not stopped. An exclusive one must end with the process first.
-if (![...running.values()].some(({ task }) => task.exclusive)) await post("heartbeat", JSON.stringify({ session, close: true }));
+const exclusive = [...running.values()].some(({ task }) => task.exclusive);
+await post("heartbeat", JSON.stringify({ session, [exclusive ? "stopped" : "close"]: true }));
 process.exit(0);

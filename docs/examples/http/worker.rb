@@ -4,7 +4,7 @@ require "net/http"
 require "securerandom"
 
 HANDLERS = {
-  # A long handler should raise an error once task["canceled"] is set. One that returns has succeeded.
+  # A long handler should return early once task["canceled"] is set.
   "ruby.shout" => ->(input, _task) { { text: input["text"].upcase } }
 }.freeze
 SLOTS = 8
@@ -57,16 +57,19 @@ def attempt(task)
   timeout = task["timeoutMs"]&.fdiv(1000)
   deadline = now + (timeout || Float::INFINITY)
   timer = timeout && Thread.new { task["canceled"] ||= :timeout if sleep(timeout) }
+  stopped = nil # only a handler that has seen the cancellation may have returned early
+  watched = Hash.new { |_, key| stopped = task[key] if key == "canceled" }.merge!(task.except("canceled"))
   begin
-    json = encode(task, result: HANDLERS.fetch(task["task"]).call(task["input"], task))
+    json = encode(task, result: HANDLERS.fetch(task["task"]).call(task["input"], watched))
     raise RangeError, "the result exceeds 64 MiB" if json.bytesize > 64 << 20
   rescue Exception => e # LoadError, NotImplementedError and SystemExit are no StandardError
-    json = encode(task, task["canceled"] ? { release: true, leaseLost: task["canceled"] == :lease_lost || nil }.compact : { error: describe(e) })
+    json, stopped = encode(task, error: describe(e)), task["canceled"]
   end
   timer&.kill
   return encode(task, error: { type: "fanfold.Timeout", message: "the task exceeded its timeout of #{timeout} s" }) if now >= deadline
+  return encode(task, release: true, leaseLost: true) if stopped == :lease_lost
 
-  json
+  stopped ? encode(task, release: true) : json
 end
 
 def run(task)
@@ -120,4 +123,4 @@ loop do # a poll is also a heartbeat
 end
 # Closing the session releases the tasks that have not stopped. An exclusive one must end with the process first.
 exclusive = running.values.any? { |task, _| task["exclusive"] }
-post("heartbeat", JSON.generate(session: session, close: true)) if session && !exclusive
+post("heartbeat", JSON.generate(session: session, (exclusive ? :stopped : :close) => true)) if session

@@ -37,6 +37,8 @@ type Session struct {
 
 	// DrainedMS is when the worker announced its shutdown, from VersionWorkerLoss on.
 	DrainedMS int64
+	// Stopped means that the drain is over, and the session remains for tasks that must not overlap.
+	Stopped bool
 	// Failures has an element for each kind of task whose latest attempt has failed here, in ascending
 	// order of kinds.
 	Failures []Failures

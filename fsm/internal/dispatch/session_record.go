@@ -36,7 +36,7 @@ func (s *Session) Encode() []byte {
 		e.Str(k)
 		e.Str(s.Labels[k])
 	}
-	version7 := s.DrainedMS != 0 || s.host.Admits || len(s.Failures) > 0
+	version7 := s.DrainedMS != 0 || s.host.Admits || len(s.Failures) > 0 || s.Stopped
 	grouped := s.host.HasGroup() || version7
 	silent := s.SilentSinceMS != 0 || grouped
 	extended := s.Announced || s.host.Reserved || s.Key != 0 || silent
@@ -81,6 +81,9 @@ func (s *Session) Encode() []byte {
 			e.Int(f.FirstMS)
 			e.Int(f.LastMS)
 		}
+	}
+	if s.Stopped {
+		e.Bool(true)
 	}
 	return e
 }
@@ -130,6 +133,7 @@ func DecodeSession(id uint64, b []byte) *Session {
 			s.Failures = append(s.Failures, Failures{Kind: d.U32(), Count: d.Uint(), FirstMS: d.Int(), LastMS: d.Int()})
 		}
 	}
+	s.Stopped = len(d.B) > 0 && d.Bool()
 	d.End()
 	return s
 }

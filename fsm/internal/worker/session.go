@@ -121,6 +121,7 @@ func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	if s == nil {
 		return unknownSession(c.Session)
 	}
+	s.Stopped = s.Stopped || c.Stopped && t.Since(meta.VersionWorkerLoss)
 	t.M.DrainSession(s)
 	return txn.Answer{Session: s.ID}
 }
@@ -201,7 +202,7 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 			retrySuspect(t, j, l.Ref, tk, s, f, l, verdict)
 		case j.AtMostOnce(l.Ref) && !c.Unstarted:
 			giveUpInterrupted(t, j, l.Ref, tk, s, f, l)
-		case killed && begun && j.CrashLimit(l.Ref) > 1:
+		case killed && begun && (s.Stopped || j.CrashLimit(l.Ref) > 1):
 			requeueReleased(t, j, l.Ref, tk, s, f, l, shutdownError(s))
 			report.addInterrupted(j, l.Ref, t.M.Names.Kinds[l.Kind].Name, countShutdowns(t, l.Ref, tk))
 		case c.Lost && begun:

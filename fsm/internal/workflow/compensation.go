@@ -168,7 +168,7 @@ func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {
 		return false
 	}
 	if step.Options.AtMostOnce {
-		if interrupted, _ := HadEffect(t, j, record.TaskRef{Job: j.ID, Step: i}); interrupted {
+		if interrupted, _ := HadEffect(t, j, j.Ref(i)); interrupted {
 			return false
 		}
 	}

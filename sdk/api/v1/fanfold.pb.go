@@ -2977,7 +2977,10 @@ type WorkRequest struct {
 	Reports   []*Report              `protobuf:"bytes,2,rep,name=reports,proto3" json:"reports,omitempty"`
 	Heartbeat bool                   `protobuf:"varint,3,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"` // any message counts as one
 	Drain     bool                   `protobuf:"varint,4,opt,name=drain,proto3" json:"drain,omitempty"`         // stop sending assignments
-	Goodbye   bool                   `protobuf:"varint,5,opt,name=goodbye,proto3" json:"goodbye,omitempty"`     // close the session and release its remaining tasks
+	// With drain: the worker would say goodbye, but for tasks that must not overlap. They are released
+	// when its process ends.
+	Stopped bool `protobuf:"varint,9,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Goodbye bool `protobuf:"varint,5,opt,name=goodbye,proto3" json:"goodbye,omitempty"` // close the session and release its remaining tasks
 	// With goodbye: the worker has started none of the remaining tasks; see Report.unstarted.
 	Unstarted bool        `protobuf:"varint,8,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
 	Progress  []*Progress `protobuf:"bytes,6,rep,name=progress,proto3" json:"progress,omitempty"`
@@ -3047,6 +3050,13 @@ func (x *WorkRequest) GetHeartbeat() bool {
 func (x *WorkRequest) GetDrain() bool {
 	if x != nil {
 		return x.Drain
+	}
+	return false
+}
+
+func (x *WorkRequest) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
 	}
 	return false
 }
@@ -7717,12 +7727,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x04Task\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x12\n" +
 	"\x04step\x18\x02 \x01(\rR\x04step\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xa0\x03\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xba\x03\n" +
 	"\vWorkRequest\x12'\n" +
 	"\x05hello\x18\x01 \x01(\v2\x11.fanfold.v1.HelloR\x05hello\x12,\n" +
 	"\areports\x18\x02 \x03(\v2\x12.fanfold.v1.ReportR\areports\x12\x1c\n" +
 	"\theartbeat\x18\x03 \x01(\bR\theartbeat\x12\x14\n" +
 	"\x05drain\x18\x04 \x01(\bR\x05drain\x12\x18\n" +
+	"\astopped\x18\t \x01(\bR\astopped\x12\x18\n" +
 	"\agoodbye\x18\x05 \x01(\bR\agoodbye\x12\x1c\n" +
 	"\tunstarted\x18\b \x01(\bR\tunstarted\x120\n" +
 	"\bprogress\x18\x06 \x03(\v2\x14.fanfold.v1.ProgressR\bprogress\x122\n" +

@@ -699,6 +699,16 @@ func (m *WorkRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0x92
 		}
 	}
+	if m.Stopped {
+		i--
+		if m.Stopped {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x48
+	}
 	if m.Unstarted {
 		i--
 		if m.Unstarted {
@@ -2897,6 +2907,9 @@ func (m *WorkRequest) SizeVT() (n int) {
 		}
 	}
 	if m.Unstarted {
+		n += 2
+	}
+	if m.Stopped {
 		n += 2
 	}
 	if len(m.Logs) > 0 {
@@ -5481,6 +5494,26 @@ func (m *WorkRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Unstarted = bool(v != 0)
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Stopped", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Stopped = bool(v != 0)
 		case 50:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Logs", wireType)

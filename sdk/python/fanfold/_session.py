@@ -41,6 +41,7 @@ class Session:
         self._next_beat = 0.0
         self._beat_sent: float | None = None  # of the heartbeat that has no answer yet
         self._drain_sent = False
+        self._stopped = False
         self._prefetched = False
 
     def hello(self, release: tuple[int, int]) -> Message:
@@ -68,8 +69,9 @@ class Session:
         reported = {f: r.report["fence"] for f, r in work.outbox.unanswered.items()}
         return list({**running, **reported}.values())
 
-    def beat_now(self) -> float:
-        """Makes a heartbeat due, and returns the time to which its answer extends the lease."""
+    def end_drain(self) -> float:
+        """Tells the leader, and returns the time to which its answer extends the lease."""
+        self._stopped, self._drain_sent = True, False
         self._next_beat = time.monotonic()
         self.lock.notify_all()
         return self._next_beat + self._ttl
@@ -152,6 +154,8 @@ class Session:
             m["logs"] = logs
         if work.draining and not self._drain_sent:
             m["drain"] = self._drain_sent = True
+            if self._stopped:
+                m["stopped"] = True
         if self.leaving and not work.outbox.unsent and not self.closed:
             m["goodbye"] = self.closed = True
             if work.reports_unstarted and work.holds_only_unstarted():

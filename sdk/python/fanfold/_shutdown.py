@@ -58,7 +58,7 @@ class Shutdown:
             _describe(kept),
         )
         with work.lock:
-            renewed = self._session.beat_now()  # shows that the leader knows of the drain
+            renewed = self._session.end_drain()
         self._wait(
             lambda: self._answered() and work.lease_until >= renewed,
             time.monotonic() + _ANSWER_WAIT,

@@ -65,7 +65,7 @@ export const LogLine = message({ timeMs: [1, uint], text: [3, text] });
 export const TaskLog = message({ fence: [1, opaque], task: [2, opaque], lines: [3, list(LogLine)], dropped: [4, uint] });
 export const WorkRequest = message({
   hello: [1, Hello], reports: [2, list(Report)], heartbeat: [3, bool], drain: [4, bool], goodbye: [5, bool],
-  progress: [6, list(Progress)], prefetch: [7, list(QueueSlots)], unstarted: [8, bool], logs: [50, list(TaskLog)],
+  progress: [6, list(Progress)], prefetch: [7, list(QueueSlots)], unstarted: [8, bool], stopped: [9, bool], logs: [50, list(TaskLog)],
 });
 export const PollWorkRequest = message({ hello: [1, Hello], resumeOnly: [2, bool], revoked: [3, list(opaque)], waitMs: [4, uint] });
 export const SendWorkRequest = message({ session: [1, uint64], namespace: [2, text], work: [3, WorkRequest] });

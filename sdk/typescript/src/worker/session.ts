@@ -321,6 +321,7 @@ export class Session {
     if (kept.length === 0) return this.#leave();
     this.post(["warn", `the worker has closed, but keeps the lease of ${describe(kept)} until the handler returns or the process ends`]);
     this.#lingering = true;
+    this.#drainSent = false;
     this.#unconfirmedSince = now();
     this.heartbeat();
     this.#checkDrained();
@@ -363,6 +364,7 @@ export class Session {
       lane.changed = false;
     }
     if (this.#draining && !this.#drainSent) message.drain = this.#drainSent = true;
+    if (message.drain && this.#lingering) message.stopped = true;
     if (this.leaving && this.#outbox.allSent) {
       message.goodbye = this.goodbyeSent = true;
       // Any other lease is then an assignment that has crossed the drain.
