@@ -14,6 +14,14 @@ type Progress struct {
 	Done, Total uint64
 	Note        string
 	Awaiting    string // the job that the handler is blocked on
+	Step        JournalStep
+}
+
+// JournalStep is the step that a durable function is running, or zero.
+type JournalStep struct {
+	Name               string
+	Occurrence, Number uint64
+	StartedMS          int64 // by the worker's clock
 }
 
 // progressBoard is the latest progress of a session's attempts.

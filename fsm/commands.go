@@ -38,7 +38,7 @@ var commands = []command{
 	row(deferrable, (*fsmpb.Command).GetSubmitJob, submitJob),
 	core(inOrder, (*fsmpb.Command).GetPutChunk, payload.PutChunk),
 	core(deferrable, (*fsmpb.Command).GetCancelJob, manage.CancelJob),
-	core(deferrable, (*fsmpb.Command).GetRetryJob, manage.RetryJob),
+	row(deferrable, (*fsmpb.Command).GetRetryJob, journal.RetryJob),
 	core(deferrable, (*fsmpb.Command).GetStartJob, manage.StartJob).since(meta.VersionStartJob),
 	core(deferrable, (*fsmpb.Command).GetPurgeJob, manage.PurgeJob),
 	core(deferrable, (*fsmpb.Command).GetPauseJob, manage.PauseJob).since(meta.VersionSteer),
@@ -47,7 +47,7 @@ var commands = []command{
 	core(inOrder, (*fsmpb.Command).GetSetMap, manage.SetMap).since(meta.VersionSteer),
 
 	// Worker sessions.
-	core(inOrder, (*fsmpb.Command).GetOpenSession, worker.OpenSession),
+	row(inOrder, (*fsmpb.Command).GetOpenSession, journal.OpenSession),
 	core(inOrder, (*fsmpb.Command).GetCloseSession, worker.CloseSession),
 	core(inOrder, (*fsmpb.Command).GetDrainSession, worker.DrainSession),
 	core(inOrder, (*fsmpb.Command).GetSetPrefetch, worker.SetPrefetch),

@@ -56,6 +56,9 @@ func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmp
 	if r := submit.CheckTimes(t.Core(), c, o); r != nil {
 		return txn.Answer{Refusal: r}, true
 	}
+	if r := journal.MayFork(t, c.Namespace, o); r != nil {
+		return txn.Answer{Refusal: r}, true
+	}
 	if len(o.Batch) > 0 {
 		if r := batches.In(t).MayJoin(c, o.Batch); r != nil {
 			return txn.Answer{Refusal: r}, true
@@ -90,6 +93,7 @@ func (features) JobCreated(t *kernel.Tx, j *job.Job) {
 		unique.In(t).CompensationRuns(j)
 	}
 	t.TallyIn(j)
+	journal.JobCreated(t, j)
 	schedules.In(t).JobRuns(j)
 	workflow.SetJobTimeouts(t.Core(), j)
 }
@@ -339,6 +343,7 @@ func (features) Check(c *kernel.Checker) {
 	audit.For(c).Check()
 	namespaces.For(c).Check()
 	signals.For(c).Check()
+	journal.CheckOffers(c)
 }
 
 // TimerSubject describes the subject of a timer that belongs to no job, for an incident report.

@@ -239,6 +239,8 @@ const (
 	// VersionAtMostOnce is the version from which tasks may run at most once, and releases may say that
 	// a task has not started.
 	VersionAtMostOnce = meta.VersionAtMostOnce
+	// VersionHolds is the version from which durable functions may be strict.
+	VersionHolds = meta.VersionHolds
 	// VersionRemovedNodes is the version from which the state records removed nodes.
 	VersionRemovedNodes = meta.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.
@@ -504,6 +506,8 @@ type (
 	LongAttempt = view.LongAttempt
 	// FailingWorker is a worker whose latest attempts of a task have all failed.
 	FailingWorker = view.FailingWorker
+	// HeldFunction describes the held jobs of one durable function.
+	HeldFunction = view.HeldFunction
 	// LostWorker describes a session that ended without a graceful shutdown.
 	LostWorker = meter.LostWorker
 	// LostTask is a task that a lost worker held.

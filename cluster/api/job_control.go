@@ -80,9 +80,13 @@ func (s *server) RetryJob(
 				return nil, err
 			}
 			c := &fsmpb.RetryJob{Job: id[:]}
+			var note string
+			if c.From, note, err = s.prepareRetry(id, q.GetFrom()); err != nil {
+				return nil, err
+			}
 			a, index, err := s.proposeJobCommand(ctx, eng, "retrying a job",
 				&fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
-			return &apiv1.RetryJobResponse{State: a.State.String(), Index: index}, err
+			return &apiv1.RetryJobResponse{State: a.State.String(), Index: index, FromEntry: c.From.GetEntry(), Note: note}, err
 		})
 }
 

@@ -114,6 +114,19 @@ func (s *server) prepareFork(
 	return f, namespace, v.Index(), nil
 }
 
+// prepareRetry finds the journal entry that a retry starts from. Without one, it returns a warning
+// if the retry needs one.
+func (s *server) prepareRetry(id fsm.JobID, from string) (cut *fsmpb.JournalCut, note string, err error) {
+	v := s.host.Machine().View()
+	defer v.Close()
+	if from == "" {
+		note, _ = v.RetryNote(id) // the retry itself reports a damaged job
+		return nil, note, nil
+	}
+	cut, err = v.JournalCut(id, from)
+	return cut, "", err
+}
+
 var _ = declare("PreviewRerun", policy{roles: authz.Operate, scope: authz.Namespace})
 
 // PreviewRerun is the dry run of RetryJob and ForkJob. It is a method of its own because an older
@@ -132,7 +145,7 @@ func (s *server) previewRetry(v *fsm.View, q *apiv1.PreviewRerunRequest) (*apiv1
 	if err != nil {
 		return nil, err
 	}
-	plan, partial, err := v.RetryPlan(id)
+	plan, partial, err := v.RetryPlanFrom(id, q.GetRetryFrom())
 	return &apiv1.PreviewRerunResponse{Steps: convert.RerunSteps(plan), Partial: partial, Index: v.Index()}, err
 }
 

@@ -172,7 +172,7 @@ func addProgress[T runningAttempt](ctx context.Context, eng *engine.Engine, all 
 			continue
 		}
 		if p, ok := progress[convert.ParseFence(a.GetFence())]; ok {
-			put(a, &apiv1.Progress{Fence: a.GetFence(), Done: p.Done, Total: p.Total, Note: p.Note, Awaiting: p.Awaiting})
+			put(a, &apiv1.Progress{Fence: a.GetFence(), Done: p.Done, Total: p.Total, Note: p.Note, Awaiting: p.Awaiting, Step: convert.JournalStep(p.Step)})
 		}
 	}
 	return nil
@@ -187,5 +187,10 @@ func addTaskProgress(ctx context.Context, eng *engine.Engine, tasks []*apiv1.Tas
 }
 
 func addReasonProgress(ctx context.Context, eng *engine.Engine, reasons []*apiv1.Reason) error {
-	return addProgress(ctx, eng, reasons, func(r *apiv1.Reason, p *apiv1.Progress) { r.Progress = p })
+	return addProgress(ctx, eng, reasons, func(r *apiv1.Reason, p *apiv1.Progress) {
+		r.Progress = p
+		if p.Step != nil {
+			r.Text += ", in step " + p.Step.Name
+		}
+	})
 }

@@ -3,7 +3,9 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -28,27 +30,57 @@ var _ = declare("ListJournal", policy{roles: authz.Read | authz.Work, scope: aut
 func (s *server) ListJournal(
 	ctx context.Context, req *connect.Request[apiv1.ListJournalRequest],
 ) (*connect.Response[apiv1.ListJournalResponse], error) {
-	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJournal, listJournal)
+	running := false
+	res, err := serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJournal,
+		func(v *fsm.View, q *apiv1.ListJournalRequest) (res *apiv1.ListJournalResponse, err error) {
+			res, running, err = listJournal(v, q)
+			return res, err
+		})
+	if err == nil && running && req.Msg.GetWithCurrent() {
+		s.addRunningStep(ctx, req, res.Msg)
+	}
+	return res, err
 }
 
-func listJournal(v *fsm.View, q *apiv1.ListJournalRequest) (*apiv1.ListJournalResponse, error) {
+// addRunningStep adds what only the leader knows. The journal is of use without it, so it does not
+// wait long.
+func (s *server) addRunningStep(ctx context.Context, req *connect.Request[apiv1.ListJournalRequest], res *apiv1.ListJournalResponse) {
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	get := connect.NewRequest(&apiv1.GetJobRequest{Id: req.Msg.GetId(), Namespace: req.Msg.GetNamespace()})
+	maps.Copy(get.Header(), req.Header())
+	status, err := s.GetJob(ctx, get)
+	if err != nil {
+		return
+	}
+	for _, step := range status.Msg.GetJob().GetSteps() {
+		if p := step.GetProgress().GetStep(); step.GetName() == res.Step && p.GetNumber() == res.Count+1 {
+			res.Current = &apiv1.JournalEntry{Number: p.Number, Kind: "step", Name: p.Name, Occurrence: p.Occurrence, State: "STARTED", StartedMs: p.StartedMs}
+		}
+	}
+}
+
+func listJournal(v *fsm.View, q *apiv1.ListJournalRequest) (_ *apiv1.ListJournalResponse, running bool, _ error) {
 	id, err := existingJob(v, q.GetId(), q.GetNamespace())
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if len(q.GetNumbers()) > journalPageMax {
-		return nil, convert.Invalid("numbers has %d entries; the maximum is %d", len(q.GetNumbers()), journalPageMax)
+		return nil, false, convert.Invalid("numbers has %d entries; the maximum is %d", len(q.GetNumbers()), journalPageMax)
 	}
 	page, err := v.Journal(id, fsm.JournalQuery{
 		Step: q.GetStep(), After: q.GetAfter(), Tail: q.GetTail(), Numbers: q.GetNumbers(),
 		Limit: int(min(cmp.Or(q.GetPageSize(), journalPage), journalPageMax)),
 	})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	res := convert.Journal(page, q.GetWithValues())
 	res.Index = v.Index()
-	return res, nil
+	if q.GetWithCurrent() {
+		res.Current = convert.FailingStep(page)
+	}
+	return res, page.Running, nil
 }
 
 // writeJournals passes the writes of durable functions to the engine. Malformed ones are rejected

@@ -37,13 +37,15 @@ func (s *server) SaveTask(
 				return nil, convert.TooLarge(
 					"the checkpoint is %d bytes; the maximum is %d: store the data elsewhere and save a reference",
 					len(q.GetData()), fsm.SaveMax)
+			case q.GetOwner() != 0 && s.host.Machine().Version() < fsm.VersionHolds:
+				return nil, convert.Invalid("owner requires cluster version %d", fsm.VersionHolds)
 			case !json.Valid(q.GetData()):
 				return nil, convert.InvalidJSON("data", q.GetData())
 			}
 			index, err := eng.SaveTask(ctx, &fsmpb.SaveTask{
 				Session: eng.SessionOf(q.GetSession()), Fence: &fsmpb.Fence{Index: q.GetFenceIndex(), Pos: q.GetFencePos()},
 				Task: fsm.TaskRef{Job: id, Step: q.GetStep(), Shard: q.GetShard()}.Proto(),
-				Slot: q.GetSlot(), Name: q.GetName(), Seq: q.GetSeq(), Data: q.GetData(),
+				Slot: q.GetSlot(), Name: q.GetName(), Seq: q.GetSeq(), Data: q.GetData(), Owner: q.GetOwner(),
 			})
 			return &apiv1.SaveTaskResponse{Index: index}, err
 		})
@@ -129,7 +131,7 @@ func listSaved(v *fsm.View, q *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse
 	all, err := v.Saved(ref)
 	res := &apiv1.ListSavedResponse{Index: v.Index()}
 	for _, one := range all {
-		res.Saved = append(res.Saved, &apiv1.Saved{Slot: one.Slot, Name: one.Name, Data: one.Data})
+		res.Saved = append(res.Saved, &apiv1.Saved{Slot: one.Slot, Name: one.Name, Data: one.Data, Owner: one.Owner})
 	}
 	return res, err
 }

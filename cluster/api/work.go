@@ -232,7 +232,7 @@ func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	for _, p := range msg.GetProgress() {
 		w.out.Progress(convert.ParseFence(p.GetFence()), engine.Progress{
 			Done: p.GetDone(), Total: p.GetTotal(), Note: convert.Truncate(p.GetNote(), convert.NoteMax),
-			Awaiting: convert.AwaitedJob(p),
+			Awaiting: convert.AwaitedJob(p), Step: convert.ParseJournalStep(p.GetStep()),
 		})
 	}
 	if msg.GetHeartbeat() {
@@ -276,6 +276,12 @@ func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report, leavin
 		}
 		if f := c.GetFailTask(); f.GetStep() != nil && w.s.host.Machine().Version() < fsm.VersionFunctions {
 			f.Step = nil
+		}
+		if f := c.GetFailTask(); f != nil && w.s.host.Machine().Version() < fsm.VersionHolds {
+			f.HeldAt = 0
+			if f.Step != nil {
+				f.Step.TookMs, f.Step.Retry, f.Step.Request = 0, nil, nil
+			}
 		}
 		if done := c.GetCompleteTask(); len(done.GetReplies()) > 0 && w.s.host.Machine().Version() < fsm.VersionRequests {
 			done.Replies = nil
@@ -355,7 +361,7 @@ func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Out
 		}
 		a := slab[i].Fill(g, input, large)
 		a.Outcome = outcomes.Of(machine, g)
-		msg.Assignments = append(msg.Assignments, a)
+		msg.Assignments, msg.ClusterVersion = append(msg.Assignments, a), w.s.host.Machine().Version()
 		for _, one := range g.Items {
 			size += len(one)
 		}

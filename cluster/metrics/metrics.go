@@ -25,7 +25,7 @@ func New(n Node, more ...prometheus.Collector) http.Handler {
 	r := prometheus.NewRegistry()
 	c := &catchUp{Node: n}
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		node{n}, totals{c}, incidents{c}, queues{c}, &failedCompensations{catchUp: c})
+		node{n}, totals{c}, incidents{c}, queues{c}, &failedCompensations{catchUp: c}, heldFunctions{c})
 	r.MustRegister(more...)
 	// Limit concurrent scrapes, so that they cannot overload the node.
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})

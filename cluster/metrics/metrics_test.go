@@ -19,6 +19,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
 // node is one whose state has a job that waits.
@@ -67,6 +69,25 @@ func newNode(t *testing.T) node {
 		t.Fatal(err)
 	}
 	return node{m}
+}
+
+// scrapeHeld returns the metrics of a node with a held job.
+func scrapeHeld(t *testing.T) string {
+	h := fsmtest.NewHarness(t)
+	g := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Task("f", dag.Step{Task: "f", Input: dag.Input()})) })
+	grants := h.Apply(kernel.FinishUpgrade(fsm.VersionHolds), fsmtest.OpenWorker("w", 1, "f"), fsmtest.Submit("j", g, "1")).Grants
+	hold := fsmtest.Failure(grants[0], "panic: a secret", false)
+	hold.GetFailTask().HeldAt = 1
+	h.Apply(hold)
+	w := httptest.NewRecorder()
+	metrics.New(node{h.M}).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	return w.Body.String()
+}
+
+func TestMetrics_NameAHeldFunctionWithoutItsData(t *testing.T) {
+	if text := scrapeHeld(t); !regexp.MustCompile(`held_info\{entry="1",namespace="\w+",reason="panic",task="f"} 1`).MatchString(text) {
+		t.Error(text)
+	}
 }
 
 func scrape(t *testing.T) string {
@@ -119,7 +140,7 @@ func TestMetrics_ThePageIsTrue(t *testing.T) {
 		t.Fatal(err)
 	}
 	var served, told []string
-	for _, m := range regexp.MustCompile(`(?m)^# HELP (fanfold_\w+) (.*)$`).FindAllStringSubmatch(scrape(t), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^# HELP (fanfold_\w+) (.*)$`).FindAllStringSubmatch(scrape(t)+scrapeHeld(t), -1) {
 		served = append(served, m[1]+": "+m[2])
 	}
 	for _, m := range regexp.MustCompile("(?m)^\\| `(fanfold_\\w+)` \\|[^|]*\\| (.*) \\|$").FindAllStringSubmatch(string(page), -1) {
@@ -128,7 +149,7 @@ func TestMetrics_ThePageIsTrue(t *testing.T) {
 		}
 	}
 	slices.Sort(told)
-	if diff := cmp.Diff(served, told); diff != "" {
+	if diff := cmp.Diff(slices.Compact(slices.Sorted(slices.Values(served))), told); diff != "" {
 		t.Errorf("docs/metrics.md (-served +page):\n%s", diff)
 	}
 }

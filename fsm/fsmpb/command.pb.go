@@ -2051,6 +2051,7 @@ type JobOptions struct {
 	ForkOf        []byte            `protobuf:"bytes,102,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`                                                                     // 16-byte ID of the job that this one was forked from
 	ForkStep      string            `protobuf:"bytes,103,opt,name=fork_step,json=forkStep,proto3" json:"fork_step,omitempty"`                                                               // the step at which it was forked; "" = the beginning
 	ForkTakes     bool              `protobuf:"varint,104,opt,name=fork_takes,json=forkTakes,proto3" json:"fork_takes,omitempty"`                                                           // the input contains results of that job; see dag.Graph.Fork
+	ForkFrom      *JournalCut       `protobuf:"bytes,105,opt,name=fork_from,json=forkFrom,proto3" json:"fork_from,omitempty"`                                                               // the fork copies the entries before this one; from version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2272,6 +2273,13 @@ func (x *JobOptions) GetForkTakes() bool {
 		return x.ForkTakes
 	}
 	return false
+}
+
+func (x *JobOptions) GetForkFrom() *JournalCut {
+	if x != nil {
+		return x.ForkFrom
+	}
+	return nil
 }
 
 // SetSchedule creates or updates a schedule. Exactly one of cron and every_ms is set.
@@ -2884,6 +2892,7 @@ func (x *CancelJob) GetReason() string {
 type RetryJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	From          *JournalCut            `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"` // from version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2921,6 +2930,13 @@ func (*RetryJob) Descriptor() ([]byte, []int) {
 func (x *RetryJob) GetJob() []byte {
 	if x != nil {
 		return x.Job
+	}
+	return nil
+}
+
+func (x *RetryJob) GetFrom() *JournalCut {
+	if x != nil {
+		return x.From
 	}
 	return nil
 }
@@ -4376,6 +4392,7 @@ type FailTask struct {
 	// The step of a durable function that failed; from version 6. If the task has no attempt left,
 	// the error is recorded as this entry and the function continues.
 	Step          *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
+	HeldAt        uint64         `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"` // as in apiv1.Failure; from version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4499,6 +4516,13 @@ func (x *FailTask) GetStep() *JournalRecord {
 		return x.Step
 	}
 	return nil
+}
+
+func (x *FailTask) GetHeldAt() uint64 {
+	if x != nil {
+		return x.HeldAt
+	}
+	return 0
 }
 
 type Error struct {
@@ -5573,10 +5597,11 @@ type SaveTask struct {
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Fence         *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
 	Task          *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
-	Slot          uint32                 `protobuf:"varint,4,opt,name=slot,proto3" json:"slot,omitempty"` // 0: the checkpoint, replaced by each save; from 1: a recorded sub-step, in the order of recording
-	Name          string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`  // of the sub-step, 1 to 255 bytes; "" for slot 0
-	Seq           uint64                 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`   // slot 0: increases within an attempt, so that a delayed older save is ignored
-	Data          []byte                 `protobuf:"bytes,7,opt,name=data,proto3" json:"data,omitempty"`  // a JSON document, at most 256 KiB
+	Slot          uint32                 `protobuf:"varint,4,opt,name=slot,proto3" json:"slot,omitempty"`   // 0: the checkpoint, replaced by each save; from 1: a recorded sub-step, in the order of recording
+	Name          string                 `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`    // of the sub-step, 1 to 255 bytes; "" for slot 0
+	Seq           uint64                 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`     // slot 0: increases within an attempt, so that a delayed older save is ignored
+	Data          []byte                 `protobuf:"bytes,7,opt,name=data,proto3" json:"data,omitempty"`    // a JSON document, at most 256 KiB
+	Owner         uint64                 `protobuf:"varint,8,opt,name=owner,proto3" json:"owner,omitempty"` // as in apiv1.SaveTaskRequest; from version 7
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5660,22 +5685,34 @@ func (x *SaveTask) GetData() []byte {
 	return nil
 }
 
+func (x *SaveTask) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
+}
+
 // WriteJournal appends to the journal of a durable function, and may suspend it in the same step.
 // Fields that apiv1.JournalWrite has too are described there.
 type WriteJournal struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Fence         *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
-	Task          *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
-	Sequence      uint64                 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
-	After         uint64                 `protobuf:"varint,5,opt,name=after,proto3" json:"after,omitempty"`
-	Records       []*JournalRecord       `protobuf:"bytes,6,rep,name=records,proto3" json:"records,omitempty"`
-	Cancel        []uint64               `protobuf:"varint,7,rep,packed,name=cancel,proto3" json:"cancel,omitempty"`
-	Replies       []*Reply               `protobuf:"bytes,8,rep,name=replies,proto3" json:"replies,omitempty"`
-	Suspend       bool                   `protobuf:"varint,9,opt,name=suspend,proto3" json:"suspend,omitempty"`
-	Await         []uint64               `protobuf:"varint,10,rep,packed,name=await,proto3" json:"await,omitempty"`
-	NextInput     *Value                 `protobuf:"bytes,11,opt,name=next_input,json=nextInput,proto3" json:"next_input,omitempty"`
-	Scope         []string               `protobuf:"bytes,12,rep,name=scope,proto3" json:"scope,omitempty"` // the queues of the worker's token, if it is scoped to queues
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Session   uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Fence     *Fence                 `protobuf:"bytes,2,opt,name=fence,proto3" json:"fence,omitempty"`
+	Task      *TaskRef               `protobuf:"bytes,3,opt,name=task,proto3" json:"task,omitempty"`
+	Sequence  uint64                 `protobuf:"varint,4,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	After     uint64                 `protobuf:"varint,5,opt,name=after,proto3" json:"after,omitempty"`
+	Records   []*JournalRecord       `protobuf:"bytes,6,rep,name=records,proto3" json:"records,omitempty"`
+	Cancel    []uint64               `protobuf:"varint,7,rep,packed,name=cancel,proto3" json:"cancel,omitempty"`
+	Replies   []*Reply               `protobuf:"bytes,8,rep,name=replies,proto3" json:"replies,omitempty"`
+	Suspend   bool                   `protobuf:"varint,9,opt,name=suspend,proto3" json:"suspend,omitempty"`
+	Await     []uint64               `protobuf:"varint,10,rep,packed,name=await,proto3" json:"await,omitempty"`
+	NextInput *Value                 `protobuf:"bytes,11,opt,name=next_input,json=nextInput,proto3" json:"next_input,omitempty"`
+	Scope     []string               `protobuf:"bytes,12,rep,name=scope,proto3" json:"scope,omitempty"` // the queues of the worker's token, if it is scoped to queues
+	// From version 7:
+	Strict        bool           `protobuf:"varint,13,opt,name=strict,proto3" json:"strict,omitempty"`
+	CallsBelow    uint64         `protobuf:"varint,14,opt,name=calls_below,json=callsBelow,proto3" json:"calls_below,omitempty"`
+	MoreCases     []*JournalCase `protobuf:"bytes,15,rep,name=more_cases,json=moreCases,proto3" json:"more_cases,omitempty"`
+	StepTimeoutMs int64          `protobuf:"varint,16,opt,name=step_timeout_ms,json=stepTimeoutMs,proto3" json:"step_timeout_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5794,21 +5831,53 @@ func (x *WriteJournal) GetScope() []string {
 	return nil
 }
 
+func (x *WriteJournal) GetStrict() bool {
+	if x != nil {
+		return x.Strict
+	}
+	return false
+}
+
+func (x *WriteJournal) GetCallsBelow() uint64 {
+	if x != nil {
+		return x.CallsBelow
+	}
+	return 0
+}
+
+func (x *WriteJournal) GetMoreCases() []*JournalCase {
+	if x != nil {
+		return x.MoreCases
+	}
+	return nil
+}
+
+func (x *WriteJournal) GetStepTimeoutMs() int64 {
+	if x != nil {
+		return x.StepTimeoutMs
+	}
+	return 0
+}
+
 type JournalRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          uint32                 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"` // a job.EntryKind
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Occurrence    uint64                 `protobuf:"varint,3,opt,name=occurrence,proto3" json:"occurrence,omitempty"`
-	Sum           uint64                 `protobuf:"varint,4,opt,name=sum,proto3" json:"sum,omitempty"`
-	Added         bool                   `protobuf:"varint,5,opt,name=added,proto3" json:"added,omitempty"`
-	Handles       []uint64               `protobuf:"varint,6,rep,packed,name=handles,proto3" json:"handles,omitempty"`
-	Value         *Value                 `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"`
-	Error         *Error                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
-	Graph         []byte                 `protobuf:"bytes,9,opt,name=graph,proto3" json:"graph,omitempty"`
-	Options       []byte                 `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"` // an encoded JobOptions
-	DelayMs       int64                  `protobuf:"varint,11,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
-	Cases         []*JournalCase         `protobuf:"bytes,12,rep,name=cases,proto3" json:"cases,omitempty"`
-	Undoes        uint64                 `protobuf:"varint,13,opt,name=undoes,proto3" json:"undoes,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Kind       uint32                 `protobuf:"varint,1,opt,name=kind,proto3" json:"kind,omitempty"` // a job.EntryKind
+	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Occurrence uint64                 `protobuf:"varint,3,opt,name=occurrence,proto3" json:"occurrence,omitempty"`
+	Sum        uint64                 `protobuf:"varint,4,opt,name=sum,proto3" json:"sum,omitempty"`
+	Added      bool                   `protobuf:"varint,5,opt,name=added,proto3" json:"added,omitempty"`
+	Handles    []uint64               `protobuf:"varint,6,rep,packed,name=handles,proto3" json:"handles,omitempty"`
+	Value      *Value                 `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"`
+	Error      *Error                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	Graph      []byte                 `protobuf:"bytes,9,opt,name=graph,proto3" json:"graph,omitempty"`
+	Options    []byte                 `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"` // an encoded JobOptions
+	DelayMs    int64                  `protobuf:"varint,11,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"`
+	Cases      []*JournalCase         `protobuf:"bytes,12,rep,name=cases,proto3" json:"cases,omitempty"`
+	Undoes     uint64                 `protobuf:"varint,13,opt,name=undoes,proto3" json:"undoes,omitempty"`
+	// From version 7:
+	TookMs        int64  `protobuf:"varint,14,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`
+	Retry         []byte `protobuf:"bytes,15,opt,name=retry,proto3" json:"retry,omitempty"`
+	Request       []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5934,6 +6003,88 @@ func (x *JournalRecord) GetUndoes() uint64 {
 	return 0
 }
 
+func (x *JournalRecord) GetTookMs() int64 {
+	if x != nil {
+		return x.TookMs
+	}
+	return 0
+}
+
+func (x *JournalRecord) GetRetry() []byte {
+	if x != nil {
+		return x.Retry
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+// JournalCut is the entry from which a function runs again.
+type JournalCut struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
+	Journal       uint64                 `protobuf:"varint,2,opt,name=journal,proto3" json:"journal,omitempty"` // the ID that the journal had when the entry was chosen
+	Entry         uint64                 `protobuf:"varint,3,opt,name=entry,proto3" json:"entry,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalCut) Reset() {
+	*x = JournalCut{}
+	mi := &file_fsmpb_command_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalCut) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalCut) ProtoMessage() {}
+
+func (x *JournalCut) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalCut.ProtoReflect.Descriptor instead.
+func (*JournalCut) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *JournalCut) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *JournalCut) GetJournal() uint64 {
+	if x != nil {
+		return x.Journal
+	}
+	return 0
+}
+
+func (x *JournalCut) GetEntry() uint64 {
+	if x != nil {
+		return x.Entry
+	}
+	return 0
+}
+
 type JournalCase struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Entry         uint64                 `protobuf:"varint,1,opt,name=entry,proto3" json:"entry,omitempty"`
@@ -5944,7 +6095,7 @@ type JournalCase struct {
 
 func (x *JournalCase) Reset() {
 	*x = JournalCase{}
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5956,7 +6107,7 @@ func (x *JournalCase) String() string {
 func (*JournalCase) ProtoMessage() {}
 
 func (x *JournalCase) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[62]
+	mi := &file_fsmpb_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5969,7 +6120,7 @@ func (x *JournalCase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalCase.ProtoReflect.Descriptor instead.
 func (*JournalCase) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{62}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JournalCase) GetEntry() uint64 {
@@ -5997,7 +6148,7 @@ type LogTask struct {
 
 func (x *LogTask) Reset() {
 	*x = LogTask{}
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6009,7 +6160,7 @@ func (x *LogTask) String() string {
 func (*LogTask) ProtoMessage() {}
 
 func (x *LogTask) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[63]
+	mi := &file_fsmpb_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6022,7 +6173,7 @@ func (x *LogTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogTask.ProtoReflect.Descriptor instead.
 func (*LogTask) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{63}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LogTask) GetSession() uint64 {
@@ -6051,7 +6202,7 @@ type TaskLines struct {
 
 func (x *TaskLines) Reset() {
 	*x = TaskLines{}
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6063,7 +6214,7 @@ func (x *TaskLines) String() string {
 func (*TaskLines) ProtoMessage() {}
 
 func (x *TaskLines) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[64]
+	mi := &file_fsmpb_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6076,7 +6227,7 @@ func (x *TaskLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLines.ProtoReflect.Descriptor instead.
 func (*TaskLines) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{64}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *TaskLines) GetFence() *Fence {
@@ -6118,7 +6269,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6130,7 +6281,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[65]
+	mi := &file_fsmpb_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6143,7 +6294,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{65}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LogLine) GetTimeMs() int64 {
@@ -6182,7 +6333,7 @@ type WebhookName struct {
 
 func (x *WebhookName) Reset() {
 	*x = WebhookName{}
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6194,7 +6345,7 @@ func (x *WebhookName) String() string {
 func (*WebhookName) ProtoMessage() {}
 
 func (x *WebhookName) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[66]
+	mi := &file_fsmpb_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6207,7 +6358,7 @@ func (x *WebhookName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookName.ProtoReflect.Descriptor instead.
 func (*WebhookName) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{66}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *WebhookName) GetNamespace() string {
@@ -6272,7 +6423,7 @@ type SetWebhook struct {
 
 func (x *SetWebhook) Reset() {
 	*x = SetWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6284,7 +6435,7 @@ func (x *SetWebhook) String() string {
 func (*SetWebhook) ProtoMessage() {}
 
 func (x *SetWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[67]
+	mi := &file_fsmpb_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6297,7 +6448,7 @@ func (x *SetWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWebhook.ProtoReflect.Descriptor instead.
 func (*SetWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{67}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SetWebhook) GetName() *WebhookName {
@@ -6356,7 +6507,7 @@ type WebhookSource struct {
 
 func (x *WebhookSource) Reset() {
 	*x = WebhookSource{}
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6368,7 +6519,7 @@ func (x *WebhookSource) String() string {
 func (*WebhookSource) ProtoMessage() {}
 
 func (x *WebhookSource) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[68]
+	mi := &file_fsmpb_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6381,7 +6532,7 @@ func (x *WebhookSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookSource.ProtoReflect.Descriptor instead.
 func (*WebhookSource) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{68}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *WebhookSource) GetScheme() string {
@@ -6461,7 +6612,7 @@ type WebhookEndpoint struct {
 
 func (x *WebhookEndpoint) Reset() {
 	*x = WebhookEndpoint{}
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6473,7 +6624,7 @@ func (x *WebhookEndpoint) String() string {
 func (*WebhookEndpoint) ProtoMessage() {}
 
 func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[69]
+	mi := &file_fsmpb_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6486,7 +6637,7 @@ func (x *WebhookEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WebhookEndpoint.ProtoReflect.Descriptor instead.
 func (*WebhookEndpoint) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{69}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *WebhookEndpoint) GetUrl() string {
@@ -6534,7 +6685,7 @@ type ChangeWebhook struct {
 
 func (x *ChangeWebhook) Reset() {
 	*x = ChangeWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6546,7 +6697,7 @@ func (x *ChangeWebhook) String() string {
 func (*ChangeWebhook) ProtoMessage() {}
 
 func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[70]
+	mi := &file_fsmpb_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6559,7 +6710,7 @@ func (x *ChangeWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeWebhook.ProtoReflect.Descriptor instead.
 func (*ChangeWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{70}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ChangeWebhook) GetName() *WebhookName {
@@ -6593,7 +6744,7 @@ type ReceiveWebhook struct {
 
 func (x *ReceiveWebhook) Reset() {
 	*x = ReceiveWebhook{}
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6605,7 +6756,7 @@ func (x *ReceiveWebhook) String() string {
 func (*ReceiveWebhook) ProtoMessage() {}
 
 func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[71]
+	mi := &file_fsmpb_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6618,7 +6769,7 @@ func (x *ReceiveWebhook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceiveWebhook.ProtoReflect.Descriptor instead.
 func (*ReceiveWebhook) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{71}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReceiveWebhook) GetNamespace() string {
@@ -6681,7 +6832,7 @@ type DeliveryRef struct {
 
 func (x *DeliveryRef) Reset() {
 	*x = DeliveryRef{}
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6693,7 +6844,7 @@ func (x *DeliveryRef) String() string {
 func (*DeliveryRef) ProtoMessage() {}
 
 func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[72]
+	mi := &file_fsmpb_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6706,7 +6857,7 @@ func (x *DeliveryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryRef.ProtoReflect.Descriptor instead.
 func (*DeliveryRef) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{72}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeliveryRef) GetEndpoint() uint64 {
@@ -6737,7 +6888,7 @@ type ReportDelivery struct {
 
 func (x *ReportDelivery) Reset() {
 	*x = ReportDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6749,7 +6900,7 @@ func (x *ReportDelivery) String() string {
 func (*ReportDelivery) ProtoMessage() {}
 
 func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[73]
+	mi := &file_fsmpb_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6762,7 +6913,7 @@ func (x *ReportDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportDelivery.ProtoReflect.Descriptor instead.
 func (*ReportDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{73}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReportDelivery) GetDelivery() *DeliveryRef {
@@ -6813,7 +6964,7 @@ type ReplayDelivery struct {
 
 func (x *ReplayDelivery) Reset() {
 	*x = ReplayDelivery{}
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6825,7 +6976,7 @@ func (x *ReplayDelivery) String() string {
 func (*ReplayDelivery) ProtoMessage() {}
 
 func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[74]
+	mi := &file_fsmpb_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6838,7 +6989,7 @@ func (x *ReplayDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayDelivery.ProtoReflect.Descriptor instead.
 func (*ReplayDelivery) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{74}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReplayDelivery) GetNamespace() string {
@@ -6880,7 +7031,7 @@ type PauseQueue struct {
 
 func (x *PauseQueue) Reset() {
 	*x = PauseQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6892,7 +7043,7 @@ func (x *PauseQueue) String() string {
 func (*PauseQueue) ProtoMessage() {}
 
 func (x *PauseQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[75]
+	mi := &file_fsmpb_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6905,7 +7056,7 @@ func (x *PauseQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseQueue.ProtoReflect.Descriptor instead.
 func (*PauseQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{75}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PauseQueue) GetNamespace() string {
@@ -6932,7 +7083,7 @@ type ResumeQueue struct {
 
 func (x *ResumeQueue) Reset() {
 	*x = ResumeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6944,7 +7095,7 @@ func (x *ResumeQueue) String() string {
 func (*ResumeQueue) ProtoMessage() {}
 
 func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[76]
+	mi := &file_fsmpb_command_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6957,7 +7108,7 @@ func (x *ResumeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeQueue.ProtoReflect.Descriptor instead.
 func (*ResumeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{76}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ResumeQueue) GetNamespace() string {
@@ -6985,7 +7136,7 @@ type DrainQueue struct {
 
 func (x *DrainQueue) Reset() {
 	*x = DrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6997,7 +7148,7 @@ func (x *DrainQueue) String() string {
 func (*DrainQueue) ProtoMessage() {}
 
 func (x *DrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[77]
+	mi := &file_fsmpb_command_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7010,7 +7161,7 @@ func (x *DrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainQueue.ProtoReflect.Descriptor instead.
 func (*DrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{77}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DrainQueue) GetNamespace() string {
@@ -7037,7 +7188,7 @@ type UndrainQueue struct {
 
 func (x *UndrainQueue) Reset() {
 	*x = UndrainQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7049,7 +7200,7 @@ func (x *UndrainQueue) String() string {
 func (*UndrainQueue) ProtoMessage() {}
 
 func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[78]
+	mi := &file_fsmpb_command_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7062,7 +7213,7 @@ func (x *UndrainQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainQueue.ProtoReflect.Descriptor instead.
 func (*UndrainQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{78}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *UndrainQueue) GetNamespace() string {
@@ -7090,7 +7241,7 @@ type PurgeQueue struct {
 
 func (x *PurgeQueue) Reset() {
 	*x = PurgeQueue{}
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7102,7 +7253,7 @@ func (x *PurgeQueue) String() string {
 func (*PurgeQueue) ProtoMessage() {}
 
 func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[79]
+	mi := &file_fsmpb_command_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7115,7 +7266,7 @@ func (x *PurgeQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeQueue.ProtoReflect.Descriptor instead.
 func (*PurgeQueue) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{79}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PurgeQueue) GetNamespace() string {
@@ -7142,7 +7293,7 @@ type SetBudget struct {
 
 func (x *SetBudget) Reset() {
 	*x = SetBudget{}
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7154,7 +7305,7 @@ func (x *SetBudget) String() string {
 func (*SetBudget) ProtoMessage() {}
 
 func (x *SetBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[80]
+	mi := &file_fsmpb_command_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7167,7 +7318,7 @@ func (x *SetBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetBudget.ProtoReflect.Descriptor instead.
 func (*SetBudget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{80}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SetBudget) GetBudget() *Budget {
@@ -7188,7 +7339,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7200,7 +7351,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[81]
+	mi := &file_fsmpb_command_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7213,7 +7364,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{81}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Budget) GetJobs() uint64 {
@@ -7243,7 +7394,7 @@ type Retention struct {
 
 func (x *Retention) Reset() {
 	*x = Retention{}
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7255,7 +7406,7 @@ func (x *Retention) String() string {
 func (*Retention) ProtoMessage() {}
 
 func (x *Retention) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[82]
+	mi := &file_fsmpb_command_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7268,7 +7419,7 @@ func (x *Retention) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retention.ProtoReflect.Descriptor instead.
 func (*Retention) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{82}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Retention) GetAgeMs() int64 {
@@ -7316,7 +7467,7 @@ type SendSignal struct {
 
 func (x *SendSignal) Reset() {
 	*x = SendSignal{}
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7328,7 +7479,7 @@ func (x *SendSignal) String() string {
 func (*SendSignal) ProtoMessage() {}
 
 func (x *SendSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[83]
+	mi := &file_fsmpb_command_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7341,7 +7492,7 @@ func (x *SendSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendSignal.ProtoReflect.Descriptor instead.
 func (*SendSignal) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SendSignal) GetNamespace() string {
@@ -7447,7 +7598,7 @@ type CreateLink struct {
 
 func (x *CreateLink) Reset() {
 	*x = CreateLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7459,7 +7610,7 @@ func (x *CreateLink) String() string {
 func (*CreateLink) ProtoMessage() {}
 
 func (x *CreateLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[84]
+	mi := &file_fsmpb_command_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7472,7 +7623,7 @@ func (x *CreateLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLink.ProtoReflect.Descriptor instead.
 func (*CreateLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{84}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *CreateLink) GetNamespace() string {
@@ -7549,7 +7700,7 @@ type Choice struct {
 
 func (x *Choice) Reset() {
 	*x = Choice{}
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7561,7 +7712,7 @@ func (x *Choice) String() string {
 func (*Choice) ProtoMessage() {}
 
 func (x *Choice) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[85]
+	mi := &file_fsmpb_command_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7574,7 +7725,7 @@ func (x *Choice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Choice.ProtoReflect.Descriptor instead.
 func (*Choice) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{85}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Choice) GetLabel() string {
@@ -7603,7 +7754,7 @@ type UseLink struct {
 
 func (x *UseLink) Reset() {
 	*x = UseLink{}
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7615,7 +7766,7 @@ func (x *UseLink) String() string {
 func (*UseLink) ProtoMessage() {}
 
 func (x *UseLink) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[86]
+	mi := &file_fsmpb_command_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7628,7 +7779,7 @@ func (x *UseLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseLink.ProtoReflect.Descriptor instead.
 func (*UseLink) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{86}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *UseLink) GetJob() []byte {
@@ -7668,7 +7819,7 @@ type SetToken struct {
 
 func (x *SetToken) Reset() {
 	*x = SetToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7680,7 +7831,7 @@ func (x *SetToken) String() string {
 func (*SetToken) ProtoMessage() {}
 
 func (x *SetToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[87]
+	mi := &file_fsmpb_command_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7693,7 +7844,7 @@ func (x *SetToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetToken.ProtoReflect.Descriptor instead.
 func (*SetToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{87}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SetToken) GetName() string {
@@ -7755,7 +7906,7 @@ type DeleteToken struct {
 
 func (x *DeleteToken) Reset() {
 	*x = DeleteToken{}
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7767,7 +7918,7 @@ func (x *DeleteToken) String() string {
 func (*DeleteToken) ProtoMessage() {}
 
 func (x *DeleteToken) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[88]
+	mi := &file_fsmpb_command_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7780,7 +7931,7 @@ func (x *DeleteToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteToken.ProtoReflect.Descriptor instead.
 func (*DeleteToken) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{88}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *DeleteToken) GetName() string {
@@ -7801,7 +7952,7 @@ type SetNodeRemoved struct {
 
 func (x *SetNodeRemoved) Reset() {
 	*x = SetNodeRemoved{}
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7813,7 +7964,7 @@ func (x *SetNodeRemoved) String() string {
 func (*SetNodeRemoved) ProtoMessage() {}
 
 func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
-	mi := &file_fsmpb_command_proto_msgTypes[89]
+	mi := &file_fsmpb_command_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7826,7 +7977,7 @@ func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
 func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
-	return file_fsmpb_command_proto_rawDescGZIP(), []int{89}
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetNodeRemoved) GetNode() string {
@@ -7973,7 +8124,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rnot_before_ms\x18\x05 \x01(\x03R\vnotBeforeMs\x12\x1b\n" +
 	"\tretain_ms\x18\x06 \x01(\x03R\bretainMs\x12\x10\n" +
 	"\x03key\x18\a \x01(\tR\x03key\x12\x18\n" +
-	"\aoptions\x18\b \x01(\fR\aoptions\"\x8c\b\n" +
+	"\aoptions\x18\b \x01(\fR\aoptions\"\xc5\b\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -8012,7 +8163,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\afork_of\x18f \x01(\fR\x06forkOf\x12\x1b\n" +
 	"\tfork_step\x18g \x01(\tR\bforkStep\x12\x1d\n" +
 	"\n" +
-	"fork_takes\x18h \x01(\bR\tforkTakes\x1a:\n" +
+	"fork_takes\x18h \x01(\bR\tforkTakes\x127\n" +
+	"\tfork_from\x18i \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\bforkFrom\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
@@ -8067,9 +8219,10 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05to_ms\x18\x04 \x01(\x03R\x04toMs\"5\n" +
 	"\tCancelJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x1c\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"L\n" +
 	"\bRetryJob\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\fR\x03job\"\x1c\n" +
+	"\x03job\x18\x01 \x01(\fR\x03job\x12.\n" +
+	"\x04from\x18\x02 \x01(\v2\x1a.fanfold.fsm.v1.JournalCutR\x04from\"\x1c\n" +
 	"\bPurgeJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\"z\n" +
 	"\bStartJob\x12\x10\n" +
@@ -8180,7 +8333,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
 	"\x04task\x18\x03 \x01(\v2\x17.fanfold.fsm.v1.TaskRefR\x04task\x12\x18\n" +
-	"\aresults\x18\x04 \x03(\fR\aresults\"\xc2\x03\n" +
+	"\aresults\x18\x04 \x03(\fR\aresults\"\xdb\x03\n" +
 	"\bFailTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8194,7 +8347,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\atimeout\x18$ \x01(\bR\atimeout\x12\x14\n" +
 	"\x05stuck\x18% \x01(\bR\x05stuck\x12\x14\n" +
 	"\x05crash\x18& \x01(\bR\x05crash\x121\n" +
-	"\x04step\x184 \x01(\v2\x1d.fanfold.fsm.v1.JournalRecordR\x04step\"{\n" +
+	"\x04step\x184 \x01(\v2\x1d.fanfold.fsm.v1.JournalRecordR\x04step\x12\x17\n" +
+	"\aheld_at\x185 \x01(\x04R\x06heldAt\"{\n" +
 	"\x05Error\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
@@ -8277,7 +8431,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\bSetLimit\x12+\n" +
 	"\x05limit\x18\x01 \x01(\v2\x15.fanfold.fsm.v1.LimitR\x05limit\":\n" +
 	"\vDeleteLimit\x12+\n" +
-	"\x05limit\x18\x01 \x01(\v2\x15.fanfold.fsm.v1.LimitR\x05limit\"\xcc\x01\n" +
+	"\x05limit\x18\x01 \x01(\v2\x15.fanfold.fsm.v1.LimitR\x05limit\"\xe2\x01\n" +
 	"\bSaveTask\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8285,7 +8439,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x04slot\x18\x04 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\tR\x04name\x12\x10\n" +
 	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04data\x18\a \x01(\fR\x04data\"\xb2\x03\n" +
+	"\x04data\x18\a \x01(\fR\x04data\x12\x14\n" +
+	"\x05owner\x18\b \x01(\x04R\x05owner\"\xcf\x04\n" +
 	"\fWriteJournal\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x05fence\x18\x02 \x01(\v2\x15.fanfold.fsm.v1.FenceR\x05fence\x12+\n" +
@@ -8300,7 +8455,13 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	" \x03(\x04R\x05await\x124\n" +
 	"\n" +
 	"next_input\x18\v \x01(\v2\x15.fanfold.fsm.v1.ValueR\tnextInput\x12\x14\n" +
-	"\x05scope\x18\f \x03(\tR\x05scope\"\x89\x03\n" +
+	"\x05scope\x18\f \x03(\tR\x05scope\x12\x16\n" +
+	"\x06strict\x18\r \x01(\bR\x06strict\x12\x1f\n" +
+	"\vcalls_below\x18\x0e \x01(\x04R\n" +
+	"callsBelow\x12:\n" +
+	"\n" +
+	"more_cases\x18\x0f \x03(\v2\x1b.fanfold.fsm.v1.JournalCaseR\tmoreCases\x12&\n" +
+	"\x0fstep_timeout_ms\x18\x10 \x01(\x03R\rstepTimeoutMs\"\xd2\x03\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -8317,7 +8478,15 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	" \x01(\fR\aoptions\x12\x19\n" +
 	"\bdelay_ms\x18\v \x01(\x03R\adelayMs\x121\n" +
 	"\x05cases\x18\f \x03(\v2\x1b.fanfold.fsm.v1.JournalCaseR\x05cases\x12\x16\n" +
-	"\x06undoes\x18\r \x01(\x04R\x06undoes\";\n" +
+	"\x06undoes\x18\r \x01(\x04R\x06undoes\x12\x17\n" +
+	"\atook_ms\x18\x0e \x01(\x03R\x06tookMs\x12\x14\n" +
+	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
+	"\arequest\x18\x10 \x01(\fR\arequest\"P\n" +
+	"\n" +
+	"JournalCut\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\tR\x04step\x12\x18\n" +
+	"\ajournal\x18\x02 \x01(\x04R\ajournal\x12\x14\n" +
+	"\x05entry\x18\x03 \x01(\x04R\x05entry\";\n" +
 	"\vJournalCase\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\x04R\x05entry\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\"T\n" +
@@ -8503,7 +8672,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),              // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),             // 1: fanfold.fsm.v1.Overlap
@@ -8572,45 +8741,46 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*SaveTask)(nil),         // 64: fanfold.fsm.v1.SaveTask
 	(*WriteJournal)(nil),     // 65: fanfold.fsm.v1.WriteJournal
 	(*JournalRecord)(nil),    // 66: fanfold.fsm.v1.JournalRecord
-	(*JournalCase)(nil),      // 67: fanfold.fsm.v1.JournalCase
-	(*LogTask)(nil),          // 68: fanfold.fsm.v1.LogTask
-	(*TaskLines)(nil),        // 69: fanfold.fsm.v1.TaskLines
-	(*LogLine)(nil),          // 70: fanfold.fsm.v1.LogLine
-	(*WebhookName)(nil),      // 71: fanfold.fsm.v1.WebhookName
-	(*SetWebhook)(nil),       // 72: fanfold.fsm.v1.SetWebhook
-	(*WebhookSource)(nil),    // 73: fanfold.fsm.v1.WebhookSource
-	(*WebhookEndpoint)(nil),  // 74: fanfold.fsm.v1.WebhookEndpoint
-	(*ChangeWebhook)(nil),    // 75: fanfold.fsm.v1.ChangeWebhook
-	(*ReceiveWebhook)(nil),   // 76: fanfold.fsm.v1.ReceiveWebhook
-	(*DeliveryRef)(nil),      // 77: fanfold.fsm.v1.DeliveryRef
-	(*ReportDelivery)(nil),   // 78: fanfold.fsm.v1.ReportDelivery
-	(*ReplayDelivery)(nil),   // 79: fanfold.fsm.v1.ReplayDelivery
-	(*PauseQueue)(nil),       // 80: fanfold.fsm.v1.PauseQueue
-	(*ResumeQueue)(nil),      // 81: fanfold.fsm.v1.ResumeQueue
-	(*DrainQueue)(nil),       // 82: fanfold.fsm.v1.DrainQueue
-	(*UndrainQueue)(nil),     // 83: fanfold.fsm.v1.UndrainQueue
-	(*PurgeQueue)(nil),       // 84: fanfold.fsm.v1.PurgeQueue
-	(*SetBudget)(nil),        // 85: fanfold.fsm.v1.SetBudget
-	(*Budget)(nil),           // 86: fanfold.fsm.v1.Budget
-	(*Retention)(nil),        // 87: fanfold.fsm.v1.Retention
-	(*SendSignal)(nil),       // 88: fanfold.fsm.v1.SendSignal
-	(*CreateLink)(nil),       // 89: fanfold.fsm.v1.CreateLink
-	(*Choice)(nil),           // 90: fanfold.fsm.v1.Choice
-	(*UseLink)(nil),          // 91: fanfold.fsm.v1.UseLink
-	(*SetToken)(nil),         // 92: fanfold.fsm.v1.SetToken
-	(*DeleteToken)(nil),      // 93: fanfold.fsm.v1.DeleteToken
-	(*SetNodeRemoved)(nil),   // 94: fanfold.fsm.v1.SetNodeRemoved
-	nil,                      // 95: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                      // 96: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                      // 97: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                      // 98: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                      // 99: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),      // 100: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),       // 101: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),      // 102: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),      // 103: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),       // 104: fanfold.fsm.v1.PurgeBatch
-	(*Unique)(nil),           // 105: fanfold.fsm.v1.Unique
+	(*JournalCut)(nil),       // 67: fanfold.fsm.v1.JournalCut
+	(*JournalCase)(nil),      // 68: fanfold.fsm.v1.JournalCase
+	(*LogTask)(nil),          // 69: fanfold.fsm.v1.LogTask
+	(*TaskLines)(nil),        // 70: fanfold.fsm.v1.TaskLines
+	(*LogLine)(nil),          // 71: fanfold.fsm.v1.LogLine
+	(*WebhookName)(nil),      // 72: fanfold.fsm.v1.WebhookName
+	(*SetWebhook)(nil),       // 73: fanfold.fsm.v1.SetWebhook
+	(*WebhookSource)(nil),    // 74: fanfold.fsm.v1.WebhookSource
+	(*WebhookEndpoint)(nil),  // 75: fanfold.fsm.v1.WebhookEndpoint
+	(*ChangeWebhook)(nil),    // 76: fanfold.fsm.v1.ChangeWebhook
+	(*ReceiveWebhook)(nil),   // 77: fanfold.fsm.v1.ReceiveWebhook
+	(*DeliveryRef)(nil),      // 78: fanfold.fsm.v1.DeliveryRef
+	(*ReportDelivery)(nil),   // 79: fanfold.fsm.v1.ReportDelivery
+	(*ReplayDelivery)(nil),   // 80: fanfold.fsm.v1.ReplayDelivery
+	(*PauseQueue)(nil),       // 81: fanfold.fsm.v1.PauseQueue
+	(*ResumeQueue)(nil),      // 82: fanfold.fsm.v1.ResumeQueue
+	(*DrainQueue)(nil),       // 83: fanfold.fsm.v1.DrainQueue
+	(*UndrainQueue)(nil),     // 84: fanfold.fsm.v1.UndrainQueue
+	(*PurgeQueue)(nil),       // 85: fanfold.fsm.v1.PurgeQueue
+	(*SetBudget)(nil),        // 86: fanfold.fsm.v1.SetBudget
+	(*Budget)(nil),           // 87: fanfold.fsm.v1.Budget
+	(*Retention)(nil),        // 88: fanfold.fsm.v1.Retention
+	(*SendSignal)(nil),       // 89: fanfold.fsm.v1.SendSignal
+	(*CreateLink)(nil),       // 90: fanfold.fsm.v1.CreateLink
+	(*Choice)(nil),           // 91: fanfold.fsm.v1.Choice
+	(*UseLink)(nil),          // 92: fanfold.fsm.v1.UseLink
+	(*SetToken)(nil),         // 93: fanfold.fsm.v1.SetToken
+	(*DeleteToken)(nil),      // 94: fanfold.fsm.v1.DeleteToken
+	(*SetNodeRemoved)(nil),   // 95: fanfold.fsm.v1.SetNodeRemoved
+	nil,                      // 96: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                      // 97: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                      // 98: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                      // 99: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                      // 100: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),      // 101: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),       // 102: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),      // 103: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),      // 104: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),       // 105: fanfold.fsm.v1.PurgeBatch
+	(*Unique)(nil),           // 106: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -8636,12 +8806,12 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	60,  // 20: fanfold.fsm.v1.Command.set_queue:type_name -> fanfold.fsm.v1.SetQueue
 	62,  // 21: fanfold.fsm.v1.Command.set_limit:type_name -> fanfold.fsm.v1.SetLimit
 	63,  // 22: fanfold.fsm.v1.Command.delete_limit:type_name -> fanfold.fsm.v1.DeleteLimit
-	85,  // 23: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
-	80,  // 24: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
-	81,  // 25: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
-	82,  // 26: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
-	83,  // 27: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
-	84,  // 28: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
+	86,  // 23: fanfold.fsm.v1.Command.set_budget:type_name -> fanfold.fsm.v1.SetBudget
+	81,  // 24: fanfold.fsm.v1.Command.pause_queue:type_name -> fanfold.fsm.v1.PauseQueue
+	82,  // 25: fanfold.fsm.v1.Command.resume_queue:type_name -> fanfold.fsm.v1.ResumeQueue
+	83,  // 26: fanfold.fsm.v1.Command.drain_queue:type_name -> fanfold.fsm.v1.DrainQueue
+	84,  // 27: fanfold.fsm.v1.Command.undrain_queue:type_name -> fanfold.fsm.v1.UndrainQueue
+	85,  // 28: fanfold.fsm.v1.Command.purge_queue:type_name -> fanfold.fsm.v1.PurgeQueue
 	16,  // 29: fanfold.fsm.v1.Command.set_schedule:type_name -> fanfold.fsm.v1.SetSchedule
 	19,  // 30: fanfold.fsm.v1.Command.delete_schedule:type_name -> fanfold.fsm.v1.DeleteSchedule
 	20,  // 31: fanfold.fsm.v1.Command.pause_schedule:type_name -> fanfold.fsm.v1.PauseSchedule
@@ -8651,30 +8821,30 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	53,  // 35: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
 	54,  // 36: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
 	50,  // 37: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	100, // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	101, // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	102, // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	103, // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	104, // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
-	72,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
-	75,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
-	76,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
-	78,  // 46: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
-	79,  // 47: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
+	101, // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	102, // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	103, // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	104, // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	105, // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	73,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
+	76,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
+	77,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
+	79,  // 46: fanfold.fsm.v1.Command.report_delivery:type_name -> fanfold.fsm.v1.ReportDelivery
+	80,  // 47: fanfold.fsm.v1.Command.replay_delivery:type_name -> fanfold.fsm.v1.ReplayDelivery
 	64,  // 48: fanfold.fsm.v1.Command.save_task:type_name -> fanfold.fsm.v1.SaveTask
-	68,  // 49: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
+	69,  // 49: fanfold.fsm.v1.Command.log_task:type_name -> fanfold.fsm.v1.LogTask
 	65,  // 50: fanfold.fsm.v1.Command.write_journal:type_name -> fanfold.fsm.v1.WriteJournal
-	92,  // 51: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
-	93,  // 52: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
+	93,  // 51: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
+	94,  // 52: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	11,  // 53: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	94,  // 54: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	95,  // 54: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
 	41,  // 55: fanfold.fsm.v1.Command.detach_sessions:type_name -> fanfold.fsm.v1.DetachSessions
 	59,  // 56: fanfold.fsm.v1.Command.set_disk_pause:type_name -> fanfold.fsm.v1.SetDiskPause
 	8,   // 57: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
 	10,  // 58: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
-	88,  // 59: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	89,  // 60: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	91,  // 61: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	89,  // 59: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	90,  // 60: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	92,  // 61: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
 	27,  // 62: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
 	28,  // 63: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
 	29,  // 64: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
@@ -8685,78 +8855,81 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	9,   // 69: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
 	13,  // 70: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
 	12,  // 71: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	105, // 72: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	95,  // 73: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	96,  // 74: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	12,  // 75: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 76: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 77: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	18,  // 78: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	42,  // 79: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 80: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	97,  // 81: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	12,  // 82: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	35,  // 83: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	36,  // 84: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	98,  // 85: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	33,  // 86: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	34,  // 87: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	7,   // 88: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
-	42,  // 89: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 90: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	12,  // 91: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	45,  // 92: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
-	48,  // 93: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
-	42,  // 94: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 95: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 96: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 97: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	48,  // 98: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	66,  // 99: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
-	42,  // 100: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 101: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 102: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 103: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	52,  // 104: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	99,  // 105: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	87,  // 106: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	87,  // 107: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	87,  // 108: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	86,  // 109: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 110: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 111: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	61,  // 112: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	61,  // 113: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	42,  // 114: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 115: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	42,  // 116: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 117: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
-	66,  // 118: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
-	45,  // 119: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
-	12,  // 120: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
-	12,  // 121: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
-	48,  // 122: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
-	67,  // 123: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
-	69,  // 124: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	42,  // 125: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	43,  // 126: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	70,  // 127: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	71,  // 128: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	73,  // 129: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
-	74,  // 130: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
-	71,  // 131: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	4,   // 132: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
-	12,  // 133: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	77,  // 134: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	77,  // 135: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	86,  // 136: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	14,  // 137: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	90,  // 138: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	139, // [139:139] is the sub-list for method output_type
-	139, // [139:139] is the sub-list for method input_type
-	139, // [139:139] is the sub-list for extension type_name
-	139, // [139:139] is the sub-list for extension extendee
-	0,   // [0:139] is the sub-list for field type_name
+	106, // 72: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	96,  // 73: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	97,  // 74: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	67,  // 75: fanfold.fsm.v1.JobOptions.fork_from:type_name -> fanfold.fsm.v1.JournalCut
+	12,  // 76: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 77: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 78: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	18,  // 79: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	67,  // 80: fanfold.fsm.v1.RetryJob.from:type_name -> fanfold.fsm.v1.JournalCut
+	42,  // 81: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 82: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	98,  // 83: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	12,  // 84: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	35,  // 85: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	36,  // 86: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	99,  // 87: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	33,  // 88: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	34,  // 89: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	7,   // 90: fanfold.fsm.v1.Announce.by:type_name -> fanfold.fsm.v1.Deed
+	42,  // 91: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 92: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	12,  // 93: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	45,  // 94: fanfold.fsm.v1.CompleteTask.replies:type_name -> fanfold.fsm.v1.Reply
+	48,  // 95: fanfold.fsm.v1.Reply.rejection:type_name -> fanfold.fsm.v1.Error
+	42,  // 96: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 97: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 98: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 99: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	48,  // 100: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	66,  // 101: fanfold.fsm.v1.FailTask.step:type_name -> fanfold.fsm.v1.JournalRecord
+	42,  // 102: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 103: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 104: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 105: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	52,  // 106: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	100, // 107: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	88,  // 108: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	88,  // 109: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	88,  // 110: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	87,  // 111: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 112: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 113: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	61,  // 114: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	61,  // 115: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	42,  // 116: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 117: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	42,  // 118: fanfold.fsm.v1.WriteJournal.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 119: fanfold.fsm.v1.WriteJournal.task:type_name -> fanfold.fsm.v1.TaskRef
+	66,  // 120: fanfold.fsm.v1.WriteJournal.records:type_name -> fanfold.fsm.v1.JournalRecord
+	45,  // 121: fanfold.fsm.v1.WriteJournal.replies:type_name -> fanfold.fsm.v1.Reply
+	12,  // 122: fanfold.fsm.v1.WriteJournal.next_input:type_name -> fanfold.fsm.v1.Value
+	68,  // 123: fanfold.fsm.v1.WriteJournal.more_cases:type_name -> fanfold.fsm.v1.JournalCase
+	12,  // 124: fanfold.fsm.v1.JournalRecord.value:type_name -> fanfold.fsm.v1.Value
+	48,  // 125: fanfold.fsm.v1.JournalRecord.error:type_name -> fanfold.fsm.v1.Error
+	68,  // 126: fanfold.fsm.v1.JournalRecord.cases:type_name -> fanfold.fsm.v1.JournalCase
+	70,  // 127: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	42,  // 128: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	43,  // 129: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	71,  // 130: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	72,  // 131: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	74,  // 132: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
+	75,  // 133: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
+	72,  // 134: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	4,   // 135: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
+	12,  // 136: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	78,  // 137: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	78,  // 138: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	87,  // 139: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	14,  // 140: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	91,  // 141: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	142, // [142:142] is the sub-list for method output_type
+	142, // [142:142] is the sub-list for method input_type
+	142, // [142:142] is the sub-list for extension type_name
+	142, // [142:142] is the sub-list for extension extendee
+	0,   // [0:142] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -8837,7 +9010,7 @@ func file_fsmpb_command_proto_init() {
 	file_fsmpb_command_proto_msgTypes[3].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[26].OneofWrappers = []any{}
 	file_fsmpb_command_proto_msgTypes[55].OneofWrappers = []any{}
-	file_fsmpb_command_proto_msgTypes[66].OneofWrappers = []any{
+	file_fsmpb_command_proto_msgTypes[67].OneofWrappers = []any{
 		(*WebhookName_Source)(nil),
 		(*WebhookName_Endpoint)(nil),
 	}
@@ -8847,7 +9020,7 @@ func file_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   95,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

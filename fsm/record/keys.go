@@ -84,6 +84,8 @@ import "encoding/binary"
 //	47 j <job>                             the place of such a job
 //	47 n <hash>                            how many compensation jobs of descendants run under a unique key
 //	47 c <job>                             the keys that count a compensation job
+//	48 h <kind u32> <ref>                  durable function that is held
+//	48 w <kind u32> <ref>                  durable function that waits in First, and has other signals
 //	50 <version u32>                       worker version that unfinished jobs are pinned to
 //	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source
@@ -147,6 +149,7 @@ const (
 	TagSubject   = 0x45
 	TagRequest   = 0x46
 	TagKeyQueue  = 0x47
+	TagOffer     = 0x48
 
 	TagBound = 0x50
 

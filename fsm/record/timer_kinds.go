@@ -37,6 +37,7 @@ const (
 	DutySubject    Duty = 61 // delivers the buffered signals of a subject; ref.Job is its hash
 	DutyRequest    Duty = 62 // deletes the outcome of a request; ref.Job is its ID
 	DutyKeyTurn    Duty = 63 // starts job ref.Job, which has got the unique key that it was queued for
+	DutyOffer      Duty = 64 // offers the functions of kind ref.Step after job ref.Job to new workers; ref.Shard is the list
 	DutyUndo       Duty = 43 // starts or continues compensation for job ref.Job; see package undo
 	DutyMany       Duty = 44 // advances step ref, which runs child jobs
 	DutyBind       Duty = 45 // pins the children of job ref.Job to its version, from this step and item on
@@ -53,5 +54,5 @@ const (
 // cannot predict such timers.
 func OfNoRecord(key []byte) bool {
 	return (key[0] == TagTimer || key[0] == TagWall || key[0] == TagHeld) &&
-		slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyKeyTurn, DutyRecount}, Duty(key[9]))
+		slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyKeyTurn, DutyRecount, DutyOffer}, Duty(key[9]))
 }

@@ -61,7 +61,7 @@ func (t Tx) JobEnded(j *job.Job) {
 	in := t.inbox(j)
 	// Start no successor if the job consumed no signal and received none beyond those it started
 	// with: the successor would do the same, forever.
-	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) {
+	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) && !t.onlyLateSignals(j, in) {
 		t.startNext(j, in)
 	}
 	t.dropBuffered(j)
@@ -135,6 +135,7 @@ func (t Tx) moveSignals(from, to *inbox) {
 			to.queues = append(to.queues, q)
 			continue
 		}
+		to.find(q.name).plainFrom = 0
 		for q.count > 0 {
 			seq, l := t.unbuffer(&q)
 			t.buffer(to, q.name, seq, l.encode())

@@ -77,3 +77,28 @@ func (t Tx) declaresFunction(namespace string, g *dag.Graph) bool {
 		return o.Durable && s.Kind == dag.StepTask && s.Undo == nil && !s.Finally
 	})
 }
+
+// HasBuffered reports whether a job has signals that no step has received.
+func (t Tx) HasBuffered(j *job.Job) bool { return t.inbox(j).count() > 0 }
+
+// AwaitRequest returns a request of a job's namespace, or nil. If it is pending, its outcome will
+// advance the given function of that job.
+func (t Tx) AwaitRequest(j *job.Job, function record.TaskRef, id record.KeyHash) *Request {
+	q := t.request(id)
+	if q == nil || q.Namespace != j.Namespace {
+		return nil
+	}
+	if q.State == RequestPending && q.waiter != function {
+		q.waiter = function
+		t.saveRequest(id, q)
+	}
+	return q
+}
+
+// onlyLateSignals reports whether a job has a strict function, and none of its buffered signals has
+// come with a submission. Their senders meant this job: a late "cancel" must not start another order.
+func (t Tx) onlyLateSignals(j *job.Job, in *inbox) bool {
+	mayStart := func(q queue) bool { return q.plainFrom == 0 || q.first < q.plainFrom }
+	strict := func(i dag.StepID) bool { return job.ReadJournal(t, j.Ref(uint32(i))).Strict }
+	return !slices.ContainsFunc(in.queues, mayStart) && slices.ContainsFunc(j.Plan.Graph.FunctionSteps(), strict)
+}

@@ -32,6 +32,9 @@ type queue struct {
 	name string
 	id   uint64
 	fifo
+	// plainFrom is the arrival number from which no signal has come with a submission, or 0. It is set
+	// for jobs with a function and a unique key, from VersionHolds.
+	plainFrom uint64
 }
 
 func (q *queue) prefix() []byte { return prefixBuffered(q.id) }
@@ -49,6 +52,11 @@ func (in *inbox) encode() []byte {
 		e.Uint(q.id)
 		q.fifo.encode(&e)
 	}
+	if slices.ContainsFunc(in.queues, func(q queue) bool { return q.plainFrom != 0 }) {
+		for _, q := range in.queues {
+			e.Uint(q.plainFrom)
+		}
+	}
 	return e
 }
 
@@ -59,7 +67,10 @@ func decodeInbox(b []byte) *inbox {
 	in.originMS = d.Int()
 	copy(in.next[:], d.Raw(16))
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		in.queues = append(in.queues, queue{d.Str(), d.Uint(), decodeFifo(d)})
+		in.queues = append(in.queues, queue{name: d.Str(), id: d.Uint(), fifo: decodeFifo(d)})
+	}
+	for i := 0; i < len(in.queues) && len(d.B) > 0; i++ {
+		in.queues[i].plainFrom = d.Uint()
 	}
 	d.End()
 	return in

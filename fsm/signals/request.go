@@ -113,6 +113,9 @@ func (t Tx) conclude(id record.KeyHash, q *Request, outcome RequestState) {
 	t.SetTimer(q.until, record.DutyRequest, record.TaskRef{Job: record.JobID(id)})
 	t.saveRequest(id, q)
 	t.Result.Concluded = append(t.Result.Concluded, record.JobID(id))
+	if !q.waiter.Job.IsZero() {
+		t.SetPromptTimer(record.DutyMany, q.waiter)
+	}
 }
 
 // FireRequest deletes the outcome of a request.

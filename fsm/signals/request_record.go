@@ -34,8 +34,9 @@ type Request struct {
 	Reason    string // the message of a rejection, or why there is no reply
 
 	consumed bool
-	place    uint64 // Invariant: nonzero exactly while Job lists the request as unanswered
-	until    int64  // Invariant: nonzero exactly if there is an outcome, which is deleted then
+	place    uint64         // Invariant: nonzero exactly while Job lists the request as unanswered
+	until    int64          // Invariant: nonzero exactly if there is an outcome, which is deleted then
+	waiter   record.TaskRef // the function that waits for the outcome; zero if none
 }
 
 func (q *Request) encode() []byte {
@@ -49,6 +50,9 @@ func (q *Request) encode() []byte {
 	e.Bool(q.consumed)
 	e.Uint(q.place)
 	e.Int(q.until)
+	if !q.waiter.Job.IsZero() {
+		e.Raw(record.AppendRef(nil, q.waiter))
+	}
 	return e
 }
 
@@ -58,6 +62,9 @@ func decodeRequest(b []byte) *Request {
 	copy(q.Job[:], d.Raw(len(q.Job)))
 	q.Value, q.ErrorType, q.Reason = bytes.Clone(d.Some()), d.Str(), d.Str()
 	q.consumed, q.place, q.until = d.Bool(), d.Uint(), d.Int()
+	if len(d.B) > 0 {
+		q.waiter, _ = record.ParseRef(d.Raw(record.RefBytes))
+	}
 	d.Bad = d.Bad || q.State > RequestDropped
 	d.End()
 	return q

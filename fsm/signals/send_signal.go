@@ -112,7 +112,13 @@ func (t Tx) accept(j *job.Job, l *bufferedSignal, force bool) *refusal.Refusal {
 		return refusal.New(refusal.CodeTooLarge,
 			"job %s has %d buffered signals, the maximum: send more when it has consumed some", j.ID, n)
 	}
-	t.buffer(in, l.name, t.NextSeq(), l.encode())
+	seq := t.NextSeq()
+	t.buffer(in, l.name, seq, l.encode())
+	if q := in.find(l.name); force {
+		q.plainFrom = 0
+	} else if q.plainFrom == 0 && j.Opts.Unique != nil && len(j.Plan.Graph.FunctionSteps()) > 0 && t.Since(meta.VersionHolds) {
+		q.plainFrom = seq
+	}
 	in.inherited = 0
 	t.saveInbox(j, in)
 	return nil

@@ -82,7 +82,7 @@ func (v View) describe(a *ActivityView, j *job.Job, g *dag.Graph, i uint32, t di
 	if group != nil {
 		seq = group.Seq
 	} else if s.Kind == dag.StepTask {
-		a.Attempt, a.MaxAttempts = tk.Attempts+1, s.Options.WithDefaults().Retry.WithDefaults().MaxAttempts
+		a.Attempt, a.MaxAttempts = tk.Attempts+1, job.MaxAttempts(v.Disk, j.Ref(i), s)
 		if tk.Tries > 0 {
 			a.LastError = refusal.Truncate(wording.Failure(v.lastError(j.Ref(i))), errorPrefixBytes)
 		}
@@ -109,6 +109,10 @@ func (v View) describe(a *ActivityView, j *job.Job, g *dag.Graph, i uint32, t di
 		a.Detail = fmt.Sprintf("backing off before attempt %d of %d", a.Attempt, a.MaxAttempts)
 		if group != nil {
 			a.Detail = fmt.Sprintf("step %s: %d backing off, %d done", s.Name, group.Retry, group.Ok)
+		} else if s.Function() {
+			if x := v.holdOf(j, i); x != nil {
+				a.Detail = holdText(x)
+			}
 		}
 	case ActivityThrottled:
 		a.Limit, a.UntilMS = t.Limit, t.UntilMS

@@ -48,6 +48,7 @@ const (
 	WhyDebounce    Why = "DEBOUNCE"     // it starts once submissions with its key have paused
 	WhyDiskFull    Why = "DISK_FULL"    // the cluster is paused until its disks have room
 	WhyDeadlock    Why = "DEADLOCK"     // jobs wait for each other
+	WhyHeld        Why = "HELD"         // the code of a strict function does not fit its journal
 	WhyUnknown     Why = "UNKNOWN"      // the state shows no reason
 )
 
@@ -182,6 +183,9 @@ func (x *explainer) jobEnded() {
 	case x.j.Reason != "":
 		text += ": " + wording.Reason(x.j.Reason)
 	}
+	if note := x.v.retryNote(x.j, x.j.Plan.Graph); note != "" {
+		text += "; " + note
+	}
 	x.add(Reason{Why: WhyJobEnded, Text: text, SinceMS: x.v.State.Shown(x.j.FinishedMS)})
 	x.retriedMember()
 	x.compensation()
@@ -190,6 +194,9 @@ func (x *explainer) jobEnded() {
 // task explains a task that has a record.
 func (x *explainer) task(ref record.TaskRef, tk *job.Task) {
 	x.e.State, x.e.Shard = tk.State, ref.Shard
+	if x.held(tk) && tk.State == record.TaskRetry {
+		return
+	}
 	switch tk.State {
 	case record.TaskBlocked:
 		x.blocked()

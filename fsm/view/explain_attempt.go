@@ -30,7 +30,8 @@ func (x *explainer) retryReason(ref record.TaskRef, tk *job.Task) Reason {
 	case job.EndReleased:
 		r.Text = "the free workers keep failing this task; waiting for another"
 	default:
-		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry", tk.Attempts, x.sp.Retry.MaxAttempts, a.Worker, x.lastError(ref))
+		r.Text = fmt.Sprintf("attempt %d of %d failed on worker %s%s; waiting to retry",
+			tk.Attempts, job.MaxAttempts(x.v.Disk, ref, x.sp.Step), a.Worker, x.lastError(ref))
 	}
 	return r
 }

@@ -33,6 +33,7 @@ type forkDoc struct {
 // Fork prepares a job that continues from the named step of another job, or that runs all steps
 // again if the name is "". It reuses the results that dag.Graph.Rerun keeps. The given results, by
 // step name, override those of earlier steps, and a non-nil input overrides the job's input.
+// The name may also be that of a journal entry; see JournalCut.
 func (v View) Fork(id record.JobID, from string, input []byte, results map[string][]byte) (f *Fork, err error) {
 	defer record.Catch(&err)
 	j := job.ReadJob(v.Disk, id)
@@ -41,6 +42,13 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	}
 	if r := job.RefuseDamaged(j); r != nil && from != "" {
 		return nil, r
+	}
+	cut, err := v.forkCut(j, from, input != nil)
+	if err != nil {
+		return nil, err
+	}
+	if cut != nil {
+		from = cut.Step
 	}
 	p, err := v.planFork(j, from, input != nil, results)
 	if err != nil {
@@ -57,7 +65,7 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	f = &Fork{Plan: rerunPlan(p.graph, p.history, p.actions), Options: &fsmpb.JobOptions{
 		Partition: o.GetPartition(), Priority: o.GetPriority(), TimeoutMs: o.GetTimeoutMs(), Headers: o.GetHeaders(),
 		Version: o.GetVersion(), Attributes: o.GetAttributes(), ForkOf: id[:], ForkStep: from, ForkTakes: len(doc.Steps) > 0,
-		CallScope: o.GetCallScope(),
+		CallScope: o.GetCallScope(), ForkFrom: cut,
 	}}
 	if v.State.Version >= meta.VersionInheritSchedule {
 		f.Options.Schedule, f.Options.TickMs, f.Options.NoDefaults = o.GetSchedule(), o.GetTickMs(), o.GetNoDefaults()
@@ -65,6 +73,8 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	for i := range f.Plan {
 		if _, given := results[f.Plan[i].Name]; given {
 			f.Plan[i].Why = "its result is given"
+		} else if cut != nil && f.Plan[i].Name == cut.Step {
+			f.Plan[i].Why = v.describeCut(j.Ref(uint32(i)), cut)
 		}
 	}
 	g := p.pinnedGraph()

@@ -27,12 +27,18 @@ type JournalView struct {
 	Waiting string // what the function waits for, if it is suspended
 	Entries []JournalEntryView
 	More    bool
+
+	Running bool       // a worker has the function
+	Held    string     // why the function is held, or ""
+	Failing *job.Entry // the step whose last attempt has failed, with wall times; or nil
+	Undone  uint32     // part of the function's idempotency keys
 }
 
 // JournalEntryView is an entry whose times are wall times.
 type JournalEntryView struct {
 	job.NumberedEntry
 	CaseNames []string // describes Cases
+	DelayMS   int64    // of a timer or timeout
 }
 
 // maxJournalPage is the size of the values after which a page ends, in bytes.
@@ -50,6 +56,12 @@ func (v View) Journal(id record.JobID, q JournalQuery) (page *JournalView, err e
 	page = &JournalView{Step: g.Steps[i].Name, Header: *h, Ended: j.Steps[i].State.Ended()}
 	if j.Steps[i].State == record.TaskWaiting {
 		page.Waiting = job.WaitOf(v.Disk, ref).Text
+	}
+	page.Running, page.Undone = j.Steps[i].State == record.TaskStarted, j.TimesUndone(v.Disk, i, &g.Steps[i])
+	if x := v.holdOf(j, i); x != nil {
+		page.Held = holdText(x)
+	} else if f := h.Failing; f != nil && !page.Ended {
+		page.Failing = &job.Entry{Kind: job.EntryStep, Name: f.Name, Occurrence: f.Occurrence, StartedMS: v.State.Shown(f.SinceMS), Err: v.lastError(ref)}
 	}
 	total, nth := h.Count-min(q.After, h.Count), func(k uint64) uint64 { return q.After + 1 + k }
 	if q.Tail { // backward, so that a page which ends early still has the last entry
@@ -81,6 +93,7 @@ const maxCaseNames = 10
 
 func (v View) journalEntry(ref record.TaskRef, n uint64) JournalEntryView {
 	e := JournalEntryView{NumberedEntry: job.NumberedEntry{Number: n, Entry: job.ReadEntry(v.Disk, ref, n)}}
+	e.DelayMS = max(e.DueMS-e.StartedMS, 0)
 	e.StartedMS, e.FinishedMS, e.DueMS = v.State.Shown(e.StartedMS), v.State.Shown(e.FinishedMS), v.State.Shown(e.DueMS)
 	for _, c := range e.Cases[:min(len(e.Cases), maxCaseNames)] {
 		if c.Signal != "" {

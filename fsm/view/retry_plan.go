@@ -62,6 +62,9 @@ func (p *retryPlanner) plan(j *job.Job) []RerunStep {
 	g := p.v.StoredGraph(j.Graph)
 	history := j.History(disk, g)
 	plan := rerunPlan(g, history, g.Rerun(history))
+	if note := p.v.retryNote(j, g); note != "" {
+		plan[j.FailedAt.Step].Why = note
+	}
 	for i := range plan {
 		step := &plan[i]
 		step.Resumes = step.Action == dag.RerunResume && history[i].Began

@@ -13,9 +13,10 @@ import (
 // SavedView is one slot of a task's saved state. Slot 0 is the checkpoint, and later slots are the
 // results of sub-steps.
 type SavedView struct {
-	Slot uint32
-	Name string // of the sub-step
-	Data []byte // a JSON document
+	Slot  uint32
+	Name  string // of the sub-step
+	Data  []byte // a JSON document
+	Owner uint64 // the step of a strict function that has saved it, or 0
 }
 
 // Saved lists the saved state of an unfinished task, by slot. The list is empty if the task is
@@ -33,7 +34,7 @@ func (v View) Saved(ref record.TaskRef) (all []SavedView, err error) {
 	prefix := record.KeyTaskPart(record.PartSaved, ref)
 	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		s := job.DecodeCheckpoint(bytes.Clone(b))
-		all = append(all, SavedView{Slot: record.BigEndian.Uint32(k[30:]), Name: s.Name, Data: s.Data})
+		all = append(all, SavedView{Slot: record.BigEndian.Uint32(k[30:]), Name: s.Name, Data: s.Data, Owner: s.Owner})
 		return true
 	})
 	return all, nil
@@ -219,6 +220,11 @@ func (v View) eachRetry(j *job.Job, g *dag.Graph, i uint32, f func(RetryView) bo
 	s := &g.Steps[i]
 	visit := func(ref record.TaskRef, tk *job.Task) bool {
 		e := v.lastError(ref)
+		if s.Function() {
+			if x := v.holdOf(j, i); x != nil {
+				e = &fsmpb.Error{Type: "fanfold.Held", Message: x.Reason}
+			}
+		}
 		return f(RetryView{
 			Queue: s.Options.WithDefaults().Queue, Task: s.Task, Attempts: tk.Attempts, DueMS: v.State.Shown(tk.Due),
 			Fingerprint: job.Fingerprint(e), ErrorType: e.GetType(), Message: refusal.Truncate(e.GetMessage(), errorPrefixBytes),

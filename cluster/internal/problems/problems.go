@@ -31,6 +31,7 @@ type Facts struct {
 	Timelines []history.Timeline
 	Lost      []fsm.LostWorker    // newest first
 	Failing   []fsm.FailingWorker // those with MinWorkerFailures
+	Held      []fsm.HeldFunction  // of all namespaces
 	Succeeded map[string]int64    // by task: when it last succeeded; needed only with Failing
 	// CommonError returns the error that most retrying tasks of a name have, or "". It is called
 	// only for a few failing tasks, and may be nil.
@@ -62,6 +63,7 @@ type check struct {
 var checks = []check{
 	{"NO_WORKERS", (*Facts).queuesWithoutWorkers, "more queues have no workers", []string{"queue", "list"}},
 	{"NO_WORKER_FOR_TASK", (*Facts).tasksWithoutWorkers, "more tasks have no worker", []string{"worker", "list"}},
+	{"HELD", (*Facts).heldFunctions, "more functions have held jobs", []string{"job", "list", "--state", "RETRY"}},
 	{"WORKER_FAILING", (*Facts).failingWorkers, "more workers fail tasks that others complete", []string{"worker", "list"}},
 	{"FAILING", (*Facts).failingTasks, "more tasks have had many failures", []string{"job", "list", "--state", "RETRY"}},
 	{"WORKER_STUCK", (*Facts).stuckWorkers, "more workers are stuck", []string{"worker", "list"}},

@@ -131,3 +131,32 @@ func (r *retrySearch) visit(p *pool.Pool[*SlotGroup]) {
 		}
 	}
 }
+
+// maxOfferCandidates is how many free workers of a pool PlaceBy considers.
+const maxOfferCandidates = 1000
+
+// PlaceBy returns the free slots with the highest score for the task at the head of a lane, given
+// those that it would usually get.
+func (d *Dispatcher) PlaceBy(from *Lane, usual *SlotGroup, score func(*Session) uint64) *SlotGroup {
+	q := d.names.Queues[from.queue]
+	best, prefetch := usual, d.mayPrefetch(q)
+	for _, p := range slices.Concat(q.pools, q.sharedPools) {
+		d.work.Visits++
+		if !p.Model.Session.offersLane(from.kind) {
+			continue
+		}
+		seen := 0
+		for member := range p.Free {
+			g := member.Session.Group(q.ID)
+			if seen == maxOfferCandidates || !g.accepts(prefetch) {
+				break
+			}
+			seen++
+			if cmp.Or(cmp.Compare(score(g.Session), score(best.Session)), cmp.Compare(g.Session.ID, best.Session.ID)) > 0 {
+				best = g
+			}
+		}
+		d.work.Visits += seen
+	}
+	return best
+}

@@ -283,3 +283,18 @@ func (d *Dispatcher) flushSessions() {
 	}
 	d.dirtySessions = d.dirtySessions[:0]
 }
+
+// Runs reports whether the session offers a kind of task.
+func (s *Session) Runs(kind uint32) bool { return s.kindIDs[kind] }
+
+// NewestWorker returns the highest ID of a live session that takes a kind of task from a queue, or
+// 0, and how many sessions it has examined.
+func (d *Dispatcher) NewestWorker(queue, kind uint32) (id uint64, examined int) {
+	all := d.names.Queues[queue].slotGroups
+	for _, g := range all {
+		if s := g.Session; s.ID > id && s.Live() && s.Runs(kind) {
+			id = s.ID
+		}
+	}
+	return id, len(all)
+}

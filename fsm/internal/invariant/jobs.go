@@ -121,8 +121,8 @@ func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk
 		c.checkQueueTimeout(sp, ref, tk)
 	case record.TaskRetry:
 		c.Timers[string(record.KeyTimer(tk.Due, record.DutyTask, ref))] = true
-		if tk.Attempts >= sp.Retry.MaxAttempts {
-			c.Bad("task %s is in RETRY with %d of %d attempts (law 6)", ref, tk.Attempts, sp.Retry.MaxAttempts)
+		if limit := job.MaxAttempts(c.M.Disk, ref, sp.Step); tk.Attempts >= limit {
+			c.Bad("task %s is in RETRY with %d of %d attempts (law 6)", ref, tk.Attempts, limit)
 		}
 	case record.TaskWaiting:
 		if tk.Due > 0 {

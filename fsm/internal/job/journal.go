@@ -1,9 +1,9 @@
 package job
 
 import (
+	"cmp"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -43,19 +43,63 @@ type Journal struct {
 	// Stopped is set from the end of the function's step until its first write after a retry. The
 	// calls in Running have been canceled, and their outcomes are ignored.
 	Stopped bool
-	// AwaitsRoom is set if the latest suspension lasts until fewer than MaxRunningCalls calls run.
-	// Awaited is then empty.
+	// AwaitsRoom is set if the latest suspension lasts until fewer calls run than CallsBelow, or else
+	// than MaxRunningCalls. Awaited is then empty.
 	AwaitsRoom bool
+
+	// The other fields are zero before meta.VersionHolds.
+	CallsBelow uint64
+	Strict     bool // the latest write came from a function that holds when it does not fit
+	// Seen is the newest session that has been offered the current wait.
+	Seen uint64
+	// Unexpected is set while the function is in the list OfferUnexpected.
+	Unexpected bool
+	Hold       *Hold        // set while it is in the list OfferHeld
+	Failing    *FailingStep // nil unless a step has failed since the last entry
 }
 
-// The bits of a stored header's last byte.
+// Hold says why a function waits for other code.
+type Hold struct {
+	Entry              uint64 // where the code departs from the journal
+	Reason             string
+	Worker             string // the latest one whose code did not fit
+	Session            uint64
+	Offers             uint32
+	SinceMS, OfferedMS int64 // the times of the first and the latest offer
+}
+
+// FailingStep is a step of a function that has attempts left.
+type FailingStep struct {
+	Name        string
+	Occurrence  uint64
+	SinceMS     int64  // the start of its first attempt
+	MaxAttempts uint32 // of its own policy; 0 if it has none
+}
+
+// The bits of a stored header's flags. Each of the last three announces further fields.
 const (
 	journalStopped = 1 << iota
 	journalAwaitsRoom
+	journalStrict
+	journalUnexpected
+	journalWait
+	journalHold
+	journalFailing
 )
 
-// LacksRoom reports whether a suspended function must still wait before it can start a call.
-func (h *Journal) LacksRoom() bool { return h.AwaitsRoom && len(h.Running) >= MaxRunningCalls }
+// MaxBytes returns the limit on Bytes. A strict function holds at MaxJournalBytes, before it runs a
+// step, so there must be room for the result that crosses that limit.
+func (h *Journal) MaxBytes() uint64 {
+	if h.Strict {
+		return MaxJournalBytes + 2*MaxBlob
+	}
+	return MaxJournalBytes
+}
+
+// LacksRoom reports whether a suspended function must still wait for a call to end.
+func (h *Journal) LacksRoom() bool {
+	return h.AwaitsRoom && uint64(len(h.Running)) >= cmp.Or(h.CallsBelow, MaxRunningCalls)
+}
 
 // Runs reports whether entry n is a call that has not finished.
 func (h *Journal) Runs(n uint64) bool {
@@ -75,13 +119,31 @@ func (h *Journal) Encode() []byte {
 	e.Uints(h.Running)
 	e.Uints(h.Awaited)
 	var flags byte
-	if h.Stopped {
-		flags |= journalStopped
-	}
-	if h.AwaitsRoom {
-		flags |= journalAwaitsRoom
+	for bit, set := range [...]bool{h.Stopped, h.AwaitsRoom, h.Strict, h.Unexpected, h.CallsBelow|h.Seen != 0, h.Hold != nil, h.Failing != nil} {
+		if set {
+			flags |= 1 << bit
+		}
 	}
 	e.Byte(flags)
+	if flags&journalWait != 0 {
+		e.Uint(h.CallsBelow)
+		e.Uint(h.Seen)
+	}
+	if x := h.Hold; x != nil {
+		e.Uint(x.Entry)
+		e.Str(x.Reason)
+		e.Str(x.Worker)
+		e.Uint(x.Session)
+		e.Uint(uint64(x.Offers))
+		e.Int(x.SinceMS)
+		e.Int(x.OfferedMS)
+	}
+	if x := h.Failing; x != nil {
+		e.Str(x.Name)
+		e.Uint(x.Occurrence)
+		e.Int(x.SinceMS)
+		e.Uint(uint64(x.MaxAttempts))
+	}
 	return e
 }
 
@@ -93,152 +155,18 @@ func DecodeJournal(b []byte) *Journal {
 	}
 	flags := d.Byte()
 	h.Stopped, h.AwaitsRoom = flags&journalStopped != 0, flags&journalAwaitsRoom != 0
+	h.Strict, h.Unexpected = flags&journalStrict != 0, flags&journalUnexpected != 0
+	if flags&journalWait != 0 {
+		h.CallsBelow, h.Seen = d.Uint(), d.Uint()
+	}
+	if flags&journalHold != 0 {
+		h.Hold = &Hold{Entry: d.Uint(), Reason: d.Str(), Worker: d.Str(), Session: d.Uint(), Offers: d.U32(), SinceMS: d.Int(), OfferedMS: d.Int()}
+	}
+	if flags&journalFailing != 0 {
+		h.Failing = &FailingStep{Name: d.Str(), Occurrence: d.Uint(), SinceMS: d.Int(), MaxAttempts: d.U32()}
+	}
 	d.End()
 	return h
-}
-
-// EntryKind says what a journal entry records. The numbers are stored: append only.
-type EntryKind uint8
-
-const (
-	EntryStep         EntryKind = 1 // code that the function's worker ran
-	EntryCall         EntryKind = 2 // a child job
-	EntryTimer        EntryKind = 3
-	EntrySignal       EntryKind = 4
-	EntryFirst        EntryKind = 5 // which of several cases finished first
-	EntryCompensation EntryKind = 6 // a task to run if the job fails
-	EntryInput        EntryKind = 7 // the input of a run after continue-as-new; always entry 1
-)
-
-var entryKindNames = []string{"", "step", "call", "timer", "signal", "first", "compensation", "input"}
-
-// String returns the name that users see.
-func (k EntryKind) String() string { return entryKindNames[k] }
-
-// ParseEntryKind is the inverse of EntryKind.String. It returns 0 for an unknown name.
-func ParseEntryKind(name string) EntryKind {
-	return EntryKind(max(slices.Index(entryKindNames, name), 0))
-}
-
-// Entry is one operation of a durable function. Its worker appends it, and it finishes once: at
-// once, or when the cluster has its outcome. Times are elapsed times in unix milliseconds.
-type Entry struct {
-	Kind       EntryKind
-	Name       string
-	Occurrence uint64
-	Sum        uint64 // only the worker interprets Sum and Added
-	Added      bool
-
-	StartedMS  int64
-	FinishedMS int64 // 0: not finished
-	DueMS      int64 // EntryTimer; EntrySignal with a timeout
-	// Seq orders the calls by when they finished. For a received signal it is the arrival number.
-	Seq uint64
-
-	Value Value        // empty if the entry has none
-	Err   *fsmpb.Error // nil unless it has failed
-
-	Child record.JobID // EntryCall; zero if the job could not be created
-	// HandledBy is the entry with which the function went on after it had seen this call fail, or
-	// had canceled it. It is 0 if the function has not.
-	HandledBy uint64
-	Undoable  bool   // EntryCompensation, and an EntryCall whose child may need compensation
-	Graph     []byte // EntryCompensation: a graph with the one task
-	Undoes    uint64 // EntryCompensation: the earlier entry that it undoes, or 0
-
-	Cases  []Case // EntryFirst; only the winner once it has finished
-	Winner uint64 // EntryFirst: the winner's position among all cases
-}
-
-// Case is one alternative of an EntryFirst: an earlier call or timer, or a signal.
-type Case struct {
-	Entry  uint64
-	Signal string
-}
-
-// Finished reports whether the entry has its outcome.
-func (x *Entry) Finished() bool { return x.FinishedMS != 0 }
-
-// Signal returns the name of the signal that the entry has consumed, or "".
-func (x *Entry) Signal() string {
-	switch {
-	case !x.Finished() || x.Err != nil:
-		return ""
-	case x.Kind == EntrySignal:
-		return x.Name
-	case x.Kind == EntryFirst:
-		return x.Cases[0].Signal
-	}
-	return ""
-}
-
-// Size returns what the entry adds to Journal.Bytes and to the size of its job.
-func (x *Entry) Size() uint64 {
-	return x.Value.Size() + uint64(len(x.Name)+len(x.Graph)+len(x.Err.GetMessage())+len(x.Err.GetDetails()))
-}
-
-func (x *Entry) Encode() []byte {
-	e := record.NewEncoder(56 + len(x.Name) + len(x.Value.Inline) + len(x.Graph))
-	e.Byte(byte(x.Kind))
-	e.Str(x.Name)
-	e.Uint(x.Occurrence)
-	e.Uint(x.Sum)
-	e.Bool(x.Added)
-	e.Int(x.StartedMS)
-	e.Int(x.FinishedMS)
-	e.Int(x.DueMS)
-	e.Uint(x.Seq)
-	encodeValue(&e, x.Value)
-	e.Bool(x.Err != nil)
-	if x.Err != nil {
-		e.Str(x.Err.Type)
-		e.Str(x.Err.Message)
-		e.Str(x.Err.Details)
-	}
-	switch x.Kind {
-	case EntryCall:
-		e.Raw(x.Child[:])
-		e.Uint(x.HandledBy)
-		e.Bool(x.Undoable)
-	case EntryCompensation:
-		e.Bytes(x.Graph)
-		e.Uint(x.Undoes)
-	case EntryFirst:
-		e.Uint(x.Winner)
-		e.Uint(uint64(len(x.Cases)))
-		for _, c := range x.Cases {
-			e.Uint(c.Entry)
-			e.Str(c.Signal)
-		}
-	}
-	return e
-}
-
-// DecodeEntry decodes an entry, whose value and graph point into b.
-func DecodeEntry(b []byte) *Entry {
-	d := record.NewDecoder("journal entry", b)
-	x := &Entry{
-		Kind: EntryKind(d.Byte()), Name: d.Str(), Occurrence: d.Uint(), Sum: d.Uint(), Added: d.Bool(),
-		StartedMS: d.Int(), FinishedMS: d.Int(), DueMS: d.Int(), Seq: d.Uint(), Value: decodeValue(d),
-	}
-	if d.Bool() {
-		x.Err = &fsmpb.Error{Type: d.Str(), Message: d.Str(), Details: d.Str()}
-	}
-	switch x.Kind {
-	case EntryCall:
-		copy(x.Child[:], d.Raw(len(x.Child)))
-		x.HandledBy, x.Undoable = d.Uint(), d.Bool()
-	case EntryCompensation:
-		x.Graph, x.Undoes, x.Undoable = d.Bytes(), d.Uint(), true
-	case EntryFirst:
-		x.Winner = d.Uint()
-		for n := d.Uint(); n > 0 && !d.Bad; n-- {
-			x.Cases = append(x.Cases, Case{d.Uint(), d.Str()})
-		}
-	}
-	d.Bad = d.Bad || x.Kind < EntryStep || x.Kind > EntryInput
-	d.End()
-	return x
 }
 
 // KeyJournal returns the key of the header of a step's journal, which is also the prefix of its
@@ -250,4 +178,26 @@ func KeyJournal(step record.TaskRef) []byte {
 // KeyEntry returns the key of entry n of a step's journal.
 func KeyEntry(step record.TaskRef, n uint64) []byte {
 	return record.BigEndian.AppendUint32(KeyJournal(step), uint32(n))
+}
+
+// The lists of the functions that a new worker may be able to continue.
+const (
+	OfferHeld       = 'h'
+	OfferUnexpected = 'w'
+)
+
+// KeyOffers returns the prefix of the functions of one kind in a list.
+func KeyOffers(list byte, kind uint32) []byte {
+	return record.BigEndian.AppendUint32(append(record.NewKey(record.TagOffer), list), kind)
+}
+
+// KeyOffer returns the key of a function in a list.
+func KeyOffer(list byte, kind uint32, step record.TaskRef) []byte {
+	return record.AppendRef(KeyOffers(list, kind), step)
+}
+
+// ParseOffer is the inverse of KeyOffer.
+func ParseOffer(k []byte) (list byte, kind uint32, step record.TaskRef) {
+	step, _ = record.ParseRef(k[6:])
+	return k[1], record.BigEndian.Uint32(k[2:]), step
 }

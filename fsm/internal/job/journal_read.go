@@ -35,6 +35,7 @@ type NumberedEntry struct {
 type Excerpt struct {
 	ID, Count, Run uint64
 	Entries        []NumberedEntry
+	Running        []uint64
 }
 
 const (
@@ -48,12 +49,11 @@ const (
 )
 
 // ReadExcerpt returns the excerpt for a grant of a function, or nil if it has no journal yet.
-func ReadExcerpt(r Reader, step record.TaskRef) *Excerpt {
-	h := ReadJournal(r, step)
+func ReadExcerpt(r Reader, step record.TaskRef, h *Journal) *Excerpt {
 	if h.ID == 0 {
 		return nil
 	}
-	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run}
+	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run, Running: h.Running}
 	whole, wanted, size := h.Count <= shortJournal, h.Awaited, 0
 	if whole {
 		wanted = make([]uint64, h.Count)
@@ -91,7 +91,10 @@ const maxWaitNames = 3
 func WaitOf(r Reader, step record.TaskRef) (w Wait) {
 	h := ReadJournal(r, step)
 	if h.LacksRoom() {
-		text := fmt.Sprintf("waiting for any of its %d running calls, to start another", len(h.Running))
+		text := fmt.Sprintf("waiting for any of its %d running calls", len(h.Running))
+		if h.CallsBelow == 0 {
+			text += ", to start another"
+		}
 		return Wait{Text: text, Child: ReadEntry(r, step, h.Running[0]).Child}
 	}
 	var names []string
@@ -137,6 +140,10 @@ func (x *Entry) Describe() string {
 	switch {
 	case x.Kind == EntryTimer:
 		return "a timer"
+	case x.Kind == EntryReply && !x.Child.IsZero():
+		return fmt.Sprintf("the %s from job %s", x.Name, x.Child)
+	case x.Kind == EntryReply:
+		return "the " + x.Name
 	case x.Kind == EntryCall && !x.Child.IsZero():
 		return fmt.Sprintf("call %s (child job %s)", x.Name, x.Child)
 	}
@@ -167,4 +174,15 @@ func AwaitsSignal(r Reader, step record.TaskRef, name string) bool {
 	}
 	e := ReadEntry(r, step, awaited[0])
 	return !e.Finished() && (e.Kind == EntrySignal && e.Name == name || slices.Contains(e.Cases, Case{Signal: name}))
+}
+
+// MaxAttempts returns the limit on the attempts of a task of step s, or on those of the step that is
+// failing in a function.
+func MaxAttempts(r Reader, ref record.TaskRef, s *dag.Step) uint32 {
+	if s.Function() {
+		if f := ReadJournal(r, ref).Failing; f != nil && f.MaxAttempts > 0 {
+			return f.MaxAttempts
+		}
+	}
+	return s.Options.WithDefaults().Retry.WithDefaults().MaxAttempts
 }

@@ -149,6 +149,7 @@ type Checkpoint struct {
 	Seq   uint64       // orders the checkpoints of one attempt
 	Name  string       // the sub-step; "" for the checkpoint in slot 0
 	Data  []byte
+	Owner uint64 // the step of a strict function that has saved it, or 0
 }
 
 // Size returns what the checkpoint adds to Task.SavedBytes.
@@ -160,12 +161,18 @@ func (s Checkpoint) Encode() []byte {
 	e.Uint(s.Seq)
 	e.Str(s.Name)
 	e.Bytes(s.Data)
+	if s.Owner != 0 {
+		e.Uint(s.Owner)
+	}
 	return e
 }
 
 func DecodeCheckpoint(b []byte) Checkpoint {
 	d := record.NewDecoder("checkpoint", b)
 	s := Checkpoint{Fence: d.Fence(), Seq: d.Uint(), Name: d.Str(), Data: d.Bytes()}
+	if len(d.B) > 0 && !d.Bad {
+		s.Owner = d.Uint()
+	}
 	d.End()
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -103,9 +104,11 @@ func (f function) createChild(c call, scope []string) error {
 	e := f.entry(c.number)
 	e.Child, e.Undoable = all.NewCallID(f.j, at), g.Compensable()
 	f.put(c.number, e)
-	return all.CreateCall(f.j, at, e.Child, graph, input, &fsmpb.JobOptions{
-		TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes, CallScope: f.scope(scope),
-	})
+	o := &fsmpb.JobOptions{TimeoutMs: asked.TimeoutMs, Unique: asked.Unique, Attributes: asked.Attributes, CallScope: f.scope(scope)}
+	if f.t.Since(meta.VersionHolds) {
+		o.StartInMs = asked.StartInMs
+	}
+	return all.CreateCall(f.j, at, e.Child, graph, input, o)
 }
 
 // JobSettled gives a function the outcome of its child job c, which has ended and is not being
@@ -147,7 +150,7 @@ func (f function) copyResult(n uint64, c *job.Job) (job.Value, error) {
 	if err != nil {
 		return job.Value{}, err
 	}
-	if f.header().Bytes+uint64(len(doc)) > job.MaxJournalBytes {
+	if h := f.header(); h.Bytes+uint64(len(doc)) > h.MaxBytes() {
 		return job.Value{}, fmt.Errorf("a function can record at most %d MiB", job.MaxJournalBytes>>20)
 	}
 	v, r := payload.NewValue(f.t.Core(), f.j, doc, func() record.JobID {
@@ -215,6 +218,9 @@ func JobEnded(t *kernel.Tx, j *job.Job) { each(t, j, function.stop) }
 
 func (f function) stop() {
 	h := f.header()
+	if f.unlist(h) {
+		f.save(h)
+	}
 	if h.Stopped || len(h.Running) == 0 {
 		return
 	}

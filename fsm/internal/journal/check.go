@@ -17,6 +17,9 @@ func CheckJob(c *kernel.Checker, j *job.Job) {
 		h := job.ReadJournal(c.M.Stored(), ref)
 		tk := &j.Steps[i].Task
 		checkEntries(c, ref, h, !tk.State.Ended() && !h.Stopped)
+		if (h.Hold != nil || h.Unexpected) && j.State.Ended() {
+			c.Bad("function %s has ended, and is still offered to new workers", ref)
+		}
 		if len(h.Running) > 0 && (h.Stopped && tk.State == record.TaskWaiting && tk.Seq != 0 || !h.Stopped && j.State.Ended()) {
 			c.Bad("function %s is %s, and its calls are stopped: %v", ref, tk.State, h.Stopped)
 		}
@@ -88,4 +91,14 @@ func aboutToAdvance(c *kernel.Checker, ref record.TaskRef) (yes bool) {
 		return !yes
 	})
 	return yes
+}
+
+// CheckOffers checks that the listed functions know that they are listed.
+func CheckOffers(c *kernel.Checker) {
+	for k := range c.M.Stored().ScanTag(record.TagOffer) {
+		list, _, ref := job.ParseOffer(k)
+		if h := job.ReadJournal(c.M.Stored(), ref); list == job.OfferHeld && h.Hold == nil || list == job.OfferUnexpected && !h.Unexpected {
+			c.Bad("function %s is in the list %c, and its header says %+v", ref, list, *h)
+		}
+	}
 }

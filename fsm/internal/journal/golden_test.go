@@ -25,11 +25,19 @@ func TestGolden_Records(t *testing.T) {
 		{Kind: job.EntryTimer, Name: "t", DueMS: 300},
 		{Kind: job.EntryFirst, Name: "f", Cases: []job.Case{{Entry: 3}, {Signal: "go"}}, Winner: 1},
 		{Kind: job.EntryCompensation, Name: "u", Value: one, Graph: []byte("{}"), Undoes: 1, Undoable: true},
+		{Kind: job.EntryMarker, Name: "m", TookMS: 300, Copied: true},
+		{Kind: job.EntryReply, Name: "r", Request: record.KeyHash{1}, Child: golden.ID},
 	} {
 		records = append(records, golden.Record{
 			Name: "journal entry (" + e.Kind.String() + ")", Encode: e.Encode, Want: string(e.Encode()),
 			Decode: func(b []byte) any { return string(job.DecodeEntry(b).Encode()) },
 		})
 	}
+	held := &job.Journal{
+		ID: 1, Running: h.Running, Awaited: h.Awaited, AwaitsRoom: true, CallsBelow: 2, Strict: true, Seen: 3, Unexpected: true,
+		Hold:    &job.Hold{Entry: 4, Reason: "r", Worker: "w", Session: 5, Offers: 6, SinceMS: 7, OfferedMS: 8},
+		Failing: &job.FailingStep{Name: "s", Occurrence: 9, SinceMS: 10, MaxAttempts: 11},
+	}
+	records = append(records, golden.Record{Name: "journal (version 7)", Encode: held.Encode, Decode: records[0].Decode, Want: held})
 	golden.Test(t, records)
 }

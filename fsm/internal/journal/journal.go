@@ -10,6 +10,8 @@
 // WAITING until the awaited entries have finished. Because that is one command, no outcome can
 // arrive between the decision to wait and the wait.
 //
+// A worker whose code does not fit the journal holds the function (offers.go).
+//
 // Entries are removed only by continue-as-new and by a retry of the job (reset.go). Package undo
 // reads them to plan the compensation.
 //
@@ -73,6 +75,7 @@ func (f function) link(n uint64) record.TaskRef {
 // append adds an entry. The caller saves the header.
 func (f function) append(h *job.Journal, e *job.Entry) {
 	h.Count++
+	h.Failing = nil
 	h.Bytes += e.Size()
 	payload.Claim(f.t.Core(), e.Value, f.j)
 	f.t.Charge(f.j, e.Size())

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
@@ -104,7 +106,7 @@ func (h *history) value() *fsmpb.Value {
 }
 
 func (h *history) record(a *attempt, number uint64) *fsmpb.JournalRecord {
-	rec := &fsmpb.JournalRecord{Kind: uint32(1 + h.r.IntN(6)), Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
+	rec := &fsmpb.JournalRecord{Kind: []uint32{1, 2, 2, 3, 4, 5, 6, 8, 9}[h.r.IntN(9)], TookMs: 3, Name: "go", Occurrence: number, DelayMs: h.r.Int64N(3) * 20}
 	if number > 1 && h.r.IntN(2) == 0 {
 		rec.Handles = []uint64{1 + h.r.Uint64N(number-1)}
 	}
@@ -143,8 +145,12 @@ func (h *history) work() {
 		h.apply(done)
 	case n == 2:
 		failure := fsmtest.Failure(a.Grant, "no", h.r.IntN(2) == 0)
-		failure.GetFailTask().Step = &fsmpb.JournalRecord{Name: "s", Occurrence: 1}
+		failure.GetFailTask().Step = &fsmpb.JournalRecord{Name: "s", Occurrence: 1, Retry: [][]byte{nil, []byte(`{"retry":{"first_ms":5,"deadline_ms":20}}`)}[h.r.IntN(2)]}
 		h.apply(failure)
+	case n == 4:
+		hold := fsmtest.Failure(a.Grant, "no", false)
+		hold.GetFailTask().Snooze, hold.GetFailTask().HeldAt = true, 1
+		h.apply(hold)
 	case n == 3 && h.r.IntN(2) == 0:
 		h.apply(a.write(&fsmpb.WriteJournal{NextInput: h.value()}), fsmtest.Release(a.Grant))
 	default:
@@ -166,6 +172,10 @@ func (h *history) write(a *attempt) (ends bool) {
 	if h.r.IntN(4) == 0 {
 		c.Cancel = []uint64{1 + h.r.Uint64N(last)}
 	}
+	if c.Strict = h.r.IntN(2) == 0; h.r.IntN(8) == 0 {
+		c.Await, c.CallsBelow = []uint64{0}, 1+h.r.Uint64N(2)
+	}
+	c.MoreCases = []*fsmpb.JournalCase{{Signal: "more"}}
 	cmd := a.write(c)
 	answers := h.apply(cmd, cmd).Answers
 	if r := answers[0].Refusal; r != nil {
@@ -188,7 +198,29 @@ func (h *history) operate() {
 		fsmtest.Cancel(id), fsmtest.Retry(id), fsmtest.Retry(id), fsmtest.Retry(id), fsmtest.Pause(id, ""), fsmtest.Resume(id), fsmtest.Resume(id),
 		fsmtest.Purge(id), fsmtest.Signal(id, "", "", "1"), fsmtest.Signal(id, "", "", "2"),
 	}
+	other := fsmtest.Signal(id, "", "", "1")
+	other.GetSendSignal().Name = "other"
+	all = append(all, other, other, fsmtest.OpenWorker(fmt.Sprint("w", h.Index), 100, "f", "t"))
+	all = append(all, h.fromEntry(id)...)
 	h.apply(all[h.r.IntN(len(all))])
+}
+
+// fromEntry returns a retry and a fork from a random entry, as far as they are possible.
+func (h *history) fromEntry(id record.JobID) (all []*fsmpb.Command) {
+	v, from := h.M.View(), fmt.Sprint("f:", 1+h.r.IntN(5))
+	defer v.Close()
+	if cut, err := v.JournalCut(id, from); err == nil {
+		retry := fsmtest.Retry(id)
+		retry.GetRetryJob().From = cut
+		all = append(all, retry, retry)
+	}
+	if f, err := v.Fork(id, from, nil, nil); err == nil && len(f.Input) < job.MaxInline {
+		fork := fsmtest.Submit(fmt.Sprint("fork", h.Index), h.graphs[0], string(f.Input))
+		fork.GetSubmitJob().Graph = f.Graph
+		fork.GetSubmitJob().Options, _ = proto.Marshal(f.Options)
+		all = append(all, fork)
+	}
+	return all
 }
 
 // finish gives every job what it may wait for, and checks that all of them end.
@@ -228,7 +260,7 @@ func TestRandomHistories(t *testing.T) {
 			h := &history{Harness: newHarness(t), r: rand.New(rand.NewPCG(seed, 0)), graphs: graphs(t)}
 			h.apply(fsmtest.OpenWorker("w", 100, "f", "t"))
 			for i := range 200 {
-				h.Now += h.r.Int64N(10)
+				h.Now += h.r.Int64N(10) + h.r.Int64N(10)/9*1000
 				switch n := h.r.IntN(10); {
 				case i%70 == 0:
 					h.apply(fsmtest.Submit(fmt.Sprint("j", i), h.graphs[1+h.r.IntN(len(h.graphs)-1)], "1"))
@@ -243,7 +275,7 @@ func TestRandomHistories(t *testing.T) {
 				h.Now += 8 * 24 * 3_600_000
 				h.apply()
 			}
-			if left := h.Count(record.TagJob) + h.Count(record.TagData) + h.Count(record.TagChunk) + h.Count(record.TagBuffered); left > 0 {
+			if left := h.Count(record.TagJob) + h.Count(record.TagData) + h.Count(record.TagChunk) + h.Count(record.TagBuffered) + h.Count(record.TagOffer); left > 0 {
 				t.Errorf("%d keys outlive their retention:\n%s", left, h.M.Dump())
 			}
 			if h.accepted == 0 {

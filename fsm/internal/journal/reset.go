@@ -23,7 +23,7 @@ func (f function) continueAsNew(input job.Value) {
 	f.truncate(h, 0, false)
 	f.t.TallyIn(f.j)
 	signals.In(f.t).FunctionContinued(f.j)
-	*h = job.Journal{ID: f.t.Index, Run: h.Run + 1}
+	*h = job.Journal{ID: f.t.Index, Run: h.Run + 1, Strict: h.Strict}
 	f.append(h, &job.Entry{Kind: job.EntryInput, Name: "input", Occurrence: 1, StartedMS: f.t.Now, FinishedMS: f.t.Now, Value: input})
 	f.save(h)
 	tk := f.task()
@@ -99,17 +99,19 @@ func Rerun(t *kernel.Tx, j *job.Job, i uint32, action dag.RerunAction) {
 	if action == dag.RerunRepeat {
 		f.truncate(h, f.uncompensated(h), true)
 	}
-	// A wait that was interrupted starts again, and so does its timeout.
-	if h.Count > 0 {
-		if last := f.entry(h.Count); last.Kind != job.EntryCall && (last.Err != nil || last.Kind == job.EntrySignal && !last.Finished()) {
-			f.truncate(h, h.Count-1, true)
-		}
+	if h.Count > 0 && f.entry(h.Count).RetriedIfLast() {
+		f.truncate(h, h.Count-1, true)
 	}
+	f.reopen(h)
+}
+
+// reopen saves a journal that a retry has cut.
+func (f function) reopen(h *job.Journal) {
 	for n := uint64(1); n <= h.Count; n++ {
 		f.reopenIfUnhandled(h, n)
 	}
 	slices.Sort(h.Running)
-	h.ID, h.Awaited, h.AwaitsRoom, h.Stopped = t.Index, nil, false, len(h.Running) > 0
+	h.ID, h.Awaited, h.AwaitsRoom, h.Stopped, h.Failing = f.t.Index, nil, false, len(h.Running) > 0, nil
 	f.save(h)
 }
 
@@ -122,6 +124,7 @@ func (f function) uncompensated(h *job.Journal) (keep uint64) {
 			left--
 		}
 		switch {
+		case e.Copied:
 		case e.Kind == job.EntryCompensation && e.Undoes > 0:
 			keep = min(keep, e.Undoes-1)
 		case e.Kind == job.EntryCompensation:

@@ -9,6 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -246,6 +247,42 @@ func TestDefaults_OfVersion6AreIgnoredBelowIt(t *testing.T) {
 			if r := h.Answer(open).Refusal; (r == nil) != (version == 5 && acceptedBefore) {
 				t.Errorf("%s at version %d: %v", defaults, version, r)
 			}
+		}
+	}
+}
+
+func TestHold_ANewWorkerIsOfferedEveryPage(t *testing.T) {
+	const jobs = 230
+	for version, want := range map[uint32]int{meta.Version6: 0, meta.Version: jobs} {
+		h := fsmtest.NewHarness(t)
+		cmds := []*fsmpb.Command{kernel.FinishUpgrade(version), fsmtest.OpenWorker("old", 1000, "f")}
+		for i := range jobs {
+			cmds = append(cmds, fsmtest.Submit(fmt.Sprint("j", i), single(t, "f", true), "1"))
+		}
+		for range 10 { // until the backoff is long
+			h.Now += 60_000
+			grants := h.Apply(cmds...).Grants
+			var holds []*fsmpb.Command
+			for _, g := range grants {
+				c := fsmtest.Failure(g, "no", false)
+				c.GetFailTask().Snooze, c.GetFailTask().RetryAfterMs, c.GetFailTask().HeldAt = true, 5000, 1
+				holds = append(holds, c)
+			}
+			h.Apply(holds...)
+			cmds = nil
+		}
+		h.CheckColdReplica()
+		session, offered := h.Apply(fsmtest.OpenWorker("new", jobs, "f")).Answers[0].Session, 0
+		for range 8 {
+			h.Now += 500
+			for _, g := range h.Apply().Grants {
+				if g.Session == session && g.Attempt == 1 {
+					offered++
+				}
+			}
+		}
+		if offered != want || h.Count(record.TagOffer) != want {
+			t.Errorf("version %d: %d jobs were offered, and %d are listed", version, offered, h.Count(record.TagOffer))
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
@@ -16,6 +17,7 @@ type checkedWrite struct {
 	calls     []call
 	copied    uint64 // the size of the calls' inputs
 	nextInput job.Value
+	moreCases []job.Case
 	blobs     map[record.BlobID]bool // those that it uses
 }
 
@@ -53,8 +55,13 @@ func (f function) check(h *job.Journal, c *fsmpb.WriteJournal) (*checkedWrite, *
 	if !awaitsRoom(c.Await) && !inRange(c.Await, last) || !inRange(c.Cancel, last) {
 		return nil, invalid("the write refers to an entry that does not exist")
 	}
+	var r *refusal.Refusal
+	if len(c.MoreCases) > 0 && len(c.Await) == 1 && c.Await[0] != 0 && f.t.Since(meta.VersionHolds) {
+		if w.moreCases, r = f.checkCases(h, w, c.MoreCases); r != nil {
+			return nil, r
+		}
+	}
 	if c.NextInput != nil {
-		var r *refusal.Refusal
 		w.nextInput, r = f.checkValue(w, c.NextInput)
 		return w, r
 	}
@@ -74,7 +81,7 @@ func inRange(numbers []uint64, last uint64) bool {
 func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.JournalRecord, graph []byte, scope []string) (r *refusal.Refusal) {
 	last := h.Count + uint64(len(w.entries))
 	switch {
-	case rec.Kind < uint32(job.EntryStep) || rec.Kind > uint32(job.EntryCompensation):
+	case !f.acceptsKind(rec.Kind):
 		return invalid("the kind of the record is unknown")
 	case !refusal.ValidName(rec.Name) || rec.Occurrence == 0:
 		return invalid("a record needs a name of 1 to 255 bytes without control characters, and an occurrence from 1")
@@ -87,6 +94,9 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 	switch e.Kind {
 	case job.EntryStep:
 		e.FinishedMS = f.t.Now
+		if f.t.Since(meta.VersionHolds) {
+			e.TookMS = duration(rec.TookMs)
+		}
 		if rec.Error != nil {
 			e.Err = worker.TruncateError(f.t.Core(), rec.Error)
 		} else {
@@ -101,7 +111,10 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 		w.calls, w.copied = append(w.calls, c), w.copied+c.input.Size()
 	case job.EntryTimer:
 		e.DueMS = f.t.Now + rec.DelayMs
-	case job.EntrySignal:
+	case job.EntryMarker:
+		e.FinishedMS = f.t.Now
+	case job.EntrySignal, job.EntryReply:
+		copy(e.Request[:], rec.Request)
 		if rec.DelayMs > 0 {
 			e.DueMS = f.t.Now + rec.DelayMs
 		}
@@ -115,6 +128,13 @@ func (f function) checkRecord(h *job.Journal, w *checkedWrite, rec *fsmpb.Journa
 	}
 	w.entries = append(w.entries, e)
 	return r
+}
+
+func (f function) acceptsKind(kind uint32) bool {
+	if kind == uint32(job.EntryMarker) || kind == uint32(job.EntryReply) {
+		return f.t.Since(meta.VersionHolds)
+	}
+	return kind >= uint32(job.EntryStep) && kind <= uint32(job.EntryCompensation)
 }
 
 // checkValue accepts each blob only once, because it is deleted with the entry that has it.
@@ -183,7 +203,7 @@ func checkLimits(h *job.Journal, w *checkedWrite) *refusal.Refusal {
 	case len(w.entries) == 0:
 	case h.Count+uint64(len(w.entries)) > job.MaxJournalEntries:
 		return refusal.New(refusal.CodeTooLarge, "a function can record at most %d entries: %s", job.MaxJournalEntries, advice)
-	case size > job.MaxJournalBytes:
+	case size > h.MaxBytes():
 		return refusal.New(refusal.CodeTooLarge, "a function can record at most %d MiB: %s", job.MaxJournalBytes>>20, advice)
 	case undoable > job.MaxUndoable:
 		return refusal.New(refusal.CodeTooLarge, "a function can have at most %d compensations, counting the calls that have some: %s", job.MaxUndoable, advice)

@@ -17,9 +17,6 @@ import (
 // Timers and signals finish only while the function waits for them. A signal that loses a race
 // therefore stays in the inbox, and a function needs one stored timer however many it has started.
 
-// errorSignalTimeout is the error type of a signal entry whose timeout has expired.
-const errorSignalTimeout = "fanfold.SignalTimeout"
-
 // awaitsRoom reports whether a write's list of awaited entries stands for the end of any call.
 func awaitsRoom(await []uint64) bool { return len(await) == 1 && await[0] == 0 }
 
@@ -62,7 +59,13 @@ func FireDue(t *kernel.Tx, ref record.TaskRef) bool {
 // and otherwise sets its timer. The argument is the current header.
 func (f function) advance(h *job.Journal) {
 	tk := f.task()
-	if tk.State != record.TaskWaiting || tk.Seq == 0 || h.Stopped || f.j.State == record.JobPaused {
+	if tk.State != record.TaskWaiting || tk.Seq == 0 || h.Stopped {
+		return
+	}
+	if f.j.State == record.JobPaused {
+		if e := f.soleAwaited(h); e != nil && e.Kind == job.EntryReply { // the outcome is kept only for a day
+			f.takeReply(h, h.Awaited[0], e)
+		}
 		return
 	}
 	// The end of a running call comes back here, and nothing else can end the wait before that.
@@ -74,6 +77,10 @@ func (f function) advance(h *job.Journal) {
 		if finished, at := f.tryFinish(h, n); !finished {
 			waits, due = true, meta.Earliest(due, at)
 		}
+	}
+	if waits {
+		at := f.offerUnexpected(h)
+		waits, due = at == 0 || at > f.t.Now, meta.Earliest(due, at)
 	}
 	if waits && due == tk.Due {
 		return
@@ -100,11 +107,16 @@ func (f function) tryFinish(h *job.Journal, n uint64) (finished bool, due int64)
 		return f.decide(h, n, e)
 	case e.Kind == job.EntrySignal && signals.In(f.t).Oldest(f.j, e.Name) != 0:
 		f.receive(h, n, e, e.Name)
+	case e.Kind == job.EntryReply && f.takeReply(h, n, e):
 	case e.DueMS == 0 || e.DueMS > f.t.Now:
 		return false, e.DueMS
 	case e.Kind == job.EntrySignal:
 		f.finish(h, n, e, job.Value{}, &fsmpb.Error{
-			Type: errorSignalTimeout, Message: fmt.Sprintf("no signal %s arrived within %v", e.Name, workflow.Millis(e.DueMS-e.StartedMS)),
+			Type: job.ErrorWaitTimeout, Message: fmt.Sprintf("no signal %s arrived within %v", e.Name, workflow.Millis(e.DueMS-e.StartedMS)),
+		})
+	case e.Kind == job.EntryReply:
+		f.finish(h, n, e, job.Value{}, &fsmpb.Error{
+			Type: job.ErrorWaitTimeout, Message: fmt.Sprintf("no reply arrived within %v", workflow.Millis(e.DueMS-e.StartedMS)),
 		})
 	default:
 		f.finish(h, n, e, job.Value{}, nil)
@@ -157,4 +169,60 @@ func (f function) decide(h *job.Journal, n uint64, e *job.Entry) (finished bool,
 	}
 	f.save(h)
 	return true, 0
+}
+
+// soleAwaited returns the unfinished entry that a suspended function waits for. It returns nil if
+// there are several, and before meta.VersionHolds.
+func (f function) soleAwaited(h *job.Journal) *job.Entry {
+	if len(h.Awaited) == 1 && f.t.Since(meta.VersionHolds) {
+		if e := f.entry(h.Awaited[0]); !e.Finished() {
+			return e
+		}
+	}
+	return nil
+}
+
+// addCases lets an undecided entry wait for what newer code waits for. The old cases keep their
+// positions, by which older workers know them. A retry could remove an entry that comes after n, so
+// that cannot be a case.
+func (f function) addCases(n uint64, cases []job.Case) {
+	e := f.entry(n)
+	if e.Kind != job.EntryFirst || e.Finished() {
+		return
+	}
+	for _, c := range cases {
+		if c.Entry < n && len(e.Cases) < job.MaxAwaited && !slices.Contains(e.Cases, c) {
+			e.Cases = append(e.Cases, c)
+		}
+	}
+	f.put(n, e)
+}
+
+// takeReply finishes an entry of the kind job.EntryReply, and reports whether its request has an
+// outcome.
+func (f function) takeReply(h *job.Journal, n uint64, e *job.Entry) bool {
+	q := signals.In(f.t).AwaitRequest(f.j, f.ref, e.Request)
+	if q != nil && e.Child != q.Job {
+		e.Child = q.Job
+		f.put(n, e)
+	}
+	var reply job.Value
+	var failure *fsmpb.Error
+	switch {
+	case q == nil:
+		failure = &fsmpb.Error{Type: "fanfold.ReplyExpired", Message: "the outcome of the request is no longer stored"}
+	case q.State == signals.RequestPending:
+		return false
+	case q.State == signals.RequestReplied:
+		reply.Inline = q.Value
+	case q.State == signals.RequestRejected:
+		failure = &fsmpb.Error{Type: q.ErrorType, Message: q.Reason, Details: string(q.Value)}
+	case q.State == signals.RequestDropped:
+		failure = &fsmpb.Error{Type: "fanfold.RequestDropped", Message: q.Reason}
+	default:
+		failure = &fsmpb.Error{Type: "fanfold.NoReply", Message: q.Reason}
+	}
+	f.finish(h, n, e, reply, failure)
+	f.save(h)
+	return true
 }

@@ -3,6 +3,7 @@ package journal
 import (
 	"slices"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -51,6 +52,7 @@ func Write(t *kernel.Tx, c *fsmpb.WriteJournal) txn.Answer {
 	if h.Fence == fence && c.Sequence <= h.Sequence {
 		return txn.Answer{Job: ref.Job, State: a.j.State, Duplicate: true}
 	}
+	h.Strict = c.Strict && t.Since(meta.VersionHolds)
 	w, r := a.check(h, c)
 	if r == nil && len(w.calls) > 0 {
 		r = a.mayCall()
@@ -99,9 +101,19 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 			a.markHandled(n, h.Count)
 		}
 	}
+	if a.t.Since(meta.VersionHolds) {
+		a.noteWriter(h, c)
+	}
 	a.save(h)
 	if len(w.entries) > 0 {
 		a.progressed()
+	}
+	if c.StepTimeoutMs > 0 && a.lease.LimitMS > 0 && a.t.Since(meta.VersionHolds) {
+		own := dag.Options{TimeoutMS: duration(c.StepTimeoutMs), HardTimeoutMS: a.j.Plan.Steps[a.ref.Step].Opts.HardTimeoutMS}
+		lease.PostponeAttemptTimeout(a.t.Core(), a.session, a.fence, a.lease, a.t.Now+job.AttemptTimeoutMS(&own))
+	}
+	if len(w.moreCases) > 0 {
+		a.addCases(c.Await[0], w.moreCases)
 	}
 	if len(c.Replies) > 0 {
 		signals.In(a.t).Reply(a.j, c.Replies)
@@ -121,6 +133,19 @@ func (a attempt) apply(h *job.Journal, c *fsmpb.WriteJournal, w *checkedWrite) {
 	case c.Suspend:
 		a.end()
 		a.suspend(slices.Clone(c.Await))
+	}
+}
+
+// noteWriter records that a worker's code fits the journal. The caller saves the header.
+func (a attempt) noteWriter(h *job.Journal, c *fsmpb.WriteJournal) {
+	if len(c.Records) > 0 || c.Suspend { // other writes can recur with each offer, and must not restart its backoff
+		a.unlist(h)
+	}
+	if len(c.Records) > 0 {
+		h.Seen = 0
+	}
+	if c.Suspend {
+		h.Seen, h.CallsBelow = max(h.Seen, a.session.ID), min(c.CallsBelow, job.MaxRunningCalls)
 	}
 }
 
@@ -145,47 +170,4 @@ func (a attempt) end() {
 	tk.Session, tk.Seq, tk.FirstLeaseMS = 0, 0, 0
 	a.j.Touch(a.ref.Step)
 	a.t.MarkChanged(a.j)
-}
-
-// FailTask is worker.FailTask, except that the last failure of a function's step does not kill the
-// task. The error is recorded, and the function runs again to handle it.
-func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
-	if c.Step == nil || !t.Since(meta.VersionFunctions) {
-		return worker.FailTask(t.Core(), c)
-	}
-	ref, fence, s, l, _ := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
-	if l == nil || l.Revoked {
-		return worker.FailTask(t.Core(), c)
-	}
-	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
-	return worker.FailOrCatch(t.Core(), c, func(e *fsmpb.Error) bool { return a.recordFailure(c.Step, e) })
-}
-
-// recordFailure appends a failed step and requeues the function. It reports false, and does
-// nothing, if the entry cannot be stored. Precondition: the lease has been dropped.
-func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) bool {
-	h := a.header()
-	rec := &fsmpb.JournalRecord{
-		Kind: uint32(job.EntryStep), Name: step.Name, Occurrence: step.Occurrence, Added: step.Added, Handles: step.Handles, Error: step.Error,
-	}
-	if rec.Error == nil {
-		rec.Error = failure
-	}
-	w, r := a.check(h, &fsmpb.WriteJournal{After: h.Count, Records: []*fsmpb.JournalRecord{rec}})
-	if r != nil || a.promote(h) != nil {
-		return false
-	}
-	if h.ID == 0 {
-		h.ID = a.fence.Index
-	}
-	a.append(h, w.entries[0])
-	for _, n := range rec.Handles {
-		a.markHandled(n, h.Count)
-	}
-	h.Awaited = []uint64{h.Count} // so that the next grant brings the entry
-	a.save(h)
-	tk := a.task()
-	tk.Attempts, tk.Crashes, tk.Seq, tk.FirstLeaseMS = 0, 0, 0, 0
-	lease.MakePending(a.t.Core(), a.j, a.ref, tk)
-	return true
 }

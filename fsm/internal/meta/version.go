@@ -97,6 +97,9 @@ const (
 	VersionWorkerLoss     = Version7 // a worker that is lost while it drains has not crashed, and trials admit other work
 	VersionRetryPlacement = Version7 // sessions count their failures, and retries avoid those that keep failing
 	VersionAtMostOnce     = Version7 // dag.Options.AtMostOnce, ReleaseTask.unstarted and CloseSession.unstarted
+
+	VersionHolds          = Version7 // strict functions, held jobs, and the operations and fields that came with them
+	VersionRerunFromEntry = Version7 // a retry or fork may start from a journal entry
 )
 
 // Version is the newest cluster version that this binary supports. A state or log of a later

@@ -209,4 +209,13 @@ var Table = []Row{
 	{Golden: submitWith(&fsmpb.JobOptions{Unique: &fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_WAIT, SharedScope: "s"}})},
 	{Golden: &fsmpb.ReleaseTask{Session: 9, Unstarted: true}},
 	{Golden: &fsmpb.CloseSession{Session: 9, Unstarted: true}},
+	{Golden: &fsmpb.DrainSession{Session: 9, Stopped: true}},
+	{Golden: &fsmpb.WriteJournal{
+		Session: 1, Strict: true, CallsBelow: 2, MoreCases: []*fsmpb.JournalCase{{Entry: 3}}, StepTimeoutMs: 4,
+		Records: []*fsmpb.JournalRecord{{TookMs: 5, Retry: emptyJSON, Request: id}},
+	}},
+	{Golden: &fsmpb.FailTask{Session: 1, HeldAt: 2}},
+	{Golden: &fsmpb.SaveTask{Session: 1, Owner: 2}},
+	{Golden: &fsmpb.RetryJob{Job: id, From: &fsmpb.JournalCut{Step: "s", Journal: 1, Entry: 2}}},
+	{Golden: submitWith(&fsmpb.JobOptions{ForkFrom: &fsmpb.JournalCut{Entry: 2}})},
 }

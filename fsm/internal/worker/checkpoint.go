@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -62,6 +63,13 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	}
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
+	s := job.Checkpoint{Fence: fence, Seq: c.Seq, Name: c.Name, Data: c.Data}
+	if c.Owner != 0 && t.Since(meta.VersionHolds) {
+		s.Owner = c.Owner
+		if !takeSlots(t, j, ref, tk, s) {
+			return txn.Answer{Job: j.ID, Duplicate: true}
+		}
+	}
 	next := max(tk.Saves, 1) // the first sub-step comes after slot 0, even when that is empty
 	switch {
 	case c.Slot > next:
@@ -69,7 +77,6 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	case c.Slot > MaxSubSteps:
 		return txn.Reject(refusal.CodeTooLarge, "a task can record at most %d sub-steps: use Each for more", MaxSubSteps)
 	}
-	s := job.Checkpoint{Fence: fence, Seq: c.Seq, Name: c.Name, Data: c.Data}
 	old, has := payload.ReadCheckpoint(t, ref, tk, c.Slot)
 	switch {
 	case has && c.Slot > 0 && old.Name == s.Name && bytes.Equal(old.Data, s.Data):
@@ -91,4 +98,22 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	t.M.State.Saves++
 	t.MarkTask(j, ref, tk)
 	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// takeSlots deletes what another step of a function has saved. It reports false if s is instead a
+// delayed save of an earlier step.
+func takeSlots(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s job.Checkpoint) bool {
+	if tk.Saves == 0 {
+		return true
+	}
+	switch last, _ := payload.ReadCheckpoint(t, ref, tk, tk.Saves-1); {
+	case last.Owner == s.Owner:
+	case last.Fence == s.Fence && last.Seq >= s.Seq:
+		return false
+	default:
+		t.Spend(txn.KeyCost * int(tk.Saves))
+		payload.DropCheckpoints(t, ref, tk)
+		t.MarkTask(j, ref, tk)
+	}
+	return true
 }

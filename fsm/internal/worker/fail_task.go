@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -24,11 +25,12 @@ import (
 // Refusals: STALE, CANCELED and INVALID as for CompleteTask.
 //
 // If repeated: a report for the attempt that failed last is acknowledged as Duplicate.
-func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer { return FailOrCatch(t, c, nil) }
+func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer { return FailOrCatch(t, c, nil, nil) }
 
 // FailOrCatch is like FailTask, but if the task has no attempt left, it first offers the error to
-// catch, which may be nil. If that returns true, it has given the task another state.
-func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, catch func(*fsmpb.Error) bool) txn.Answer {
+// catch, which may be nil. If that returns true, it has given the task another state. A policy
+// that is not nil replaces the task's.
+func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, policy *dag.Retry, catch func(*fsmpb.Error) bool) txn.Answer {
 	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
 		return txn.Answer{Refusal: refused}
@@ -72,6 +74,7 @@ func FailOrCatch(t *txn.Tx, c *fsmpb.FailTask, catch func(*fsmpb.Error) bool) tx
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
 	a := failedAttempt{why: job.EndError, err: TruncateError(t, c.Error), permanent: c.Permanent, discard: c.Discard, retryAfterMS: after, catch: catch}
+	a.policy = policy
 	if c.Timeout {
 		a.why = job.EndTimeout
 	}
@@ -106,16 +109,17 @@ func waitsPastDeadline(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, 
 type failedAttempt struct {
 	why          job.AttemptEnd
 	err          *fsmpb.Error
-	permanent    bool  // do not retry
-	discard      bool  // discard the task
-	retryAfterMS int64 // delay of the next attempt in ms; 0 means the retry policy's
+	permanent    bool       // do not retry
+	discard      bool       // discard the task
+	retryAfterMS int64      // delay of the next attempt in ms; 0 means the retry policy's
+	policy       *dag.Retry // nil means the task's
 	catch        func(*fsmpb.Error) bool
 }
 
 // failAttempt records a failed attempt whose lease has been dropped or revoked, and then retries,
 // discards or kills its task.
 func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, a failedAttempt) {
-	retry := &j.Plan.Steps[ref.Step].Retry
+	retry := cmp.Or(a.policy, &j.Plan.Steps[ref.Step].Retry)
 	if a.discard || slices.Contains(retry.DiscardOn, a.err.Type) {
 		lease.CancelOtherAttempt(t, ref, tk, f)
 		lease.RecordAttempt(t, ref, tk, s, f, l, job.EndDiscarded, a.err)

@@ -72,6 +72,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	sp := &j.Plan.Steps[ref.Step]
 	var tk *job.Task
 	var input []byte
+	var journal *job.Journal
 	created := false
 	if ref.Shard == meta.GroupShard {
 		if g := t.Group(j, ref.Step); g.Left > 0 {
@@ -86,7 +87,14 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	} else {
 		tk = t.Task(j, ref)
 		var waitMS int64
-		if tk.Attempts > 0 && !tk.AwaitsTrial() {
+		if sp.Opts.Durable {
+			journal = job.ReadJournal(t, ref)
+		}
+		switch {
+		case tk.AwaitsTrial():
+		case journal != nil && (journal.Hold != nil || journal.Unexpected):
+			g = t.M.PlaceBy(from, g, offerOrder(journal, jitterSeed(j, ref)))
+		case tk.Attempts > 0:
 			g, waitMS = t.M.PlaceRetry(from, g)
 		}
 		lease.DequeueTask(t, j, ref, tk)
@@ -104,8 +112,8 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input
 	gr.Large = input == nil && created
-	if sp.Opts.Durable {
-		gr.Journal = job.ReadExcerpt(t, ref)
+	if journal != nil {
+		gr.Journal = job.ReadExcerpt(t, ref, journal)
 	}
 	if input == nil {
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
@@ -114,6 +122,21 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		t.Result.Grants = make([]txn.Grant, 0, min(len(t.Result.Answers), 1+int(g.Free())))
 	}
 	t.Result.Grants = append(t.Result.Grants, gr)
+}
+
+// offerOrder ranks the workers for a function that needs other code. New workers come first. The
+// cluster cannot tell which of the others has that code, so their order differs with each offer.
+func offerOrder(h *job.Journal, seed uint64) func(*dispatch.Session) uint64 {
+	return func(s *dispatch.Session) uint64 {
+		switch {
+		case h.Hold != nil && s.ID == h.Hold.Session:
+			return 0
+		case h.Hold == nil || s.OpenedMS >= h.Hold.OfferedMS:
+			return 1<<63 | s.ID
+		}
+		x := (seed ^ s.ID<<20 ^ uint64(h.Hold.Offers)) * 0x9e3779b97f4a7c15
+		return (x^x>>32)*0x9e3779b97f4a7c15>>2 + 1
+	}
 }
 
 // deferRetry gives a dequeued task another backoff of up to waitMS, which costs no attempt. At the

@@ -2254,9 +2254,12 @@ func (x *CancelJobResponse) GetIndex() uint64 {
 }
 
 type RetryJobRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// The journal entry from which a durable function runs again: NUMBER, NAME or NAME#OCCURRENCE,
+	// after "STEP:" if the job has several functions. From cluster version 7.
+	From          string `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2305,10 +2308,19 @@ func (x *RetryJobRequest) GetNamespace() string {
 	return ""
 }
 
+func (x *RetryJobRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
 type RetryJobResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	State         string                 `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
 	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	FromEntry     uint64                 `protobuf:"varint,3,opt,name=from_entry,json=fromEntry,proto3" json:"from_entry,omitempty"` // what from has named; 0 from a node that ignores it
+	Note          string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`                             // set if the retry will only replay a recorded error
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2355,6 +2367,20 @@ func (x *RetryJobResponse) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *RetryJobResponse) GetFromEntry() uint64 {
+	if x != nil {
+		return x.FromEntry
+	}
+	return 0
+}
+
+func (x *RetryJobResponse) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
 }
 
 type StartJobRequest struct {
@@ -3789,7 +3815,10 @@ type Failure struct {
 	RateLimitedMs int64 `protobuf:"varint,25,opt,name=rate_limited_ms,json=rateLimitedMs,proto3" json:"rate_limited_ms,omitempty"`
 	// The step of a durable function that failed. If the task has no attempt left, the cluster records
 	// the error as this entry, and the function continues.
-	Step          *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
+	Step *JournalRecord `protobuf:"bytes,52,opt,name=step,proto3" json:"step,omitempty"`
+	// With snooze: the code of a function does not fit its journal at this entry, for the reason in
+	// error. From cluster version 7, the job is then held.
+	HeldAt        uint64 `protobuf:"varint,53,opt,name=held_at,json=heldAt,proto3" json:"held_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3894,15 +3923,23 @@ func (x *Failure) GetStep() *JournalRecord {
 	return nil
 }
 
+func (x *Failure) GetHeldAt() uint64 {
+	if x != nil {
+		return x.HeldAt
+	}
+	return 0
+}
+
 type WorkResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Welcome       *Welcome               `protobuf:"bytes,1,opt,name=welcome,proto3" json:"welcome,omitempty"`
-	Assignments   []*Assignment          `protobuf:"bytes,2,rep,name=assignments,proto3" json:"assignments,omitempty"`
-	Acks          []*Ack                 `protobuf:"bytes,3,rep,name=acks,proto3" json:"acks,omitempty"`
-	Revokes       []*Revoke              `protobuf:"bytes,4,rep,name=revokes,proto3" json:"revokes,omitempty"`
-	Heartbeat     bool                   `protobuf:"varint,5,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"` // response to a heartbeat
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Welcome        *Welcome               `protobuf:"bytes,1,opt,name=welcome,proto3" json:"welcome,omitempty"`
+	Assignments    []*Assignment          `protobuf:"bytes,2,rep,name=assignments,proto3" json:"assignments,omitempty"`
+	Acks           []*Ack                 `protobuf:"bytes,3,rep,name=acks,proto3" json:"acks,omitempty"`
+	Revokes        []*Revoke              `protobuf:"bytes,4,rep,name=revokes,proto3" json:"revokes,omitempty"`
+	Heartbeat      bool                   `protobuf:"varint,5,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`                                 // response to a heartbeat
+	ClusterVersion uint32                 `protobuf:"varint,6,opt,name=cluster_version,json=clusterVersion,proto3" json:"cluster_version,omitempty"` // with assignments; from release 0.5
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WorkResponse) Reset() {
@@ -3968,6 +4005,13 @@ func (x *WorkResponse) GetHeartbeat() bool {
 		return x.Heartbeat
 	}
 	return false
+}
+
+func (x *WorkResponse) GetClusterVersion() uint32 {
+	if x != nil {
+		return x.ClusterVersion
+	}
+	return 0
 }
 
 type Welcome struct {
@@ -4508,7 +4552,12 @@ type JournalWrite struct {
 	Suspend bool     `protobuf:"varint,8,opt,name=suspend,proto3" json:"suspend,omitempty"`
 	Await   []uint64 `protobuf:"varint,9,rep,packed,name=await,proto3" json:"await,omitempty"`
 	// Continue-as-new: ends the attempt, and replaces the journal by one entry with this input.
-	NextInput     *Value `protobuf:"bytes,10,opt,name=next_input,json=nextInput,proto3" json:"next_input,omitempty"`
+	NextInput *Value `protobuf:"bytes,10,opt,name=next_input,json=nextInput,proto3" json:"next_input,omitempty"`
+	// The other fields need cluster version 7.
+	Strict        bool           `protobuf:"varint,11,opt,name=strict,proto3" json:"strict,omitempty"`                                      // the function is declared with durable.Define
+	CallsBelow    uint64         `protobuf:"varint,12,opt,name=calls_below,json=callsBelow,proto3" json:"calls_below,omitempty"`            // with await [0]: wait until fewer than this many calls run
+	MoreCases     []*JournalCase `protobuf:"bytes,13,rep,name=more_cases,json=moreCases,proto3" json:"more_cases,omitempty"`                // for the one awaited entry, of the kind first
+	StepTimeoutMs int64          `protobuf:"varint,14,opt,name=step_timeout_ms,json=stepTimeoutMs,proto3" json:"step_timeout_ms,omitempty"` // replaces the task's timeout until the next entry
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4613,6 +4662,34 @@ func (x *JournalWrite) GetNextInput() *Value {
 	return nil
 }
 
+func (x *JournalWrite) GetStrict() bool {
+	if x != nil {
+		return x.Strict
+	}
+	return false
+}
+
+func (x *JournalWrite) GetCallsBelow() uint64 {
+	if x != nil {
+		return x.CallsBelow
+	}
+	return 0
+}
+
+func (x *JournalWrite) GetMoreCases() []*JournalCase {
+	if x != nil {
+		return x.MoreCases
+	}
+	return nil
+}
+
+func (x *JournalWrite) GetStepTimeoutMs() int64 {
+	if x != nil {
+		return x.StepTimeoutMs
+	}
+	return 0
+}
+
 // JournalRecord is a new entry. Fields that JournalEntry has too are described there.
 type JournalRecord struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -4623,14 +4700,18 @@ type JournalRecord struct {
 	Added      bool                   `protobuf:"varint,5,opt,name=added,proto3" json:"added,omitempty"`
 	// Failed calls whose errors the function has seen before this entry. A retry of the job does not
 	// run them again.
-	Handles       []uint64       `protobuf:"varint,6,rep,packed,name=handles,proto3" json:"handles,omitempty"`
-	Value         *Value         `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"`                      // step: its result; call, compensation: the input
-	Error         *TaskError     `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`                      // step: its final error
-	Graph         []byte         `protobuf:"bytes,9,opt,name=graph,proto3" json:"graph,omitempty"`                      // call, compensation; empty: that of the previous record
-	Options       *JobOptions    `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"`                 // call: only timeout_ms, attributes, and unique with the policy wait
-	DelayMs       int64          `protobuf:"varint,11,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"` // timer: its duration; signal: its timeout, or 0
-	Cases         []*JournalCase `protobuf:"bytes,12,rep,name=cases,proto3" json:"cases,omitempty"`                     // first: at most 1,000
-	Undoes        uint64         `protobuf:"varint,13,opt,name=undoes,proto3" json:"undoes,omitempty"`                  // compensation: the earlier entry that it undoes, or 0
+	Handles []uint64       `protobuf:"varint,6,rep,packed,name=handles,proto3" json:"handles,omitempty"`
+	Value   *Value         `protobuf:"bytes,7,opt,name=value,proto3" json:"value,omitempty"`                      // step: its result; call, compensation: the input
+	Error   *TaskError     `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`                      // step: its final error
+	Graph   []byte         `protobuf:"bytes,9,opt,name=graph,proto3" json:"graph,omitempty"`                      // call, compensation; empty: that of the previous record
+	Options *JobOptions    `protobuf:"bytes,10,opt,name=options,proto3" json:"options,omitempty"`                 // call: only timeout_ms, start_in_ms, attributes, and unique with the policy wait
+	DelayMs int64          `protobuf:"varint,11,opt,name=delay_ms,json=delayMs,proto3" json:"delay_ms,omitempty"` // timer: its duration; signal: its timeout, or 0
+	Cases   []*JournalCase `protobuf:"bytes,12,rep,name=cases,proto3" json:"cases,omitempty"`                     // first: at most 1,000
+	Undoes  uint64         `protobuf:"varint,13,opt,name=undoes,proto3" json:"undoes,omitempty"`                  // compensation: the earlier entry that it undoes, or 0
+	// The other fields need cluster version 7.
+	TookMs        int64  `protobuf:"varint,14,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`
+	Retry         []byte `protobuf:"bytes,15,opt,name=retry,proto3" json:"retry,omitempty"`     // in Failure.step: JSON of task options with the step's own policy
+	Request       []byte `protobuf:"bytes,16,opt,name=request,proto3" json:"request,omitempty"` // reply: the 16-byte ID of the request; delay_ms is its timeout
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4756,6 +4837,27 @@ func (x *JournalRecord) GetUndoes() uint64 {
 	return 0
 }
 
+func (x *JournalRecord) GetTookMs() int64 {
+	if x != nil {
+		return x.TookMs
+	}
+	return 0
+}
+
+func (x *JournalRecord) GetRetry() []byte {
+	if x != nil {
+		return x.Retry
+	}
+	return nil
+}
+
+func (x *JournalRecord) GetRequest() []byte {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
 // JournalCase is one of the things that an entry of the kind first waits for.
 type JournalCase struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4815,6 +4917,7 @@ type JournalExcerpt struct {
 	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
 	Run           uint64                 `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
 	Entries       []*JournalEntry        `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
+	Running       []uint64               `protobuf:"varint,5,rep,packed,name=running,proto3" json:"running,omitempty"` // the calls that have not finished, ascending; from release 0.5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4877,11 +4980,18 @@ func (x *JournalExcerpt) GetEntries() []*JournalEntry {
 	return nil
 }
 
+func (x *JournalExcerpt) GetRunning() []uint64 {
+	if x != nil {
+		return x.Running
+	}
+	return nil
+}
+
 type JournalEntry struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // from 1
-	// step, call, timer, signal, first (which of several finished first), compensation, or input (of
-	// a run after continue-as-new)
+	// step, call, timer, signal, first (which of several finished first), compensation, input (of a
+	// run after continue-as-new), marker (of a change in the code), or reply (to a request)
 	Kind       string     `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	Name       string     `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Occurrence uint64     `protobuf:"varint,4,opt,name=occurrence,proto3" json:"occurrence,omitempty"`                // counts the entries with this name, from 1, in the function's order
@@ -4889,17 +4999,22 @@ type JournalEntry struct {
 	StartedMs  int64      `protobuf:"varint,6,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"` // for a step: when it was recorded
 	FinishedMs int64      `protobuf:"varint,7,opt,name=finished_ms,json=finishedMs,proto3" json:"finished_ms,omitempty"`
 	DueMs      int64      `protobuf:"varint,8,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"` // timer; signal with a timeout
-	Job        string     `protobuf:"bytes,9,opt,name=job,proto3" json:"job,omitempty"`                   // call: its child job
+	Job        string     `protobuf:"bytes,9,opt,name=job,proto3" json:"job,omitempty"`                   // call: its child job; reply: the job that has the request
 	Error      *TaskError `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	Size       uint64     `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"` // of the value, in bytes
 	// step, call: the result; signal, first: the signal as a step of a graph receives it;
 	// compensation, input: the input
-	Value         []byte   `protobuf:"bytes,12,opt,name=value,proto3" json:"value,omitempty"`
-	Large         bool     `protobuf:"varint,13,opt,name=large,proto3" json:"large,omitempty"`   // the value is not inline: use ReadValue
-	Cases         []string `protobuf:"bytes,14,rep,name=cases,proto3" json:"cases,omitempty"`    // first: what it waits for, or what has won; only in ListJournal
-	Winner        uint32   `protobuf:"varint,15,opt,name=winner,proto3" json:"winner,omitempty"` // first: the position of the case that has won, from 0
-	Sum           uint64   `protobuf:"varint,16,opt,name=sum,proto3" json:"sum,omitempty"`       // the worker's checksum of a call's input or of the cases
-	Added         bool     `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`   // written by newer code, in the middle of the recorded entries
+	Value         []byte       `protobuf:"bytes,12,opt,name=value,proto3" json:"value,omitempty"`
+	Large         bool         `protobuf:"varint,13,opt,name=large,proto3" json:"large,omitempty"`                          // the value is not inline: use ReadValue
+	Cases         []string     `protobuf:"bytes,14,rep,name=cases,proto3" json:"cases,omitempty"`                           // first: what it waits for, or what has won; only in ListJournal
+	Winner        uint32       `protobuf:"varint,15,opt,name=winner,proto3" json:"winner,omitempty"`                        // first: the position of the case that has won, from 0
+	Sum           uint64       `protobuf:"varint,16,opt,name=sum,proto3" json:"sum,omitempty"`                              // the worker's checksum of a call's input or of the cases
+	Added         bool         `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`                          // written by newer code, in the middle of the recorded entries
+	Won           *JournalCase `protobuf:"bytes,18,opt,name=won,proto3" json:"won,omitempty"`                               // first: the case that has won
+	TookMs        int64        `protobuf:"varint,19,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`          // step: the duration of its last attempt; 0: unknown
+	DelayMs       *int64       `protobuf:"varint,20,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"` // timer, signal, reply: as in JournalRecord
+	Order         uint64       `protobuf:"varint,21,opt,name=order,proto3" json:"order,omitempty"`                          // call: ascends in the order in which calls have finished
+	Copied        bool         `protobuf:"varint,22,opt,name=copied,proto3" json:"copied,omitempty"`                        // a fork has taken it over from another job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5053,6 +5168,41 @@ func (x *JournalEntry) GetAdded() bool {
 	return false
 }
 
+func (x *JournalEntry) GetWon() *JournalCase {
+	if x != nil {
+		return x.Won
+	}
+	return nil
+}
+
+func (x *JournalEntry) GetTookMs() int64 {
+	if x != nil {
+		return x.TookMs
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetDelayMs() int64 {
+	if x != nil && x.DelayMs != nil {
+		return *x.DelayMs
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetOrder() uint64 {
+	if x != nil {
+		return x.Order
+	}
+	return 0
+}
+
+func (x *JournalEntry) GetCopied() bool {
+	if x != nil {
+		return x.Copied
+	}
+	return false
+}
+
 type JournalRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
@@ -5116,6 +5266,7 @@ type ListJournalRequest struct {
 	PageSize      uint32                 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"` // default 100, at most 1,000; a page also ends after 1 MiB
 	WithValues    bool                   `protobuf:"varint,8,opt,name=with_values,json=withValues,proto3" json:"with_values,omitempty"`
 	Consistency   Consistency            `protobuf:"varint,9,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	WithCurrent   bool                   `protobuf:"varint,10,opt,name=with_current,json=withCurrent,proto3" json:"with_current,omitempty"` // set ListJournalResponse.current
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5213,18 +5364,29 @@ func (x *ListJournalRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *ListJournalRequest) GetWithCurrent() bool {
+	if x != nil {
+		return x.WithCurrent
+	}
+	return false
+}
+
 type ListJournalResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Entries       []*JournalEntry        `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // the page has ended before the last entry that was asked for
-	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	Step          string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
-	JournalId     uint64                 `protobuf:"varint,5,opt,name=journal_id,json=journalId,proto3" json:"journal_id,omitempty"`    // as in JournalExcerpt
-	Count         uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`                             // entries in the journal
-	Bytes         uint64                 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // their size
-	Run           uint64                 `protobuf:"varint,8,opt,name=run,proto3" json:"run,omitempty"`                                 // how many times the function has continued as new
-	Awaited       []uint64               `protobuf:"varint,9,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`                  // while the function is suspended: the entries that it waits for
-	WaitingFor    string                 `protobuf:"bytes,10,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"` // the same, as a line of text
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Entries    []*JournalEntry        `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	More       bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // the page has ended before the last entry that was asked for
+	Index      uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	Step       string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	JournalId  uint64                 `protobuf:"varint,5,opt,name=journal_id,json=journalId,proto3" json:"journal_id,omitempty"`    // as in JournalExcerpt
+	Count      uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`                             // entries in the journal
+	Bytes      uint64                 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // their size
+	Run        uint64                 `protobuf:"varint,8,opt,name=run,proto3" json:"run,omitempty"`                                 // how many times the function has continued as new
+	Awaited    []uint64               `protobuf:"varint,9,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`                  // while the function is suspended: the entries that it waits for
+	WaitingFor string                 `protobuf:"bytes,10,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"` // the same, as a line of text
+	// The step that is running (STARTED), or whose last attempt has failed (RETRY). It is no entry yet.
+	Current       *JournalEntry `protobuf:"bytes,11,opt,name=current,proto3" json:"current,omitempty"`
+	Held          string        `protobuf:"bytes,12,opt,name=held,proto3" json:"held,omitempty"`      // why the function is held; "": it is not
+	Undone        uint32        `protobuf:"varint,13,opt,name=undone,proto3" json:"undone,omitempty"` // as in Assignment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5327,6 +5489,27 @@ func (x *ListJournalResponse) GetWaitingFor() string {
 		return x.WaitingFor
 	}
 	return ""
+}
+
+func (x *ListJournalResponse) GetCurrent() *JournalEntry {
+	if x != nil {
+		return x.Current
+	}
+	return nil
+}
+
+func (x *ListJournalResponse) GetHeld() string {
+	if x != nil {
+		return x.Held
+	}
+	return ""
+}
+
+func (x *ListJournalResponse) GetUndone() uint32 {
+	if x != nil {
+		return x.Undone
+	}
+	return 0
 }
 
 type ListWorkersRequest struct {
@@ -7683,13 +7866,17 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tnamespace\x18\x03 \x01(\tR\tnamespace\"?\n" +
 	"\x11CancelJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"?\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"S\n" +
 	"\x0fRetryJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\">\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\tR\x04from\"q\n" +
 	"\x10RetryJobResponse\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x83\x01\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1d\n" +
+	"\n" +
+	"from_entry\x18\x03 \x01(\x04R\tfromEntry\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\"\x83\x01\n" +
 	"\x0fStartJobRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\"\n" +
@@ -7799,7 +7986,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tunstarted\x18\a \x01(\bR\tunstarted\x12+\n" +
 	"\areplies\x18F \x03(\v2\x11.fanfold.v1.ReplyR\areplies\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
-	"\aoutcome\"\xc9\x02\n" +
+	"\aoutcome\"\xe2\x02\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
@@ -7810,13 +7997,15 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05stuck\x18% \x01(\bR\x05stuck\x12\x14\n" +
 	"\x05crash\x18& \x01(\bR\x05crash\x12&\n" +
 	"\x0frate_limited_ms\x18\x19 \x01(\x03R\rrateLimitedMs\x12-\n" +
-	"\x04step\x184 \x01(\v2\x19.fanfold.v1.JournalRecordR\x04step\"\xe8\x01\n" +
+	"\x04step\x184 \x01(\v2\x19.fanfold.v1.JournalRecordR\x04step\x12\x17\n" +
+	"\aheld_at\x185 \x01(\x04R\x06heldAt\"\x91\x02\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
 	"\x04acks\x18\x03 \x03(\v2\x0f.fanfold.v1.AckR\x04acks\x12,\n" +
 	"\arevokes\x18\x04 \x03(\v2\x12.fanfold.v1.RevokeR\arevokes\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xc1\x02\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\x12'\n" +
+	"\x0fcluster_version\x18\x06 \x01(\rR\x0eclusterVersion\"\xc1\x02\n" +
 	"\aWelcome\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x0e\n" +
 	"\x02id\x18\x14 \x01(\x04R\x02id\x12\x15\n" +
@@ -7873,7 +8062,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06Revoke\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x182 \x01(\tR\x06reason\"\xeb\x02\n" +
+	"\x06reason\x182 \x01(\tR\x06reason\"\x84\x04\n" +
 	"\fJournalWrite\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12\x1a\n" +
@@ -7886,7 +8075,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05await\x18\t \x03(\x04R\x05await\x120\n" +
 	"\n" +
 	"next_input\x18\n" +
-	" \x01(\v2\x11.fanfold.v1.ValueR\tnextInput\"\x99\x03\n" +
+	" \x01(\v2\x11.fanfold.v1.ValueR\tnextInput\x12\x16\n" +
+	"\x06strict\x18\v \x01(\bR\x06strict\x12\x1f\n" +
+	"\vcalls_below\x18\f \x01(\x04R\n" +
+	"callsBelow\x126\n" +
+	"\n" +
+	"more_cases\x18\r \x03(\v2\x17.fanfold.v1.JournalCaseR\tmoreCases\x12&\n" +
+	"\x0fstep_timeout_ms\x18\x0e \x01(\x03R\rstepTimeoutMs\"\xe2\x03\n" +
 	"\rJournalRecord\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -7903,15 +8098,19 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	" \x01(\v2\x16.fanfold.v1.JobOptionsR\aoptions\x12\x19\n" +
 	"\bdelay_ms\x18\v \x01(\x03R\adelayMs\x12-\n" +
 	"\x05cases\x18\f \x03(\v2\x17.fanfold.v1.JournalCaseR\x05cases\x12\x16\n" +
-	"\x06undoes\x18\r \x01(\x04R\x06undoes\";\n" +
+	"\x06undoes\x18\r \x01(\x04R\x06undoes\x12\x17\n" +
+	"\atook_ms\x18\x0e \x01(\x03R\x06tookMs\x12\x14\n" +
+	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
+	"\arequest\x18\x10 \x01(\fR\arequest\";\n" +
 	"\vJournalCase\x12\x14\n" +
 	"\x05entry\x18\x01 \x01(\x04R\x05entry\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\tR\x06signal\"|\n" +
+	"\x06signal\x18\x02 \x01(\tR\x06signal\"\x96\x01\n" +
 	"\x0eJournalExcerpt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x10\n" +
 	"\x03run\x18\x03 \x01(\x04R\x03run\x122\n" +
-	"\aentries\x18\x04 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\"\xb0\x03\n" +
+	"\aentries\x18\x04 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x18\n" +
+	"\arunning\x18\x05 \x03(\x04R\arunning\"\xcf\x04\n" +
 	"\fJournalEntry\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
@@ -7934,11 +8133,17 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05cases\x18\x0e \x03(\tR\x05cases\x12\x16\n" +
 	"\x06winner\x18\x0f \x01(\rR\x06winner\x12\x10\n" +
 	"\x03sum\x18\x10 \x01(\x04R\x03sum\x12\x14\n" +
-	"\x05added\x18\x11 \x01(\bR\x05added\"8\n" +
+	"\x05added\x18\x11 \x01(\bR\x05added\x12)\n" +
+	"\x03won\x18\x12 \x01(\v2\x17.fanfold.v1.JournalCaseR\x03won\x12\x17\n" +
+	"\atook_ms\x18\x13 \x01(\x03R\x06tookMs\x12\x1e\n" +
+	"\bdelay_ms\x18\x14 \x01(\x03H\x00R\adelayMs\x88\x01\x01\x12\x14\n" +
+	"\x05order\x18\x15 \x01(\x04R\x05order\x12\x16\n" +
+	"\x06copied\x18\x16 \x01(\bR\x06copiedB\v\n" +
+	"\t_delay_ms\"8\n" +
 	"\n" +
 	"JournalRef\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\x93\x02\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb6\x02\n" +
 	"\x12ListJournalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -7949,7 +8154,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tpage_size\x18\a \x01(\rR\bpageSize\x12\x1f\n" +
 	"\vwith_values\x18\b \x01(\bR\n" +
 	"withValues\x129\n" +
-	"\vconsistency\x18\t \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"\x9f\x02\n" +
+	"\vconsistency\x18\t \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
+	"\fwith_current\x18\n" +
+	" \x01(\bR\vwithCurrent\"\xff\x02\n" +
 	"\x13ListJournalResponse\x122\n" +
 	"\aentries\x18\x01 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
@@ -7963,7 +8170,10 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\aawaited\x18\t \x03(\x04R\aawaited\x12\x1f\n" +
 	"\vwaiting_for\x18\n" +
 	" \x01(\tR\n" +
-	"waitingFor\"\x90\x01\n" +
+	"waitingFor\x122\n" +
+	"\acurrent\x18\v \x01(\v2\x18.fanfold.v1.JournalEntryR\acurrent\x12\x12\n" +
+	"\x04held\x18\f \x01(\tR\x04held\x12\x16\n" +
+	"\x06undone\x18\r \x01(\rR\x06undone\"\x90\x01\n" +
 	"\x12ListWorkersRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
@@ -8624,236 +8834,239 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	51,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
 	8,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
 	100, // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	100, // 78: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	7,   // 79: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	101, // 80: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	52,  // 81: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	54,  // 82: fanfold.v1.JournalExcerpt.entries:type_name -> fanfold.v1.JournalEntry
-	7,   // 83: fanfold.v1.JournalEntry.error:type_name -> fanfold.v1.TaskError
-	92,  // 84: fanfold.v1.ListJournalRequest.consistency:type_name -> fanfold.v1.Consistency
-	54,  // 85: fanfold.v1.ListJournalResponse.entries:type_name -> fanfold.v1.JournalEntry
-	92,  // 86: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	60,  // 87: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	41,  // 88: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	41,  // 89: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	42,  // 90: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	89,  // 91: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	41,  // 92: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	102, // 93: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	92,  // 94: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	103, // 95: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	70,  // 96: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	71,  // 97: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	64,  // 98: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	65,  // 99: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	68,  // 100: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	69,  // 101: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	67,  // 102: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	0,   // 103: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 104: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 105: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	11,  // 106: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 107: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	104, // 108: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	105, // 109: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	106, // 110: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	107, // 111: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	18,  // 112: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	21,  // 113: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	23,  // 114: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	25,  // 115: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	108, // 116: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	27,  // 117: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	109, // 118: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	110, // 119: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	111, // 120: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	112, // 121: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	113, // 122: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	114, // 123: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	115, // 124: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	116, // 125: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	117, // 126: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	118, // 127: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	9,   // 128: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	119, // 129: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 130: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 131: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 132: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 133: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 134: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 135: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 136: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	58,  // 137: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	61,  // 138: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	63,  // 139: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	72,  // 140: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	74,  // 141: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	76,  // 142: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	78,  // 143: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	80,  // 144: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	82,  // 145: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	120, // 146: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	121, // 147: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	122, // 148: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	123, // 149: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	124, // 150: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	125, // 151: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	126, // 152: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	127, // 153: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	128, // 154: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	129, // 155: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	130, // 156: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	131, // 157: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	132, // 158: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	133, // 159: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	134, // 160: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	135, // 161: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	136, // 162: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	137, // 163: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	138, // 164: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	139, // 165: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	140, // 166: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	141, // 167: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	142, // 168: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	143, // 169: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	144, // 170: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	145, // 171: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	146, // 172: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	147, // 173: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	148, // 174: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	149, // 175: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	150, // 176: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	151, // 177: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	152, // 178: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	153, // 179: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	154, // 180: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	155, // 181: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	156, // 182: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	157, // 183: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	158, // 184: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	159, // 185: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	160, // 186: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	161, // 187: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	162, // 188: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	163, // 189: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	164, // 190: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	165, // 191: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	56,  // 192: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	166, // 193: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	167, // 194: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	168, // 195: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	169, // 196: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	170, // 197: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	171, // 198: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	172, // 199: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	173, // 200: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	174, // 201: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	175, // 202: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 203: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 204: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 205: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	12,  // 206: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 207: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	176, // 208: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	177, // 209: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	178, // 210: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	179, // 211: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	19,  // 212: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 213: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 214: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 215: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	180, // 216: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 217: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	181, // 218: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	182, // 219: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	183, // 220: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	184, // 221: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	185, // 222: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	186, // 223: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	187, // 224: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	188, // 225: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	189, // 226: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	190, // 227: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	10,  // 228: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	191, // 229: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 230: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 231: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 232: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 233: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 234: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 235: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 236: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	59,  // 237: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	62,  // 238: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	66,  // 239: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	73,  // 240: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	75,  // 241: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	77,  // 242: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	79,  // 243: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	81,  // 244: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	83,  // 245: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	192, // 246: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	193, // 247: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	194, // 248: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	195, // 249: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	196, // 250: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	197, // 251: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	198, // 252: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	199, // 253: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	200, // 254: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	201, // 255: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	202, // 256: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	203, // 257: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	204, // 258: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	205, // 259: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	206, // 260: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	207, // 261: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	208, // 262: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	209, // 263: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	210, // 264: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	211, // 265: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	212, // 266: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	213, // 267: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	214, // 268: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	215, // 269: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	216, // 270: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	217, // 271: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	218, // 272: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	219, // 273: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	220, // 274: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	221, // 275: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	222, // 276: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	223, // 277: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	224, // 278: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	225, // 279: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	226, // 280: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	227, // 281: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	228, // 282: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	229, // 283: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	230, // 284: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	231, // 285: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	232, // 286: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	233, // 287: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	234, // 288: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	235, // 289: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	236, // 290: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	237, // 291: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	57,  // 292: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	238, // 293: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	239, // 294: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	240, // 295: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	241, // 296: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	242, // 297: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	243, // 298: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	244, // 299: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	245, // 300: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	246, // 301: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	247, // 302: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	203, // [203:303] is the sub-list for method output_type
-	103, // [103:203] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	52,  // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	100, // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	7,   // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	101, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	52,  // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	54,  // 83: fanfold.v1.JournalExcerpt.entries:type_name -> fanfold.v1.JournalEntry
+	7,   // 84: fanfold.v1.JournalEntry.error:type_name -> fanfold.v1.TaskError
+	52,  // 85: fanfold.v1.JournalEntry.won:type_name -> fanfold.v1.JournalCase
+	92,  // 86: fanfold.v1.ListJournalRequest.consistency:type_name -> fanfold.v1.Consistency
+	54,  // 87: fanfold.v1.ListJournalResponse.entries:type_name -> fanfold.v1.JournalEntry
+	54,  // 88: fanfold.v1.ListJournalResponse.current:type_name -> fanfold.v1.JournalEntry
+	92,  // 89: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	60,  // 90: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	41,  // 91: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	41,  // 92: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	42,  // 93: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	89,  // 94: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	41,  // 95: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	102, // 96: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	92,  // 97: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	103, // 98: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	70,  // 99: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	71,  // 100: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	64,  // 101: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	65,  // 102: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	68,  // 103: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	69,  // 104: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	67,  // 105: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	0,   // 106: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 107: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 108: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	11,  // 109: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	16,  // 110: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	104, // 111: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	105, // 112: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	106, // 113: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	107, // 114: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	18,  // 115: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	21,  // 116: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	23,  // 117: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	25,  // 118: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	108, // 119: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	27,  // 120: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	109, // 121: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	110, // 122: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	111, // 123: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	112, // 124: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	113, // 125: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	114, // 126: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	115, // 127: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	116, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	117, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	118, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	9,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	119, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	29,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	31,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	33,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	36,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	37,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	38,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	58,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	61,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	63,  // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	72,  // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	74,  // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	76,  // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	78,  // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	80,  // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	82,  // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	120, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	121, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	122, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	123, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	124, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	125, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	126, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	127, // 156: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	128, // 157: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	129, // 158: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	130, // 159: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	131, // 160: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	132, // 161: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	133, // 162: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	134, // 163: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	135, // 164: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	136, // 165: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	137, // 166: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	138, // 167: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	139, // 168: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	140, // 169: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	141, // 170: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	142, // 171: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	143, // 172: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	144, // 173: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	145, // 174: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	146, // 175: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	147, // 176: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	148, // 177: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	149, // 178: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	150, // 179: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	151, // 180: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	152, // 181: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	153, // 182: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	154, // 183: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	155, // 184: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	156, // 185: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	157, // 186: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	158, // 187: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	159, // 188: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	160, // 189: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	161, // 190: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	162, // 191: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	163, // 192: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	164, // 193: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	165, // 194: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	56,  // 195: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	166, // 196: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	167, // 197: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	168, // 198: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	169, // 199: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	170, // 200: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	171, // 201: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	172, // 202: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	173, // 203: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	174, // 204: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	175, // 205: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 206: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 207: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 208: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	12,  // 209: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	17,  // 210: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	176, // 211: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	177, // 212: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	178, // 213: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	179, // 214: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	19,  // 215: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	22,  // 216: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	24,  // 217: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	26,  // 218: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	180, // 219: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	28,  // 220: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	181, // 221: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	182, // 222: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	183, // 223: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	184, // 224: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	185, // 225: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	186, // 226: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	187, // 227: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	188, // 228: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	189, // 229: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	190, // 230: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	10,  // 231: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	191, // 232: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	30,  // 233: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	32,  // 234: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	34,  // 235: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	45,  // 236: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 237: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	45,  // 238: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 239: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	59,  // 240: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	62,  // 241: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	66,  // 242: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	73,  // 243: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	75,  // 244: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	77,  // 245: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	79,  // 246: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	81,  // 247: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	83,  // 248: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	192, // 249: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	193, // 250: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	194, // 251: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	195, // 252: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	196, // 253: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	197, // 254: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	198, // 255: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	199, // 256: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	200, // 257: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	201, // 258: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	202, // 259: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	203, // 260: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	204, // 261: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	205, // 262: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	206, // 263: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	207, // 264: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	208, // 265: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	209, // 266: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	210, // 267: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	211, // 268: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	212, // 269: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	213, // 270: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	214, // 271: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	215, // 272: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	216, // 273: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	217, // 274: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	218, // 275: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	219, // 276: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	220, // 277: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	221, // 278: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	222, // 279: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	223, // 280: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	224, // 281: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	225, // 282: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	226, // 283: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	227, // 284: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	228, // 285: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	229, // 286: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	230, // 287: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	231, // 288: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	232, // 289: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	233, // 290: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	234, // 291: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	235, // 292: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	236, // 293: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	237, // 294: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	57,  // 295: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	238, // 296: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	239, // 297: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	240, // 298: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	241, // 299: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	242, // 300: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	243, // 301: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	244, // 302: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	245, // 303: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	246, // 304: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	247, // 305: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	206, // [206:306] is the sub-list for method output_type
+	106, // [106:206] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -8888,6 +9101,7 @@ func file_v1_fanfold_proto_init() {
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
 	}
+	file_v1_fanfold_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -570,7 +570,7 @@ type ForkJobRequest struct {
 	Id        string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the original job
 	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	// The first step to run again. Later steps and steps that had not succeeded run too. "": all
-	// steps.
+	// steps. If no step has this name, it is a journal entry, as in RetryJobRequest.
 	From    string            `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
 	Input   *Value            `protobuf:"bytes,4,opt,name=input,proto3" json:"input,omitempty"`                                                                               // the new job's input; absent: that of the original job
 	Results map[string][]byte `protobuf:"bytes,5,rep,name=results,proto3" json:"results,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // JSON documents that replace the results of earlier steps
@@ -708,7 +708,8 @@ type PreviewRerunRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Fork          *ForkPreview           `protobuf:"bytes,3,opt,name=fork,proto3" json:"fork,omitempty"` // set: preview a fork; absent: preview a retry
+	Fork          *ForkPreview           `protobuf:"bytes,3,opt,name=fork,proto3" json:"fork,omitempty"`                            // set: preview a fork; absent: preview a retry
+	RetryFrom     string                 `protobuf:"bytes,4,opt,name=retry_from,json=retryFrom,proto3" json:"retry_from,omitempty"` // as RetryJobRequest.from
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -762,6 +763,13 @@ func (x *PreviewRerunRequest) GetFork() *ForkPreview {
 		return x.Fork
 	}
 	return nil
+}
+
+func (x *PreviewRerunRequest) GetRetryFrom() string {
+	if x != nil {
+		return x.RetryFrom
+	}
+	return ""
 }
 
 // ForkPreview describes the fork to preview. Its fields are those of ForkJobRequest.
@@ -1037,11 +1045,13 @@ const file_v1_steer_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\"7\n" +
 	"\x0fForkJobResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"p\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x8f\x01\n" +
 	"\x13PreviewRerunRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12+\n" +
-	"\x04fork\x18\x03 \x01(\v2\x17.fanfold.v1.ForkPreviewR\x04fork\"\xc6\x01\n" +
+	"\x04fork\x18\x03 \x01(\v2\x17.fanfold.v1.ForkPreviewR\x04fork\x12\x1d\n" +
+	"\n" +
+	"retry_from\x18\x04 \x01(\tR\tretryFrom\"\xc6\x01\n" +
 	"\vForkPreview\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12'\n" +
 	"\x05input\x18\x02 \x01(\v2\x11.fanfold.v1.ValueR\x05input\x12>\n" +

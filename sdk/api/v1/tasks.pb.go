@@ -85,6 +85,7 @@ type Progress struct {
 	Total         uint64                 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	Note          string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	Awaiting      string                 `protobuf:"bytes,5,opt,name=awaiting,proto3" json:"awaiting,omitempty"` // the job whose result the handler is blocked on; "": none
+	Step          *JournalStep           `protobuf:"bytes,6,opt,name=step,proto3" json:"step,omitempty"`         // the step that a durable function is running
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -154,6 +155,13 @@ func (x *Progress) GetAwaiting() string {
 	return ""
 }
 
+func (x *Progress) GetStep() *JournalStep {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
 type SaveTaskRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Session    uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`                         // the worker's session
@@ -168,7 +176,10 @@ type SaveTaskRequest struct {
 	// slot 0: increases with each save of the attempt; a late, older save is ignored
 	Seq uint64 `protobuf:"varint,9,opt,name=seq,proto3" json:"seq,omitempty"`
 	// a JSON document of at most 256 KiB; a task may save 1 MiB and 1,000 sub-steps in total
-	Data          []byte `protobuf:"bytes,10,opt,name=data,proto3" json:"data,omitempty"`
+	Data []byte `protobuf:"bytes,10,opt,name=data,proto3" json:"data,omitempty"`
+	// If not 0, identifies the step of a durable function, whose first save deletes those of other
+	// steps. seq then applies to all slots. From cluster version 7.
+	Owner         uint64 `protobuf:"varint,11,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -271,6 +282,13 @@ func (x *SaveTaskRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *SaveTaskRequest) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
 }
 
 type SaveTaskResponse struct {
@@ -450,6 +468,7 @@ type Saved struct {
 	Slot          uint32                 `protobuf:"varint,1,opt,name=slot,proto3" json:"slot,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	Owner         uint64                 `protobuf:"varint,4,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -503,6 +522,13 @@ func (x *Saved) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *Saved) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
 }
 
 // LogLine is one line that a task has logged.
@@ -1739,6 +1765,74 @@ func (x *KnownJob) GetPartOf() string {
 	return ""
 }
 
+type JournalStep struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Occurrence    uint64                 `protobuf:"varint,2,opt,name=occurrence,proto3" json:"occurrence,omitempty"`
+	Number        uint64                 `protobuf:"varint,3,opt,name=number,proto3" json:"number,omitempty"`                        // of the entry that it will become
+	StartedMs     int64                  `protobuf:"varint,4,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"` // by the worker's clock
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JournalStep) Reset() {
+	*x = JournalStep{}
+	mi := &file_v1_tasks_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JournalStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JournalStep) ProtoMessage() {}
+
+func (x *JournalStep) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_tasks_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JournalStep.ProtoReflect.Descriptor instead.
+func (*JournalStep) Descriptor() ([]byte, []int) {
+	return file_v1_tasks_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *JournalStep) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JournalStep) GetOccurrence() uint64 {
+	if x != nil {
+		return x.Occurrence
+	}
+	return 0
+}
+
+func (x *JournalStep) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *JournalStep) GetStartedMs() int64 {
+	if x != nil {
+		return x.StartedMs
+	}
+	return 0
+}
+
 var File_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_v1_tasks_proto_rawDesc = "" +
@@ -1747,13 +1841,14 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"fanfold.v1\x1a\fv1/job.proto\"/\n" +
 	"\x05Fence\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03pos\x18\x02 \x01(\rR\x03pos\"\x8d\x01\n" +
+	"\x03pos\x18\x02 \x01(\rR\x03pos\"\xba\x01\n" +
 	"\bProgress\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x04R\x04done\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x12\n" +
 	"\x04note\x18\x04 \x01(\tR\x04note\x12\x1a\n" +
-	"\bawaiting\x18\x05 \x01(\tR\bawaiting\"\xf3\x01\n" +
+	"\bawaiting\x18\x05 \x01(\tR\bawaiting\x12+\n" +
+	"\x04step\x18\x06 \x01(\v2\x17.fanfold.v1.JournalStepR\x04step\"\x89\x02\n" +
 	"\x0fSaveTaskRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1f\n" +
 	"\vfence_index\x18\x02 \x01(\x04R\n" +
@@ -1766,7 +1861,8 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\x04name\x18\b \x01(\tR\x04name\x12\x10\n" +
 	"\x03seq\x18\t \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04data\x18\n" +
-	" \x01(\fR\x04data\"(\n" +
+	" \x01(\fR\x04data\x12\x14\n" +
+	"\x05owner\x18\v \x01(\x04R\x05owner\"(\n" +
 	"\x10SaveTaskResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x80\x01\n" +
 	"\x10ListSavedRequest\x12\x0e\n" +
@@ -1777,11 +1873,12 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\x05stale\x18\x05 \x01(\bR\x05stale\"R\n" +
 	"\x11ListSavedResponse\x12'\n" +
 	"\x05saved\x18\x01 \x03(\v2\x11.fanfold.v1.SavedR\x05saved\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"C\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"Y\n" +
 	"\x05Saved\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"L\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\x04R\x05owner\"L\n" +
 	"\aLogLine\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\x11R\x05level\x12\x12\n" +
@@ -1892,7 +1989,15 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\x04jobs\x18\x03 \x03(\v2\x14.fanfold.v1.KnownJobR\x04jobs\"3\n" +
 	"\bKnownJob\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
-	"\apart_of\x18\x02 \x01(\tR\x06partOfB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\apart_of\x18\x02 \x01(\tR\x06partOf\"x\n" +
+	"\vJournalStep\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"occurrence\x18\x02 \x01(\x04R\n" +
+	"occurrence\x12\x16\n" +
+	"\x06number\x18\x03 \x01(\x04R\x06number\x12\x1d\n" +
+	"\n" +
+	"started_ms\x18\x04 \x01(\x03R\tstartedMsB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_tasks_proto_rawDescOnce sync.Once
@@ -1906,7 +2011,7 @@ func file_v1_tasks_proto_rawDescGZIP() []byte {
 	return file_v1_tasks_proto_rawDescData
 }
 
-var file_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_v1_tasks_proto_goTypes = []any{
 	(*Fence)(nil),               // 0: fanfold.v1.Fence
 	(*Progress)(nil),            // 1: fanfold.v1.Progress
@@ -1931,29 +2036,31 @@ var file_v1_tasks_proto_goTypes = []any{
 	(*KnownJobsRequest)(nil),    // 20: fanfold.v1.KnownJobsRequest
 	(*KnownJobsResponse)(nil),   // 21: fanfold.v1.KnownJobsResponse
 	(*KnownJob)(nil),            // 22: fanfold.v1.KnownJob
-	nil,                         // 23: fanfold.v1.TellJobRequest.AttributesEntry
-	(Consistency)(0),            // 24: fanfold.v1.Consistency
+	(*JournalStep)(nil),         // 23: fanfold.v1.JournalStep
+	nil,                         // 24: fanfold.v1.TellJobRequest.AttributesEntry
+	(Consistency)(0),            // 25: fanfold.v1.Consistency
 }
 var file_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: fanfold.v1.Progress.fence:type_name -> fanfold.v1.Fence
-	6,  // 1: fanfold.v1.ListSavedResponse.saved:type_name -> fanfold.v1.Saved
-	10, // 2: fanfold.v1.ListLogsResponse.entries:type_name -> fanfold.v1.TaskLogEntry
-	7,  // 3: fanfold.v1.TaskLogEntry.line:type_name -> fanfold.v1.LogLine
-	14, // 4: fanfold.v1.ExplainTaskResponse.reasons:type_name -> fanfold.v1.Reason
-	13, // 5: fanfold.v1.ExplainTaskResponse.chain:type_name -> fanfold.v1.Blocker
-	14, // 6: fanfold.v1.Blocker.reasons:type_name -> fanfold.v1.Reason
-	0,  // 7: fanfold.v1.Reason.fence:type_name -> fanfold.v1.Fence
-	1,  // 8: fanfold.v1.Reason.progress:type_name -> fanfold.v1.Progress
-	0,  // 9: fanfold.v1.TellJobRequest.fence:type_name -> fanfold.v1.Fence
-	23, // 10: fanfold.v1.TellJobRequest.attributes:type_name -> fanfold.v1.TellJobRequest.AttributesEntry
-	24, // 11: fanfold.v1.ListShownRequest.consistency:type_name -> fanfold.v1.Consistency
-	19, // 12: fanfold.v1.ListShownResponse.shown:type_name -> fanfold.v1.Shown
-	22, // 13: fanfold.v1.KnownJobsResponse.jobs:type_name -> fanfold.v1.KnownJob
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	23, // 1: fanfold.v1.Progress.step:type_name -> fanfold.v1.JournalStep
+	6,  // 2: fanfold.v1.ListSavedResponse.saved:type_name -> fanfold.v1.Saved
+	10, // 3: fanfold.v1.ListLogsResponse.entries:type_name -> fanfold.v1.TaskLogEntry
+	7,  // 4: fanfold.v1.TaskLogEntry.line:type_name -> fanfold.v1.LogLine
+	14, // 5: fanfold.v1.ExplainTaskResponse.reasons:type_name -> fanfold.v1.Reason
+	13, // 6: fanfold.v1.ExplainTaskResponse.chain:type_name -> fanfold.v1.Blocker
+	14, // 7: fanfold.v1.Blocker.reasons:type_name -> fanfold.v1.Reason
+	0,  // 8: fanfold.v1.Reason.fence:type_name -> fanfold.v1.Fence
+	1,  // 9: fanfold.v1.Reason.progress:type_name -> fanfold.v1.Progress
+	0,  // 10: fanfold.v1.TellJobRequest.fence:type_name -> fanfold.v1.Fence
+	24, // 11: fanfold.v1.TellJobRequest.attributes:type_name -> fanfold.v1.TellJobRequest.AttributesEntry
+	25, // 12: fanfold.v1.ListShownRequest.consistency:type_name -> fanfold.v1.Consistency
+	19, // 13: fanfold.v1.ListShownResponse.shown:type_name -> fanfold.v1.Shown
+	22, // 14: fanfold.v1.KnownJobsResponse.jobs:type_name -> fanfold.v1.KnownJob
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_v1_tasks_proto_init() }
@@ -1971,7 +2078,7 @@ func file_v1_tasks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_tasks_proto_rawDesc), len(file_v1_tasks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -39,6 +40,9 @@ func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string, ve
 	c := &m.write
 	c.Session, c.Fence, c.Task = session, &m.fence, &m.task
 	c.Sequence, c.After, c.Cancel, c.Suspend, c.Await = w.Sequence, w.After, w.Cancel, w.Suspend, w.Await
+	if version >= fsm.VersionHolds {
+		c.Strict, c.CallsBelow, c.MoreCases, c.StepTimeoutMs = w.Strict, w.CallsBelow, journalCases(w.MoreCases), w.StepTimeoutMs
+	}
 	var refusal *fsm.Refusal
 	if err := fillJournalWrite(c, w, scope, version); errors.As(err, &refusal) {
 		return nil, refusal
@@ -51,6 +55,9 @@ func ParseJournalWrite(session uint64, w *apiv1.JournalWrite, scope []string, ve
 func fillJournalWrite(c *fsmpb.WriteJournal, w *apiv1.JournalWrite, scope []string, version uint32) (err error) {
 	for _, r := range w.Records {
 		out := journalRecord(r)
+		if version < fsm.VersionHolds {
+			out.TookMs, out.Retry, out.Request = 0, nil, nil
+		}
 		if r.GetValue() != nil {
 			if out.Value, err = ParseValue("the value", r.Value); err != nil {
 				return err
@@ -80,13 +87,18 @@ func journalRecord(r *apiv1.JournalRecord) *fsmpb.JournalRecord {
 	out := &fsmpb.JournalRecord{
 		Kind: uint32(fsm.ParseJournalEntryKind(r.GetKind())), Name: r.GetName(), Occurrence: r.GetOccurrence(), Sum: r.GetSum(), Added: r.GetAdded(),
 		Handles: r.GetHandles(), Graph: r.GetGraph(), DelayMs: r.GetDelayMs(), Undoes: r.GetUndoes(),
+		Cases: journalCases(r.GetCases()), TookMs: r.GetTookMs(), Retry: r.GetRetry(), Request: r.GetRequest(),
 	}
 	if r.GetError() != nil {
 		out.Error = errorOf(r.Error)
 		out.Error.Stack = ""
 	}
-	for _, c := range r.GetCases() {
-		out.Cases = append(out.Cases, &fsmpb.JournalCase{Entry: c.GetEntry(), Signal: c.GetSignal()})
+	return out
+}
+
+func journalCases(all []*apiv1.JournalCase) (out []*fsmpb.JournalCase) {
+	for _, c := range all {
+		out = append(out, &fsmpb.JournalCase{Entry: c.GetEntry(), Signal: c.GetSignal()})
 	}
 	return out
 }
@@ -104,7 +116,7 @@ func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
 	if x == nil {
 		return nil
 	}
-	out := &apiv1.JournalExcerpt{Id: x.ID, Count: x.Count, Run: x.Run}
+	out := &apiv1.JournalExcerpt{Id: x.ID, Count: x.Count, Run: x.Run, Running: x.Running}
 	for _, e := range x.Entries {
 		out.Entries = append(out.Entries, journalEntry(e, true))
 	}
@@ -115,7 +127,17 @@ func journalExcerpt(x *fsm.JournalExcerpt) *apiv1.JournalExcerpt {
 func journalEntry(e fsm.JournalEntry, withValue bool) *apiv1.JournalEntry {
 	out := &apiv1.JournalEntry{
 		Number: e.Number, Kind: e.Kind.String(), Name: e.Name, Occurrence: e.Occurrence, State: "WAITING",
-		Size: e.Value.Size(), Winner: uint32(e.Winner), Sum: e.Sum, Added: e.Added,
+		Size: e.Value.Size(), Winner: uint32(e.Winner), Sum: e.Sum, Added: e.Added, Copied: e.Copied,
+	}
+	switch out.Kind {
+	case "call":
+		out.Order = e.Seq
+	case "timer", "signal", "reply":
+		out.DelayMs = new(max(e.DueMS-e.StartedMS, 0))
+	case "first":
+		if e.Finished() {
+			out.Won = &apiv1.JournalCase{Entry: e.Cases[0].Entry, Signal: e.Cases[0].Signal}
+		}
 	}
 	switch {
 	case e.Err != nil:
@@ -138,6 +160,7 @@ func Journal(page *fsm.JournalView, withValues bool) *apiv1.ListJournalResponse 
 	h := &page.Header
 	res := &apiv1.ListJournalResponse{
 		More: page.More, Step: page.Step, JournalId: h.ID, Count: h.Count, Bytes: h.Bytes, Run: h.Run, WaitingFor: page.Waiting,
+		Held: page.Held, Undone: page.Undone,
 	}
 	if page.Waiting != "" {
 		res.Awaited = h.Awaited
@@ -145,10 +168,37 @@ func Journal(page *fsm.JournalView, withValues bool) *apiv1.ListJournalResponse 
 	for _, e := range page.Entries {
 		out := journalEntry(e.NumberedEntry, withValues)
 		out.StartedMs, out.FinishedMs, out.DueMs, out.Cases = e.StartedMS, e.FinishedMS, e.DueMS, e.CaseNames
+		out.TookMs = e.TookMS
+		if out.DelayMs != nil {
+			out.DelayMs = &e.DelayMS // a change of the wall clock must not affect it
+		}
 		if page.Ended && !e.Finished() {
 			out.State = "CANCELED"
 		}
 		res.Entries = append(res.Entries, out)
 	}
 	return res
+}
+
+// FailingStep converts the step of a journal that waits for another attempt, or returns nil.
+func FailingStep(page *fsm.JournalView) *apiv1.JournalEntry {
+	if page.Failing == nil {
+		return nil
+	}
+	out := journalEntry(fsm.JournalEntry{Number: page.Header.Count + 1, Entry: page.Failing}, false)
+	out.State, out.StartedMs = "RETRY", page.Failing.StartedMS
+	return out
+}
+
+// ParseJournalStep converts the step that a worker reports as running. s may be nil.
+func ParseJournalStep(s *apiv1.JournalStep) engine.JournalStep {
+	return engine.JournalStep{Name: Truncate(s.GetName(), dag.MaxName), Occurrence: s.GetOccurrence(), Number: s.GetNumber(), StartedMS: s.GetStartedMs()}
+}
+
+// JournalStep is the inverse of ParseJournalStep.
+func JournalStep(s engine.JournalStep) *apiv1.JournalStep {
+	if s.Name == "" {
+		return nil
+	}
+	return &apiv1.JournalStep{Name: s.Name, Occurrence: s.Occurrence, Number: s.Number, StartedMs: s.StartedMS}
 }

@@ -1,0 +1,187 @@
+package job
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// EntryKind says what a journal entry records. The numbers are stored: append only.
+type EntryKind uint8
+
+const (
+	EntryStep         EntryKind = 1 // code that the function's worker ran
+	EntryCall         EntryKind = 2 // a child job
+	EntryTimer        EntryKind = 3
+	EntrySignal       EntryKind = 4
+	EntryFirst        EntryKind = 5 // which of several cases finished first
+	EntryCompensation EntryKind = 6 // a task to run if the job fails
+	EntryInput        EntryKind = 7 // the input of a run after continue-as-new; always entry 1
+	EntryMarker       EntryKind = 8 // a decision of the function's code; from meta.VersionHolds
+	EntryReply        EntryKind = 9 // the outcome of the request that the entry before has sent; likewise
+)
+
+var entryKindNames = []string{"", "step", "call", "timer", "signal", "first", "compensation", "input", "marker", "reply"}
+
+// String returns the name that users see.
+func (k EntryKind) String() string { return entryKindNames[k] }
+
+// ParseEntryKind is the inverse of EntryKind.String. It returns 0 for an unknown name.
+func ParseEntryKind(name string) EntryKind {
+	return EntryKind(max(slices.Index(entryKindNames, name), 0))
+}
+
+// Entry is one operation of a durable function. Its worker appends it, and it finishes once: at
+// once, or when the cluster has its outcome. Times are elapsed times in unix milliseconds.
+type Entry struct {
+	Kind       EntryKind
+	Name       string
+	Occurrence uint64
+	Sum        uint64 // only the worker interprets Sum and Added
+	Added      bool
+
+	StartedMS  int64
+	FinishedMS int64 // 0: not finished
+	DueMS      int64 // EntryTimer; EntrySignal and EntryReply with a timeout
+	// Seq orders the calls by when they finished. For a received signal it is the arrival number.
+	Seq uint64
+
+	Value Value        // empty if the entry has none
+	Err   *fsmpb.Error // nil unless it has failed
+
+	Child record.JobID // EntryCall; zero if the job could not be created. EntryReply: the recipient
+	// HandledBy is the entry with which the function went on after it had seen this call fail, or
+	// had canceled it. It is 0 if the function has not.
+	HandledBy uint64
+	Undoable  bool   // EntryCompensation, and an EntryCall whose child may need compensation
+	Graph     []byte // EntryCompensation: a graph with the one task
+	Undoes    uint64 // EntryCompensation: the earlier entry that it undoes, or 0
+
+	Cases  []Case // EntryFirst; only the winner once it has finished
+	Winner uint64 // EntryFirst: the winner's position among all cases
+
+	Request record.KeyHash // EntryReply
+	TookMS  int64          // EntryStep: the duration of its last attempt; 0 if unknown
+	Copied  bool           // a fork has taken it over, and does not compensate it
+}
+
+// Case is one alternative of an EntryFirst: an earlier call or timer, or a signal.
+type Case struct {
+	Entry  uint64
+	Signal string
+}
+
+// Finished reports whether the entry has its outcome.
+func (x *Entry) Finished() bool { return x.FinishedMS != 0 }
+
+// ErrorWaitTimeout is the error type of a signal or reply whose timeout has expired.
+const ErrorWaitTimeout = "fanfold.SignalTimeout"
+
+// RetriedIfLast reports whether a retry of the job removes the entry from the end of its journal. A
+// wait that was interrupted thus starts again, and so does its timeout.
+func (x *Entry) RetriedIfLast() bool {
+	switch x.Kind {
+	case EntrySignal, EntryReply:
+		return !x.Finished() || x.Err.GetType() == ErrorWaitTimeout
+	case EntryCall:
+		return false
+	}
+	return x.Err != nil
+}
+
+// Signal returns the name of the signal that the entry has consumed, or "".
+func (x *Entry) Signal() string {
+	switch {
+	case !x.Finished() || x.Err != nil:
+		return ""
+	case x.Kind == EntrySignal:
+		return x.Name
+	case x.Kind == EntryFirst:
+		return x.Cases[0].Signal
+	}
+	return ""
+}
+
+// Size returns what the entry adds to Journal.Bytes and to the size of its job.
+func (x *Entry) Size() uint64 {
+	return x.Value.Size() + uint64(len(x.Name)+len(x.Graph)+len(x.Err.GetMessage())+len(x.Err.GetDetails()))
+}
+
+func (x *Entry) Encode() []byte {
+	e := record.NewEncoder(56 + len(x.Name) + len(x.Value.Inline) + len(x.Graph))
+	e.Byte(byte(x.Kind))
+	e.Str(x.Name)
+	e.Uint(x.Occurrence)
+	e.Uint(x.Sum)
+	e.Bool(x.Added)
+	e.Int(x.StartedMS)
+	e.Int(x.FinishedMS)
+	e.Int(x.DueMS)
+	e.Uint(x.Seq)
+	encodeValue(&e, x.Value)
+	e.Bool(x.Err != nil)
+	if x.Err != nil {
+		e.Str(x.Err.Type)
+		e.Str(x.Err.Message)
+		e.Str(x.Err.Details)
+	}
+	switch x.Kind {
+	case EntryCall:
+		e.Raw(x.Child[:])
+		e.Uint(x.HandledBy)
+		e.Bool(x.Undoable)
+	case EntryCompensation:
+		e.Bytes(x.Graph)
+		e.Uint(x.Undoes)
+	case EntryFirst:
+		e.Uint(x.Winner)
+		e.Uint(uint64(len(x.Cases)))
+		for _, c := range x.Cases {
+			e.Uint(c.Entry)
+			e.Str(c.Signal)
+		}
+	case EntryReply:
+		e.Raw(x.Request[:])
+		e.Raw(x.Child[:])
+	}
+	if x.TookMS != 0 || x.Copied {
+		e.Int(x.TookMS)
+		e.Bool(x.Copied)
+	}
+	return e
+}
+
+// DecodeEntry decodes an entry, whose value and graph point into b.
+func DecodeEntry(b []byte) *Entry {
+	d := record.NewDecoder("journal entry", b)
+	x := &Entry{
+		Kind: EntryKind(d.Byte()), Name: d.Str(), Occurrence: d.Uint(), Sum: d.Uint(), Added: d.Bool(),
+		StartedMS: d.Int(), FinishedMS: d.Int(), DueMS: d.Int(), Seq: d.Uint(), Value: decodeValue(d),
+	}
+	if d.Bool() {
+		x.Err = &fsmpb.Error{Type: d.Str(), Message: d.Str(), Details: d.Str()}
+	}
+	switch x.Kind {
+	case EntryCall:
+		copy(x.Child[:], d.Raw(len(x.Child)))
+		x.HandledBy, x.Undoable = d.Uint(), d.Bool()
+	case EntryCompensation:
+		x.Graph, x.Undoes, x.Undoable = d.Bytes(), d.Uint(), true
+	case EntryFirst:
+		x.Winner = d.Uint()
+		for n := d.Uint(); n > 0 && !d.Bad; n-- {
+			x.Cases = append(x.Cases, Case{d.Uint(), d.Str()})
+		}
+	case EntryReply:
+		copy(x.Request[:], d.Raw(len(x.Request)))
+		copy(x.Child[:], d.Raw(len(x.Child)))
+	}
+	if len(d.B) > 0 && !d.Bad {
+		x.TookMS, x.Copied = d.Int(), d.Bool()
+		x.Undoable = x.Undoable && !x.Copied
+	}
+	d.Bad = d.Bad || x.Kind < EntryStep || x.Kind > EntryReply
+	d.End()
+	return x
+}

@@ -1,0 +1,102 @@
+package journal
+
+import (
+	"cmp"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// FailTask is worker.FailTask, except that the last failure of a function's step does not kill the
+// task. The error is recorded, and the function runs again to handle it. The report may also hold
+// the function.
+func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
+	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)
+	if c.Step == nil && !holds || !t.Since(meta.VersionFunctions) {
+		return worker.FailTask(t.Core(), c)
+	}
+	ref, fence, s, l, _ := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
+	if l == nil || l.Revoked {
+		return worker.FailTask(t.Core(), c)
+	}
+	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
+	catch := func(e *fsmpb.Error) bool { return a.recordFailure(c.Step, e) }
+	if !t.Since(meta.VersionHolds) {
+		return worker.FailOrCatch(t.Core(), c, nil, catch)
+	}
+	h := a.header()
+	if !a.j.Plan.Steps[ref.Step].Plain() || a.promote(h) != nil { // it can never have a journal
+		if holds {
+			c = &fsmpb.FailTask{Session: c.Session, Fence: c.Fence, Task: c.Task, Error: c.Error, Permanent: true}
+		}
+		return worker.FailTask(t.Core(), c)
+	}
+	h.ID = cmp.Or(h.ID, fence.Index)
+	if holds {
+		a.hold(h, c.HeldAt, worker.TruncateError(t.Core(), c.Error).Message)
+		return txn.Answer{Job: ref.Job, State: a.j.State}
+	}
+	return a.failStep(h, c, catch)
+}
+
+// failStep counts a failed attempt of a step, under the step's own policy if it has one.
+func (a attempt) failStep(h *job.Journal, c *fsmpb.FailTask, catch func(*fsmpb.Error) bool) txn.Answer {
+	t, step, tk := a.t, c.Step, a.task()
+	if f := h.Failing; f == nil || f.Name != step.Name || f.Occurrence != step.Occurrence {
+		h.Failing = &job.FailingStep{Name: refusal.Truncate(step.Name, dag.MaxName), Occurrence: step.Occurrence, SinceMS: t.Now - duration(step.TookMs)}
+	}
+	var policy *dag.Retry
+	h.Failing.MaxAttempts = 0
+	if own, err := dag.ParseDefaults(step.Retry); err == nil && !own.Retry.IsZero() {
+		policy = new(own.Retry.WithDefaults())
+		tk.FirstLeaseMS, h.Failing.MaxAttempts = h.Failing.SinceMS, policy.MaxAttempts
+	}
+	a.unlist(h)
+	a.save(h)
+	answer := worker.FailOrCatch(t.Core(), c, policy, catch)
+	if policy != nil && tk.State == record.TaskRetry {
+		tk.FirstLeaseMS = 0 // the function's own deadline must not expire in the queue
+	}
+	return answer
+}
+
+// duration limits a worker's milliseconds, so that sums cannot overflow.
+func duration(ms int64) int64 { return min(max(ms, 0), dag.MaxDurationMS) }
+
+// recordFailure appends a failed step and requeues the function. It reports false, and does
+// nothing, if the entry cannot be stored. Precondition: the lease has been dropped.
+func (a attempt) recordFailure(step *fsmpb.JournalRecord, failure *fsmpb.Error) bool {
+	h := a.header()
+	rec := &fsmpb.JournalRecord{
+		Kind: uint32(job.EntryStep), Name: step.Name, Occurrence: step.Occurrence, Added: step.Added, Handles: step.Handles, Error: step.Error,
+		TookMs: step.TookMs,
+	}
+	if rec.Error == nil {
+		rec.Error = failure
+	}
+	w, r := a.check(h, &fsmpb.WriteJournal{After: h.Count, Records: []*fsmpb.JournalRecord{rec}})
+	if r != nil || a.promote(h) != nil {
+		return false
+	}
+	if h.ID == 0 {
+		h.ID = a.fence.Index
+	}
+	a.append(h, w.entries[0])
+	for _, n := range rec.Handles {
+		a.markHandled(n, h.Count)
+	}
+	h.Awaited = []uint64{h.Count} // so that the next grant brings the entry
+	a.save(h)
+	tk := a.task()
+	tk.Attempts, tk.Crashes, tk.Seq, tk.FirstLeaseMS = 0, 0, 0, 0
+	lease.MakePending(a.t.Core(), a.j, a.ref, tk)
+	return true
+}

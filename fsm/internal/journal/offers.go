@@ -1,0 +1,149 @@
+package journal
+
+import (
+	"bytes"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/signals"
+)
+
+// The cluster does not know which code a worker has, so it finds out by offering it the function.
+// Two kinds of functions may need other code, and are listed so that a new worker finds them:
+//
+//   - A held one does not fit its journal. Its task is in RETRY, with a backoff of its own, so
+//     cancellation, pause and job timeouts apply as usual.
+//   - One that waits in First while its job has other signals. Newer code may have a case for them,
+//     and nothing else would dispatch it.
+
+var holdBackoff = dag.Retry{FirstMS: 500, FactorMilli: 1500, CapMS: 5 * 60_000, JitterPercent: 30}
+
+const (
+	// offerDelayMS lets workers that start together share one pass over a list, and lets most waits
+	// end by themselves.
+	offerDelayMS = 1000
+	// A pass handles offerPage functions every offerPauseMS.
+	offerPage    = 100
+	offerPauseMS = 20
+	// sessionsPerCost is how many sessions a search examines for one unit of the entry's budget.
+	sessionsPerCost = 64
+)
+
+func (f function) keyIn(list byte) []byte {
+	return job.KeyOffer(list, f.j.Plan.Steps[f.ref.Step].Kind, f.ref)
+}
+
+// unlist removes the function from both lists, and reports whether the header needs saving.
+func (f function) unlist(h *job.Journal) (changed bool) {
+	if h.Hold != nil {
+		f.t.Del(f.keyIn(job.OfferHeld))
+		h.Hold, changed = nil, true
+	}
+	if h.Unexpected {
+		f.t.Del(f.keyIn(job.OfferUnexpected))
+		h.Unexpected, changed = false, true
+	}
+	return changed
+}
+
+// hold ends the lease without counting an attempt, and offers the function again later.
+func (a attempt) hold(h *job.Journal, entry uint64, reason string) {
+	t := a.t
+	if h.Hold == nil {
+		a.unlist(h)
+		h.Hold = &job.Hold{SinceMS: t.Now}
+		t.Set(a.keyIn(job.OfferHeld), nil)
+	}
+	x := h.Hold
+	x.Entry, x.Reason, x.Worker, x.Session, x.OfferedMS = min(entry, h.Count+1), reason, a.session.Worker, a.session.ID, a.lease.GrantedMS
+	x.Offers++
+	a.save(h)
+	a.end()
+	a.task().Crashes = 0 // a long hold must not add up the losses of unrelated workers
+	delay := holdBackoff.DelayMS(min(x.Offers, 32), record.BigEndian.Uint64(a.ref.Job[8:])+t.Index)
+	lease.EnterRetry(t.Core(), a.j, a.ref, a.task(), t.Now+delay)
+}
+
+// offerUnexpected returns when a waiting function should be dispatched for signals that it does not
+// wait for, or 0. Each new worker causes at most one such dispatch.
+func (f function) offerUnexpected(h *job.Journal) (due int64) {
+	if e := f.soleAwaited(h); e == nil || e.Kind != job.EntryFirst || !signals.In(f.t).HasBuffered(f.j) {
+		return 0
+	}
+	if due = meta.SeqTimeMS(f.task().Seq) + offerDelayMS; due > f.t.Now {
+		return due
+	}
+	sp := &f.j.Plan.Steps[f.ref.Step]
+	newest, examined := f.t.M.NewestWorker(sp.Queue, sp.Kind)
+	f.t.Spend(examined / sessionsPerCost)
+	if newest <= h.Seen {
+		due = 0
+	}
+	if !h.Unexpected || due != 0 {
+		h.Unexpected, h.Seen = true, max(h.Seen, newest)
+		f.t.Set(f.keyIn(job.OfferUnexpected), nil)
+		f.save(h)
+	}
+	return due
+}
+
+// OpenSession is worker.OpenSession, and also offers the listed functions to the new worker.
+func OpenSession(t *kernel.Tx, c *fsmpb.OpenSession) txn.Answer {
+	a := worker.OpenSession(t.Core(), c)
+	if a.Refusal != nil || !t.Since(meta.VersionHolds) {
+		return a
+	}
+	for low := []byte{record.TagOffer}; ; {
+		var first []byte
+		t.Ascend(low, []byte{record.TagOffer + 1}, 1, func(k, _ []byte) { first = bytes.Clone(k) })
+		if first == nil {
+			return a
+		}
+		t.Spend(txn.KeyCost)
+		list, kind, _ := job.ParseOffer(first)
+		if t.M.Session(a.Session).Runs(kind) {
+			continuePass(t, (t.Now/offerDelayMS+1)*offerDelayMS, record.TaskRef{Step: kind, Shard: uint64(list)})
+		}
+		low = record.PrefixEnd(job.KeyOffers(list, kind))
+	}
+}
+
+func continuePass(t *kernel.Tx, due int64, at record.TaskRef) {
+	if t.Get(record.KeyTimer(due, record.DutyOffer, at)) == nil {
+		t.SetTimer(due, record.DutyOffer, at)
+	}
+}
+
+// FireOffers continues a pass over a list; record.DutyOffer describes its position.
+func FireOffers(t *kernel.Tx, at record.TaskRef) {
+	list := byte(at.Shard)
+	prefix := job.KeyOffers(list, at.Step)
+	var page []record.TaskRef
+	t.Ascend(record.PrefixEnd(append(prefix, at.Job[:]...)), record.PrefixEnd(prefix), offerPage, func(k, _ []byte) {
+		_, _, ref := job.ParseOffer(k)
+		page = append(page, ref)
+	})
+	for _, ref := range page {
+		t.Spend(3 * txn.KeyCost)
+		switch j := t.Job(ref.Job); {
+		case j == nil || j.State.Ended(): // a quarantine may have left it behind
+			t.Del(job.KeyOffer(list, at.Step, ref))
+		case list == job.OfferUnexpected:
+			t.SetTimerSoon(record.DutyMany, ref)
+		case j.Steps[ref.Step].State == record.TaskRetry:
+			t.ClearTimer(j.Steps[ref.Step].Due, record.DutyTask, ref)
+			lease.FireRetry(t.Core(), ref)
+		}
+		at.Job = ref.Job
+	}
+	if len(page) == offerPage {
+		continuePass(t, t.Now+offerPauseMS, at)
+	}
+}
