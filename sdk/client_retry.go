@@ -92,6 +92,9 @@ var (
 // retry calls f until it succeeds, fails permanently or ctx is done, following the leader and
 // backing off between tries.
 func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Context, apiv1connect.FanfoldClient) error) error {
+	if p != taskCall && p.state == nil {
+		checkClientCall(ctx)
+	}
 	ctx, cancel := c.callContext(ctx, p)
 	defer cancel()
 	var pause backoff

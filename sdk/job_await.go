@@ -49,6 +49,7 @@ func (c *Client) awaitInto(ctx context.Context, id string, out any) error {
 
 // awaitStored is AwaitRaw without decoding.
 func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
+	checkClientCall(ctx)
 	r, err := c.awaits.await(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("sdk: await job %s: %w", id, err)

@@ -33,11 +33,28 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 // It returns [ErrNotEnded] for an unfinished job.
 //
 //go:noinline
-func (c *Client) Retry(ctx context.Context, id string) error {
-	return c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		_, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+func (c *Client) Retry(ctx context.Context, id string) error { return c.RetryFrom(ctx, id, "") }
+
+// RetryFrom is like [Client.Retry], but a durable function forgets the given journal entry and all
+// later ones, and runs them again. Steps keep their idempotency keys; calls become new jobs. The entry
+// is a number, a name, or "name#occurrence", after "step:" if the job has several functions. Requires
+// cluster version 7.
+func (c *Client) RetryFrom(ctx context.Context, id, entry string) error {
+	var answer *apiv1.RetryJobResponse
+	err := c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace, From: entry}))
+		if err == nil {
+			answer = res.Msg
+		}
 		return err
 	}, ErrNotEnded)
+	if answer.GetNote() != "" {
+		c.log.Warn(answer.Note, "job", id)
+	}
+	if answer != nil && entry != "" && answer.FromEntry == 0 {
+		return fmt.Errorf("sdk: retry job %s: %w: the leader runs an older version, and has made a plain retry", id, ErrConflict)
+	}
+	return err
 }
 
 // Start starts a scheduled job immediately. It has no effect on a job that has already started.
@@ -162,6 +179,9 @@ func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
 // The fork runs the given step, every step after it, and every step that a retry would run again.
 // It reuses the results of the other steps, and does not compensate those if it fails. If the
 // step's name is "", every step runs.
+//
+// from can also be a journal entry, as for [Client.RetryFrom]. The fork then takes over the entries
+// before it.
 func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) (newID string, err error) {
 	q := &apiv1.ForkJobRequest{Id: id, Namespace: c.cfg.Namespace, From: from, NewId: NewJobID()}
 	for _, o := range opts {

@@ -234,6 +234,9 @@ func Attributes(all map[string]string) SubmitOption {
 // removes an attribute. Searches see the change when the call returns. It panics outside a task.
 func SetAttributes(ctx context.Context, all map[string]string) error {
 	a := attemptOf(ctx, "SetAttributes")
+	if f := a.function.Load(); f != nil && (f.Strict() && f.replaying.Load() || replay.IsDry(ctx)) {
+		return nil // they were set before the next entry, and may have later values by now
+	}
 	if err := a.tellJob(ctx, &apiv1.TellJobRequest{Attributes: all}); err != nil {
 		return fmt.Errorf("sdk: set attributes: %w", err)
 	}
@@ -260,7 +263,7 @@ func (w *View[T]) Publish(ctx context.Context, v T) error {
 func publish(ctx context.Context, view string, v any) error {
 	a := attemptOf(ctx, "Publish")
 	doc, err := a.encode(v)
-	if x := replay.Of(ctx); err == nil && (x == nil || ctx.Err() != nil || !x.DeferView(view, doc)) {
+	if x := replay.Of(ctx); err == nil && (x == nil || ctx.Err() != nil && !replay.IsDry(ctx) || !x.DeferView(view, doc)) {
 		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: view, Value: doc})
 	}
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // Request is a [Signal] with a reply (request-response; Temporal calls it an update). A workflow
@@ -90,7 +91,7 @@ func (s *starter) sendRequest(ctx context.Context, c *Client, q *apiv1.SendSigna
 		if set.job.Signal != nil {
 			set.fail("OrStart: %w: a submission carries one signal or request: remove WithSignal", ErrInvalid)
 		}
-		set.job.Signal = &apiv1.JobSignal{Name: q.Name, Value: q.Value, Key: q.Key, By: q.By, Request: true}
+		set.job.Signal = &apiv1.JobSignal{Name: q.Name, Value: q.Value, Key: q.Key, By: q.By, Request: q.Request}
 		sent = &set.sent
 	})
 	if _, err := submit(ctx, c, s.unit, s.in, append(slices.Clip(s.opts), attach)); err != nil {
@@ -113,6 +114,9 @@ func (r *Request[In, Out]) Call(ctx context.Context, c *Client, to Callee, in In
 }
 
 func (c *Client) callRequest(ctx context.Context, name string, to Callee, typ, in any, opts []SignalOption, out any) error {
+	if x := replay.Of(ctx); x != nil {
+		x.Effect("Request.Call keeps a slot that the recipient may need: use durable.Request, outside a step")
+	}
 	wrong := func(err error) error { return fmt.Errorf("sdk: request %s: %w", name, err) }
 	doc, err := jsontype.Marshal(pointee(typ), in)
 	if err != nil {

@@ -41,6 +41,7 @@ type RawJob struct {
 
 // SubmitRaw is the untyped form of Submit. existing reports that the job already existed.
 func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption) (id string, existing bool, err error) {
+	checkClientCall(ctx)
 	p, err := c.prepareToSend(ctx, job, opts)
 	if err != nil {
 		return "", false, fmt.Errorf("sdk: submit: %w", err)
@@ -63,6 +64,7 @@ func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption
 
 // prepare builds the message of a job that is stored to be submitted later.
 func (c *Client) prepare(ctx context.Context, job RawJob, opts []SubmitOption) (*submission, error) {
+	checkClientCall(ctx)
 	p, err := c.prepareToSend(ctx, job, opts)
 	if err == nil {
 		p.onDone.call(p.job.Id, nil)
@@ -201,6 +203,7 @@ func (c *Client) SubmitRawBatch(ctx context.Context, jobs []RawJob, opts ...Subm
 // submitAll submits n jobs. It sends the first ones while it is still encoding the rest, so that
 // client and leader work in parallel.
 func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job func(int) (RawJob, error)) (ids []string, existing []bool, err error) {
+	checkClientCall(ctx)
 	if n == 0 {
 		return nil, nil, nil
 	}

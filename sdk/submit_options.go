@@ -35,6 +35,8 @@ type submitSettings struct {
 	override []func(*settings) // options for all steps
 	errs     []error
 	deferred bool // the job is stored and submitted later, so a large input is not uploaded yet
+
+	relativeStart bool // RunIn has set the start time
 }
 
 // options returns the job's options, allocating them on first use.
@@ -85,7 +87,7 @@ func JobKey(key string) SubmitOption {
 // StartAt schedules the job to start at t. The resolution is 1 ms.
 func StartAt(t time.Time) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
-		s.job.NotBeforeMs = t.UnixMilli()
+		s.job.NotBeforeMs, s.relativeStart = t.UnixMilli(), false
 		if s.job.Options != nil {
 			s.job.Options.StartInMs = 0
 		}
@@ -99,7 +101,7 @@ func RunIn(d time.Duration) SubmitOption {
 		if d < 0 {
 			s.errs = append(s.errs, fmt.Errorf("RunIn(%v): %w: negative", d, ErrInvalid))
 		}
-		s.options().StartInMs = milliseconds(d)
+		s.options().StartInMs, s.relativeStart = milliseconds(d), true
 		s.job.NotBeforeMs = time.Now().Add(d).UnixMilli() // for older clusters, which ignore StartInMs
 	})
 }

@@ -55,6 +55,7 @@ type taskCore struct {
 	bound bool
 	// function is set for a durable function; see worker_function.go.
 	function bool
+	strict   bool   // that function holds its job when it does not fit
 	chore    *Chore // nil if there is none
 
 	defaults string // the options of NewTask or Declare, as workers announce them

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"reflect"
 	"sync"
 
@@ -11,6 +12,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // Save stores a checkpoint of the running task, replacing the previous one. When it returns, a
@@ -27,7 +29,7 @@ func Save[T any](ctx context.Context, v T) error {
 }
 
 func saveCheckpoint(ctx context.Context, v any) error {
-	a := attemptOf(ctx, "Save")
+	a := savingAttempt(ctx, "Save")
 	doc, err := a.encode(v)
 	if err == nil {
 		err = a.save(ctx, doc)
@@ -45,7 +47,7 @@ func Saved[T any](ctx context.Context, v *T) (bool, error) {
 }
 
 func loadCheckpoint(ctx context.Context, v any) (bool, error) {
-	a := attemptOf(ctx, "Saved")
+	a := savingAttempt(ctx, "Saved")
 	doc, err := a.lastSaved(ctx)
 	if err == nil && doc != nil {
 		err = a.decode(doc, v)
@@ -73,7 +75,7 @@ func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 
 // runOnce implements Once. It decodes the result into out.
 func runOnce(ctx context.Context, name string, fn func() (any, error), out any) error {
-	a := attemptOf(ctx, "Once")
+	a := savingAttempt(ctx, "Once")
 	if name == "" || len(name) > 255 {
 		return fmt.Errorf("sdk: once: %w: the name %.40q must have 1 to 255 bytes", ErrInvalid, name)
 	}
@@ -100,6 +102,34 @@ func runOnce(ctx context.Context, name string, fn func() (any, error), out any) 
 			"give each sub-step its own name", "name", name)
 	}
 	return nil
+}
+
+// savingAttempt is attemptOf for the users of checkpoints. In a strict function, those belong to the
+// running step.
+func savingAttempt(ctx context.Context, what string) *attempt {
+	a, x := attemptOf(ctx, what), replay.Of(ctx)
+	if x == nil {
+		return a
+	}
+	step, _ := replay.StepOf(ctx)
+	if step == nil {
+		x.Effect("sdk." + what + " belongs to a step: call it inside durable.Step, or use a step instead")
+		return a
+	}
+	k, suffix := &a.saved, step.KeySuffix()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case k.step == suffix:
+	case a.core().strict:
+		h := fnv.New64a()
+		h.Write([]byte(suffix))
+		k.owner, k.loaded, k.last, k.returned = h.Sum64()|1, false, nil, nil
+	case k.step != "":
+		x.Hazard("the steps of durable.New share their checkpoints: with durable.Define, each has its own")
+	}
+	k.step = suffix
+	return a
 }
 
 // firstRepeat notes that Once has returned the result of a sub-step, and reports whether that is
@@ -141,10 +171,12 @@ type savedState struct {
 	mustReload bool       // a save has failed, so reload even if the assignment had nothing saved
 	last       []byte     // the checkpoint; nil: none
 	steps      map[string][]byte
-	seq        uint64 // sequence number of the last checkpoint
+	seq        uint64 // sequence number of the last save
 	running    map[string]*subStep
 	returned   map[string]bool // the names for which Once has returned a result
 	repeated   bool            // it has done so twice for one of them
+	step       string          // of a function: the latest one that has used the cache
+	owner      uint64          // identifies that step if the function is strict
 }
 
 // subStep is a running call of Once. doc and err are set before done is closed.
@@ -168,6 +200,9 @@ func (a *attempt) load(ctx context.Context) error {
 		}
 		last = nil
 		for _, s := range all {
+			if k.owner != 0 && s.Owner != k.owner {
+				continue
+			}
 			if s.Slot == 0 {
 				last = s.Data
 			} else {
@@ -191,8 +226,7 @@ func (a *attempt) save(ctx context.Context, doc []byte) error {
 	k := &a.saved
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.seq++ // so that a delayed earlier try cannot overwrite this one
-	if err := a.send(ctx, &apiv1.SaveTaskRequest{Seq: k.seq, Data: doc}); err != nil {
+	if err := a.send(ctx, &apiv1.SaveTaskRequest{Data: doc}); err != nil {
 		return err
 	}
 	k.last = doc
@@ -263,6 +297,8 @@ func (a *attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	if len(q.Data) > maxSaved {
 		return fmt.Errorf("%w: it has %d bytes, the limit is %d; store it elsewhere and save a reference", ErrTooLarge, len(q.Data), maxSaved)
 	}
+	a.saved.seq++ // so that a delayed earlier try cannot overwrite this one
+	q.Seq, q.Owner = a.saved.seq, a.saved.owner
 	s := a.session
 	s.mu.Lock()
 	q.Session = s.id

@@ -82,8 +82,14 @@ func Key(ctx context.Context) string {
 	if m.Undone > 0 {
 		key += "/" + strconv.FormatUint(uint64(m.Undone), 10)
 	}
-	if a.function.Load() != nil {
-		key += replay.KeySuffix(ctx)
+	if a.function.Load() == nil {
+		return key
+	}
+	if step, own := replay.StepOf(ctx); own || step != nil && a.core().strict {
+		return key + step.KeySuffix()
+	}
+	if x := replay.Of(ctx); x != nil {
+		x.Hazard("sdk.Key belongs to a step: call it inside durable.Step with that step's context, or use sdk.Info(ctx).Job")
 	}
 	return key
 }
@@ -93,6 +99,9 @@ func Key(ctx context.Context) string {
 // that has lost its lease without noticing. It panics outside a task.
 func Fence(ctx context.Context) uint64 {
 	f := attemptOf(ctx, "Fence").fence
+	if x := replay.InBody(ctx); x != nil {
+		x.Hazard("sdk.Fence differs in each replay: call it inside durable.Step")
+	}
 	return f.index<<fencePosBits | uint64(f.pos)
 }
 
@@ -157,12 +166,20 @@ func (s *session) setAwaited(a *attempt, job string, waits bool) {
 	if !s.runs(a) || !waits && a.awaits > 0 {
 		return
 	}
-	p := &apiv1.Progress{Fence: a.fence.proto(), Done: a.progress.GetDone(), Total: a.progress.GetTotal(), Note: a.progress.GetNote()}
+	p := a.copyProgress()
+	p.Awaiting = ""
 	if waits {
 		p.Awaiting = job
 	}
 	s.progress[a.fence], a.progress = p, p
 	s.flushSoon()
+}
+
+// copyProgress returns the latest report for a change, since the stream may be encoding the original.
+// Precondition: session.mu is held.
+func (a *attempt) copyProgress() *apiv1.Progress {
+	p := a.progress
+	return &apiv1.Progress{Fence: a.fence.proto(), Done: p.GetDone(), Total: p.GetTotal(), Note: p.GetNote(), Awaiting: p.GetAwaiting(), Step: p.GetStep()}
 }
 
 // NoTaskLog is the value of WorkerConfig.TaskLog that sends no task logs to the cluster.

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // encodeAny encodes a value according to its dynamic type.
@@ -149,6 +150,10 @@ type External interface {
 // keepExternals calls KeepFor on every External in v. v has been encoded to or decoded from JSON,
 // so it has no cycles.
 func keepExternals(ctx context.Context, c *Client, log *slog.Logger, job string, v any) {
+	if replay.IsDry(ctx) {
+		return
+	}
+	ctx = replay.Outside(ctx)
 	eachExternal(reflect.ValueOf(v), func(e External) {
 		if err := e.KeepFor(ctx, c, job); err != nil {
 			log.Warn("cannot retain an external value; it may be deleted before its job", "job", job, "error", err.Error())

@@ -157,6 +157,10 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 		return released(a.msg.Fence, a.msg.Task) // a revoked lease keeps its slot until then
 	}
 	r := &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task}
+	if function != nil && function.held != nil && !a.leaseLost.Load() {
+		r.Outcome = &apiv1.Report_Failure{Failure: heldFailure(function.held)}
+		return r
+	}
 	if err == nil && a.leaseLost.Load() && len(result) > wire.MaxInline {
 		return nil // the result would be rejected, so skip its upload
 	}
@@ -320,7 +324,7 @@ func (s *session) progressed(a *attempt, p *apiv1.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.runs(a) {
-		p.Awaiting = a.progress.GetAwaiting()
+		p.Awaiting, p.Step = a.progress.GetAwaiting(), a.progress.GetStep()
 		s.progress[a.fence], a.progress = p, p
 		s.flushSoon()
 	}

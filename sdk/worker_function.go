@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -14,85 +13,10 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/jsontype"
-	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
 // This file connects durable functions, which package replay runs, to attempts and the work stream.
-
-func init() {
-	link.MakeFunction = makeFunction
-	link.DescribeCall = describeCall
-	link.EncodeValue = encodeHeld
-	link.DecodeValue = func(ctx context.Context, what string, doc []byte, into any) error {
-		if err := decode(doc, into); err != nil {
-			return taskDecodeError(ctx, what, doc, pointee(into), err)
-		}
-		return nil
-	}
-	link.InputType = func(ctx context.Context) reflect.Type { return attemptOf(ctx, "Continue").core().in }
-}
-
-func makeFunction(task any) {
-	t := task.(Registrable).definition().(*taskDef)
-	t.core.function, t.core.at = true, caller(2)
-	t.core.run = functionHandler(t.core.run)
-	t.resolve()
-	t.core.defaults = t.announcement()
-}
-
-func encodeHeld(ctx context.Context, what string, t reflect.Type, v any) ([]byte, error) {
-	doc, err := jsontype.Marshal(t, v)
-	if err != nil {
-		return nil, Permanent(&CodecError{What: what, Type: t.String(), Err: err})
-	}
-	if v != nil && hasExternal(t) {
-		keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, v)
-	}
-	return doc, nil
-}
-
-func describeCall(ctx context.Context, unit, in, opts any) (*apiv1.JournalRecord, *replay.Input, error) {
-	u := unit.(Registrable).definition()
-	graph, err := u.encodedGraph()
-	if err != nil {
-		return nil, nil, err
-	}
-	input, err := encodeHeld(ctx, "input", u.inputType(), in)
-	if err != nil {
-		return nil, nil, err
-	}
-	var s submitSettings
-	for _, o := range slices.Concat(u.submitDefaults(), opts.([]SubmitOption)) {
-		o.submitOption(&s)
-	}
-	s.deriveUnique(input)
-	if graph, err = s.overridden(graph); err != nil || len(s.errs) > 0 {
-		return nil, nil, errors.Join(append(s.errs, err)...)
-	}
-	r := &apiv1.JournalRecord{Graph: graph}
-	if o := s.job.Options; o != nil {
-		r.Options = &apiv1.JobOptions{TimeoutMs: o.TimeoutMs, Unique: o.Unique, Attributes: o.Attributes}
-		o.TimeoutMs, o.Unique, o.Attributes, o.NoDefaults = 0, nil, nil, nil
-		if o.SizeVT() == 0 {
-			s.job.Options = nil
-		}
-	}
-	if s.job.SizeVT() > 0 {
-		return nil, nil, errors.New("a call takes only the options of steps, JobTimeout, Attributes and Unique; it inherits the rest from its function's job")
-	}
-	if _, err := proto.Marshal(r.Options); err != nil { // it would break the worker's stream
-		return nil, nil, fmt.Errorf("an option is not UTF-8: %w", err)
-	}
-	return r, &replay.Input{Doc: input, Convert: func(doc []byte) ([]byte, error) {
-		v := reflect.New(u.inputType())
-		if err := decode(doc, v.Interface()); err != nil {
-			return nil, err
-		}
-		return jsontype.Marshal(u.inputType(), v.Elem().Interface())
-	}}, nil
-}
 
 func (a *attempt) core() *taskCore { return a.session.worker.tasks[a.msg.Kind] }
 
@@ -114,6 +38,10 @@ type functionAttempt struct {
 	suspended  atomic.Bool // the cluster has ended the lease
 	stale      atomic.Bool // the lease is not valid, so the attempt is released
 	failedStep *apiv1.JournalRecord
+	held       *replay.HeldError
+
+	step      atomic.Pointer[replay.RunningStep]
+	stepTimer *time.Timer // reports a step that takes a while
 }
 
 // errSuspended is what interceptors see of an attempt whose function waits. Like a snooze, it is no
@@ -122,13 +50,26 @@ var errSuspended = &delayError{err: errors.New("the function is suspended"), lim
 
 // functionHandler returns the handler that runs h as a durable function.
 func functionHandler(h Handler) Handler {
+	checked := func(ctx context.Context, input []byte) ([]byte, error) {
+		result, err := h(ctx, input)
+		if permanent, ok := err.(*permanentError); ok {
+			if bad, ok := permanent.Unwrap().(*CodecError); ok && bad.What == "input" {
+				replay.Of(ctx).BadInput(bad)
+			}
+		}
+		return result, err
+	}
 	return func(ctx context.Context, input []byte) ([]byte, error) {
 		a := attemptOf(ctx, "a durable function")
 		f := &functionAttempt{attempt: a}
 		a.function.Store(f)
-		o := replay.Run(ctx, f, &a.session.worker.parked, input, replay.Handler(h))
+		o := replay.Run(ctx, f, &a.session.worker.parked, input, checked)
 		f.failedStep = o.Step
+		f.held, _ = o.Err.(*replay.HeldError)
 		switch {
+		case f.held != nil && !replay.IsDry(ctx):
+			warnOnce(a.session.log, a.msg.Kind, "a function does not fit, and its job is held; further jobs are not logged",
+				"task", a.msg.Kind, "job", a.msg.Job, "reason", f.held.Error(), "stack", f.Describe(f.held.Err).Error.Stack)
 		case o.Suspended:
 			f.suspended.Store(true)
 			return nil, errSuspended
@@ -146,6 +87,11 @@ func (f *functionAttempt) failureOf(failure *apiv1.Failure) {
 	}
 }
 
+// heldFailure is the report that holds a job. An older cluster sees a snooze.
+func heldFailure(e *replay.HeldError) *apiv1.Failure {
+	return &apiv1.Failure{Error: failure(e.Err).Error, Snooze: true, RetryAfterMs: 5000, HeldAt: e.Entry}
+}
+
 // stepFailure is failure for an error that package replay has already described.
 func stepFailure(e *replay.StepFailure) *apiv1.Failure {
 	f := proto.CloneOf(e.Failure)
@@ -160,6 +106,60 @@ func (f *functionAttempt) SetReplaying(on bool)              { f.replaying.Store
 func (f *functionAttempt) Describe(err error) *apiv1.Failure { return describe(err).failure }
 func (f *functionAttempt) Unseal(doc []byte) ([]byte, error) {
 	return f.session.worker.client.unseal(doc)
+}
+
+func (f *functionAttempt) Strict() bool           { return f.core().strict }
+func (f *functionAttempt) ClusterVersion() uint32 { return f.session.clusterVersion.Load() }
+
+func (f *functionAttempt) Warn(text string, deviation bool) {
+	if deviation {
+		defer f.replaying.Store(f.replaying.Swap(false))
+		f.warn("the function departs from its journal and continues; durable.Define would hold the job", "reason", text)
+		return
+	}
+	warnOnce(f.session.log, f.msg.Kind, text, "task", f.msg.Kind, "job", f.msg.Job)
+}
+
+// reportStepAfter is how long a step runs before the leader is told of it. Quick steps thus cost no
+// message.
+const reportStepAfter = 200 * time.Millisecond
+
+func (f *functionAttempt) SetStep(step *replay.RunningStep) {
+	f.step.Store(step)
+	switch {
+	case f.stepTimer == nil:
+		f.stepTimer = time.AfterFunc(reportStepAfter, f.reportStep)
+	case step != nil:
+		f.stepTimer.Reset(reportStepAfter)
+	case !f.stepTimer.Stop():
+		f.reportStep()
+	}
+}
+
+func (f *functionAttempt) reportStep() {
+	s := f.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.runs(f.attempt) {
+		return
+	}
+	p := f.copyProgress()
+	p.Step = nil
+	if step := f.step.Load(); step != nil {
+		p.Step = step.Proto()
+	}
+	s.progress[f.fence], f.progress, s.logs.due = p, p, true
+	s.wakeUp()
+}
+
+// checkClientCall applies the rules of a function's body to a call of a client with its context.
+func checkClientCall(ctx context.Context) {
+	if x := replay.InBody(ctx); x != nil {
+		x.Effect("each replay repeats a client's call in the body of a function: use durable.Call, StartDetached, Send or Request, or put it into a durable.Step")
+		if !attemptOf(ctx, "a function").function.Load().replaying.Load() {
+			x.PublishViews() // the call may wait for someone who reads them
+		}
+	}
 }
 
 func (f *functionAttempt) Panicked(value any, stack []byte) error {
@@ -321,7 +321,9 @@ func (s *session) queueWrite(w *journalWrite) (ok bool) {
 	if slices.ContainsFunc(w.msg.Records, replay.IsCompensation) {
 		w.attempt.compensated = true
 	}
-	s.lend(w)
+	if w.msg.StepTimeoutMs == 0 { // without its slot, the function would have to repeat this write
+		s.lend(w)
+	}
 	s.wakeUp()
 	return true
 }

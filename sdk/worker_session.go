@@ -16,17 +16,18 @@ import (
 // session is a worker's state across reconnects: its running attempts, its unacknowledged reports,
 // and the expiry of its leases. worker_link.go connects it to the leader, and worker_shutdown.go ends it.
 type session struct {
-	worker   *Worker
-	log      *slog.Logger
-	base     context.Context // parent of the tasks' contexts: Run's values without its cancellation
-	life     context.Context // ends with the session, which can be after Run has returned
-	end      context.CancelFunc
-	stopping <-chan struct{} // closed when the context of Run is done
-	slots    int
-	work     chan *attempt // passes an attempt to an idle goroutine
-	idlers   atomic.Int32
-	over     chan struct{} // closed when the session has ended
-	wake     chan struct{} // capacity 1; tells the sender that there is something to send
+	worker         *Worker
+	log            *slog.Logger
+	base           context.Context // parent of the tasks' contexts: Run's values without its cancellation
+	life           context.Context // ends with the session, which can be after Run has returned
+	end            context.CancelFunc
+	stopping       <-chan struct{} // closed when the context of Run is done
+	slots          int
+	work           chan *attempt // passes an attempt to an idle goroutine
+	idlers         atomic.Int32
+	over           chan struct{} // closed when the session has ended
+	wake           chan struct{} // capacity 1; tells the sender that there is something to send
+	clusterVersion atomic.Uint32 // 0 until a node of release 0.5 has sent an assignment
 	// changed, capacity 1, tells a drain that an attempt has ended or a report was answered.
 	changed chan struct{}
 	giveUp  chan error    // capacity 1; the worker is stuck and must exit
@@ -207,6 +208,9 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 		if s.unconfirmed() {
 			s.wakeUp()
 		}
+	}
+	if m.ClusterVersion != 0 {
+		s.clusterVersion.Store(m.ClusterVersion)
 	}
 	s.fillVacated()
 	s.assign(m.Assignments)

@@ -132,7 +132,7 @@ func (s *session) resend() {
 		s.waiting = append(s.waiting, r)
 	}
 	for f, a := range s.running {
-		if a.progress.GetAwaiting() != "" { // a new leader needs it, and the handler will not repeat it
+		if a.progress.GetAwaiting() != "" || a.progress.GetStep() != nil { // a new leader needs it, and the handler will not repeat it
 			s.progress[f] = a.progress
 		}
 	}

@@ -81,8 +81,8 @@ func TestMismatch_FailsTheJobUntilTheCodeIsFixed(t *testing.T) {
 				durable.Start(ctx, double, 2)
 			},
 			`first "first" does not fit the journal: it was recorded with other futures`: func(ctx context.Context) {
-				call := durable.Start(ctx, double, 1)
-				durable.First(ctx, durable.After(ctx, time.Hour), call)
+				durable.Start(ctx, double, 1)
+				durable.First(ctx, durable.After(ctx, time.Hour))
 			},
 		} {
 			w.effects = nil

@@ -174,7 +174,7 @@ type effect struct {
 
 var (
 	remoteEffect = sdk.Declare[effect, uint32]("effect")
-	interpret    = durable.New("interpret", func(context.Context, program) (uint32, error) { panic("not bound") }, sdk.Retry(patient))
+	interpret    = durable.Declare[program, uint32]("interpret", sdk.Retry(patient))
 	pure         = sdk.NewTask("pure", func(_ context.Context, acc uint32) (uint32, error) { return mix(acc, "x"), nil }, sdk.Retry(patient))
 	pureMap      = sdk.NewWorkflow("pure-map", func(all sdk.Ref[[]uint32]) sdk.Ref[[]uint32] { return sdk.Each(all, pure) })
 	mixed        = sdk.NewSignal[uint32]("mixed")

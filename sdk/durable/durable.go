@@ -2,11 +2,9 @@ package durable
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
-	"strings"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -15,21 +13,64 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
-// New declares a durable function. The result is a task: submit it, schedule it, register it with a
+// Define declares a durable function. The result is a task: submit it, schedule it, register it with a
 // worker, or use it as a step of a workflow. Register the tasks that it calls too.
 //
+// A replay must meet every recorded operation in order. If it does not, or if fn panics or misuses the
+// SDK, the job is held: it waits, unchanged, until a worker has code that fits. Mark intended changes
+// with [Changed].
+//
 // The retry policy and the timeouts among the options apply to each [Step]. An error that fn returns
-// fails the function at once, because a replay would return it again. New panics like [sdk.NewTask].
-func New[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
+// fails the function at once, because a replay would return it again. Define panics like [sdk.NewTask].
+func Define[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
+	requireBody(name, fn != nil)
 	t := sdk.NewTask(name, fn, opts...)
-	link.MakeFunction(t)
+	link.MakeFunction(t, true)
 	return t
 }
+
+// Declare is [Define] without a body, which [sdk.Task.Bind] supplies.
+func Declare[In, Out any](name string, opts ...sdk.TaskOption) *sdk.Task[In, Out] {
+	t := sdk.Declare[In, Out](name, opts...)
+	link.MakeFunction(t, true)
+	return t
+}
+
+// New is like [Define], but lenient: a replay ignores entries that the code no longer reaches, and runs
+// steps that it has added, with a warning. A job can thus take both sides of a changed branch. Where
+// it cannot continue, the job fails and is compensated. Prefer Define.
+func New[In, Out any](name string, fn sdk.Func[In, Out], opts ...sdk.TaskOption) *sdk.Task[In, Out] {
+	requireBody(name, fn != nil)
+	t := sdk.NewTask(name, fn, opts...)
+	link.MakeFunction(t, false)
+	return t
+}
+
+func requireBody(name string, has bool) {
+	if !has {
+		panic("durable: task " + name + " has no function; use durable.Declare for one that Bind supplies")
+	}
+}
+
+// Changed marks an intended change in a function's operations (a patch). It returns false while the
+// function replays what older code has recorded. At the first call beyond that, it records a marker, and
+// returns true for the rest of the run. Code without this call does not fit a journal with the marker.
+//
+//	if durable.Changed(ctx, "fee") {
+//		_, err = durable.Step(ctx, "fee", chargeFee)
+//	}
+func Changed(ctx context.Context, name string) bool {
+	return executionOf(ctx, "Changed").Changed(name, true)
+}
+
+// Adopted takes the place of [Changed] once no job needs the old code. It accepts the marker and records
+// none, so it can be removed when the jobs that have one have finished.
+func Adopted(ctx context.Context, name string) { executionOf(ctx, "Adopted").Changed(name, false) }
 
 func executionOf(ctx context.Context, what string) *replay.Execution {
 	x := replay.Of(ctx)
 	if x == nil {
-		panic("durable: " + what + " needs the context of a durable function; declare the task with durable.New, and test it with sdktest.Run")
+		panic("durable: " + what + " needs the context of a durable function; declare the task with durable.Define or durable.Declare, and test it with sdktest.Run")
 	}
 	return x
 }
@@ -38,72 +79,11 @@ func decoder(ctx context.Context, what string, into any) replay.Decoder {
 	return func(doc []byte) error { return link.DecodeValue(ctx, what, doc, into) }
 }
 
-// Step runs fn on this worker and records its result as JSON. Once Step has returned, a majority of
-// nodes has the result, and fn does not run again. It can run twice if the worker dies before that,
-// so pass [sdk.Key], which is different for each step, to external systems.
-//
-// A step is identified by its name, of 1 to 255 bytes, and by how often the function has used that
-// name before. So a loop may repeat a name, and a deploy may add a step with a new one.
-//
-// An error or panic of fn is retried like that of a task, under the function's retry policy. When the
-// error is permanent or no attempt is left, it is recorded, and Step returns it as a [*StepError].
-func Step[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
-	var out T
-	err := step(ctx, name, false, func(ctx context.Context) (any, error) { return fn(ctx) }, &out)
-	return out, err
-}
-
-func step(ctx context.Context, name string, pure bool, fn func(context.Context) (any, error), into any) error {
-	run := func(ctx context.Context) ([]byte, error) {
-		v, err := fn(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return link.EncodeValue(ctx, "result", reflect.TypeOf(into).Elem(), v)
-	}
-	if e := executionOf(ctx, "Step").Step(ctx, name, pure, run, decoder(ctx, "result", into)).Err; e != nil {
-		return &StepError{Step: name, Type: e.Type, Message: e.Message, Details: detailsOf(e)}
-	}
-	return nil
-}
-
-// StepError is the recorded error of a step. It is the same in the first run and in a replay, so it
-// does not wrap the original error, unless that is declared with [sdk.DeclareError].
-type StepError struct {
-	Step    string
-	Type    string // code of a declared error, or else Go type of the error
-	Message string
-	Details any // the fields of a declared error type, as decoded JSON
-}
-
-func (e *StepError) Error() string { return "step " + e.Step + ": " + e.Message }
-
-// Unwrap returns the error that is declared with the code in Type, for errors.Is and errors.As.
-func (e *StepError) Unwrap() []error {
-	return (&sdk.JobError{Type: e.Type, Details: e.Details}).Unwrap()
-}
-
-func detailsOf(e *apiv1.TaskError) (details any) {
-	d := json.NewDecoder(strings.NewReader(e.Details))
-	d.UseNumber()
-	_ = d.Decode(&details) // the cluster stores valid JSON or nothing
-	return details
-}
-
-// Now returns the worker's current time, and in a replay the time that it returned the first time.
-// It is a step with the name "now".
-func Now(ctx context.Context) (now time.Time) {
-	if err := step(ctx, "now", true, func(context.Context) (any, error) { return time.Now(), nil }, &now); err != nil {
-		executionOf(ctx, "Now").Fail(err)
-	}
-	return now
-}
-
 // Sleep waits for at least d, which may be up to ten years. The timer starts once, and survives
 // restarts.
 func Sleep(ctx context.Context, d time.Duration) { executionOf(ctx, "Sleep").Sleep(d) }
 
-// ErrTimeout means that no signal arrived within the timeout of [Receive].
+// ErrTimeout means that nothing arrived within the timeout of [Receive] or [Request].
 var ErrTimeout = errors.New("timed out")
 
 // Receive waits for a signal and returns its value. Signals are consumed in order of arrival, and are

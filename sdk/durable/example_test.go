@@ -16,7 +16,7 @@ func Example() {
 	release := sdk.NewTask("release", func(_ context.Context, seat string) (bool, error) { return true, nil })
 	confirmed := sdk.NewSignal[bool]("confirmed")
 
-	book := durable.New("book", func(ctx context.Context, seat string) (string, error) {
+	book := durable.Define("book", func(ctx context.Context, seat string) (string, error) {
 		prices, err := durable.All(ctx, durable.Start(ctx, quote, "north"), durable.Start(ctx, quote, "sun"))
 		if err != nil {
 			return "", err

@@ -3,6 +3,7 @@ package durable
 import (
 	"context"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -41,16 +42,16 @@ func newFuture[T any](entry *replay.Entry, signal string) *Future[T] {
 // result. However much the child does, it is one entry in the journal. If the child fails or is
 // canceled, the error is an [*sdk.JobError], which Call returns after the child's compensation.
 //
-// The options can be those of steps, such as [sdk.Queue], and [sdk.JobTimeout], [sdk.Attributes] and
-// [sdk.Unique] with the conflict policy wait. A call is identified like a [Step], by the name of u.
-// A replay must pass the same input.
+// The options can be those of steps, such as [sdk.Queue], and [sdk.JobTimeout], [sdk.RunIn],
+// [sdk.Attributes] and [sdk.Unique] with the conflict policy wait. A call is identified like a [Step],
+// by the name of u. A replay must pass the same input.
 func Call[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...sdk.SubmitOption) (Out, error) {
 	return Start(ctx, u, in, opts...).Get(ctx)
 }
 
 // Start is like [Call], but does not wait. The child starts when the function next runs a step or
 // waits, and is canceled if the function ends first. While 1,000 calls are running, Start waits for
-// any of them to end.
+// any of them to end. A function must wait for each call or cancel it; see [StartDetached].
 func Start[In, Out any](ctx context.Context, u sdk.Unit[In, Out], in In, opts ...sdk.SubmitOption) *Future[Out] {
 	return newFuture[Out](start(ctx, u, u.Name(), in, opts), "")
 }
@@ -147,6 +148,21 @@ func getAll(ctx context.Context, all []*future) (first error) {
 		}
 	}
 	return first
+}
+
+// Completed yields calls, with their positions, in the order in which they finish. Their Get then returns
+// at once. Unlike a loop around [First], it takes any number of calls and adds nothing to the journal.
+//
+//	for i, call := range durable.Completed(ctx, calls...) {
+//		result, err := call.Get(ctx)
+func Completed[T any](ctx context.Context, calls ...*Future[T]) iter.Seq2[int, *Future[T]] {
+	entries := make([]*replay.Entry, len(calls))
+	for i, f := range calls {
+		entries[i] = f.entry
+	}
+	return func(yield func(int, *Future[T]) bool) {
+		executionOf(ctx, "Completed").Completed(entries, func(i int) bool { return yield(i, calls[i]) })
+	}
 }
 
 // First waits until one of up to 1,000 futures has finished, with a value or an error, and returns its

@@ -352,3 +352,60 @@ func TestListJournal_Pages(t *testing.T) {
 		}
 	})
 }
+
+func TestStepWith_ReplacesThePolicyAndTheTimeout(t *testing.T) {
+	inWorld(t, func(w *world) {
+		f := durable.Define("f", func(ctx context.Context, _ int) (all []bool, _ error) {
+			try := func(name string, opts ...sdk.AnyOption) {
+				_, err := durable.StepWith(ctx, name, func(ctx context.Context) (int, error) {
+					w.note(ctx, name)
+					select {
+					case <-time.After(time.Minute):
+					case <-ctx.Done():
+					}
+					return 0, ctx.Err()
+				}, opts...)
+				all = append(all, err == nil)
+			}
+			try("long", sdk.Timeout(time.Hour))
+			try("once", sdk.NoRetry())
+			try("often", sdk.Retry(sdk.RetryPolicy{MaxAttempts: 3, First: time.Minute}))
+			try("deadline", sdk.Retry(sdk.RetryPolicy{First: time.Minute, Deadline: 2 * time.Minute}))
+			try("plain")
+			return all, nil
+		}, sdk.Timeout(time.Second), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 2, First: time.Second, Deadline: 30 * time.Second}))
+		w.serve(f)
+		job := submit(w, f, 0)
+		wantResult(w, job, []bool{true, false, false, false, false})
+		w.wantEffects("long once often often often deadline deadline plain plain")
+		if took := w.journal(job.ID()).Entries[0].TookMs; took != 60_000 {
+			w.Errorf("the step of a minute is recorded with %d ms", took)
+		}
+	})
+}
+
+func TestCompleted_YieldsTheSameOrderInEachReplay(t *testing.T) {
+	inWorld(t, func(w *world) {
+		f := durable.Define("f", func(ctx context.Context, minutes []int) (order []int, _ error) {
+			var calls []*durable.Future[int]
+			for _, n := range minutes {
+				calls = append(calls, durable.Start(ctx, nap, n))
+			}
+			for i, call := range durable.Completed(ctx, calls[1:]...) {
+				n, _ := call.Get(ctx)
+				w.step(ctx, fmt.Sprint(n))
+				if order = append(order, i); n == 1 {
+					durable.Sleep(ctx, 150*time.Second) // two finish meanwhile
+				}
+			}
+			calls[0].Cancel(ctx)
+			return order, nil
+		})
+		w.serve(f)
+		job := submit(w, f, []int{4, 5, 3, 0, 1, 2})
+		time.Sleep(90 * time.Second)
+		w.wantEffects("0 1")
+		wantResult(w, job, []int{2, 3, 4, 1, 0})
+		w.wantEffects("0 1 2 3 5")
+	})
+}

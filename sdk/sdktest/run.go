@@ -22,7 +22,8 @@ import (
 // Run runs a task or workflow on the real engine in virtual time, and returns its result. Its
 // workers serve every queue. If the job fails, so does the test; [Try] returns the error instead.
 // A job that cannot finish, for example because a task has no handler, fails the test with the
-// reason.
+// reason. So does a function of durable.Define that is held, or that acts differently when Run
+// replays it afterward.
 //
 // Run creates its own testing/synctest bubble, so inside a bubble use [NewCluster] instead. The
 // test must not call t.Parallel.
@@ -51,14 +52,18 @@ func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 	if s.plan != nil && len(s.plan.unfired()) > 0 {
 		t.Fatalf("sdktest: the run never reached the faults %q", s.plan.unfired())
 	}
+	if len(r.finished) > 0 {
+		synctest.Test(t, func(t *testing.T) { r.err = cmp.Or(replayAll(t.Context(), s.registrables(unit), r.finished), r.err) })
+	}
 	return r.out, r.err
 }
 
 // result is the outcome of one run.
 type result[Out any] struct {
-	out    Out
-	err    error // of the job
-	broken error // why the job could not run to its end
+	out      Out
+	err      error // of the job
+	broken   error // why the job could not run to its end
+	finished []finishedRun
 }
 
 // execute runs one job in the current bubble.
@@ -82,7 +87,7 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	c := NewCluster(t, 1)
 	h := &harness{
 		script: s, cluster: c, client: c.Client(), abort: abort, units: s.registrables(unit),
-		served: map[string]bool{}, runs: map[taskID]int{}, submitted: make(chan struct{}),
+		served: map[string]bool{}, runs: map[taskID]int{}, returns: map[string]int{}, submitted: make(chan struct{}),
 	}
 	needs := needsOf(graph, options)
 	h.serve(slices.Sorted(maps.Keys(needs.queues)))
@@ -117,6 +122,9 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	// A handler can outlive its job and its worker, such as the loser of a race. Virtual time stops
 	// with the test, so one that still sleeps then would cause a deadlock.
 	awaitZero(&h.running)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r.finished = h.finished
 	return r
 }
 
@@ -165,7 +173,9 @@ type harness struct {
 
 	mu       sync.Mutex // guards what follows
 	runs     map[taskID]int
-	activity int // counts starts and ends of attempts
+	activity int            // counts starts and ends of attempts
+	returns  map[string]int // of strict functions, by name
+	finished []finishedRun
 }
 
 // serve starts workers for queues that have none.
@@ -185,7 +195,7 @@ func (h *harness) serve(queues []string) {
 	}
 	for range n {
 		host := h.cluster.newHost("worker")
-		cfg := sdk.WorkerConfig{Queues: slots, Interceptors: []sdk.Interceptor{h.count, h.injectPlan(host), h.injectOptions(host)}}
+		cfg := sdk.WorkerConfig{Queues: slots, Interceptors: []sdk.Interceptor{h.count, h.injectPlan(host), h.injectOptions(host), h.watchFunctions}}
 		w := h.cluster.startWorker(host, cfg, h.units)
 		h.workers = append(h.workers, w)
 		go func() {

@@ -24,14 +24,32 @@ func (x *Execution) checkInput(e *Entry, in *Input) {
 	}
 	recorded := x.recordedInput(e)
 	if !x.hasSum(e, recorded) { // the child job is gone, or its input was replaced
-		x.mismatch(e.kind, e.identity, "it was recorded with another input, which is no longer available")
+		if x.dry != nil {
+			x.mismatch(e.kind, e, "it was recorded with another input")
+		}
+		x.mismatch(e.kind, e, "it was recorded with another input, which is no longer available")
 	}
+	x.compareInput(e, recorded, in)
+}
+
+// CheckSent does not return unless a step has sent the same value to the same address.
+func (x *Execution) CheckSent(e *Entry, sameAddress bool, recorded []byte, in *Input) {
+	switch {
+	case e.copied:
+	case !sameAddress:
+		x.mismatch(e.kind, e, "it was recorded with another recipient")
+	case sumOfInput("", recorded) != sumOfInput("", in.Doc):
+		x.compareInput(e, recorded, in)
+	}
+}
+
+func (x *Execution) compareInput(e *Entry, recorded []byte, in *Input) {
 	converted, err := in.Convert(recorded) // lacks the removed fields
 	shape, _ := parse(recorded)
 	then, _ := parse(converted)
 	now, _ := parse(in.Doc)
 	if err != nil || !agree(shape, then, now) {
-		x.mismatch(e.kind, e.identity, "it was recorded with another input")
+		x.mismatch(e.kind, e, "it was recorded with another input")
 	}
 }
 
@@ -43,7 +61,11 @@ func (x *Execution) recordedInput(e *Entry) []byte {
 	if e.Job == "" {
 		return nil
 	}
-	doc, err := x.host().ReadInput(e.Job)
+	read := x.host().ReadInput
+	if x.dry != nil {
+		read = x.dry.ReadInput
+	}
+	doc, err := read(e.Job)
 	if err != nil {
 		x.giveUp(fmt.Errorf("read the input of call %s: %w", e.identity, err))
 	}

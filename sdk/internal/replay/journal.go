@@ -19,10 +19,14 @@ const (
 	kindFirst        = "first"
 	kindCompensation = "compensation"
 	kindInput        = "input"
+	kindMarker       = "marker"
+	kindReply        = "reply"
 )
 
 // Limits of the cluster, and of one write.
 const (
+	maxEntries      = 25_000
+	maxBytes        = 256 << 20
 	maxRunningCalls = 1000
 	maxAwaited      = 1000
 	maxRecords      = 100
@@ -45,16 +49,24 @@ func (id identity) String() string {
 // Entry is what an execution knows about one entry of its journal.
 type Entry struct {
 	identity
-	x      *Execution
-	number uint64
-	kind   string
-	sum    uint64
-	added  bool
+	x       *Execution
+	number  uint64
+	kind    string
+	sum     uint64
+	added   bool
+	copied  bool   // from another job, whose inputs need not be those of this one
+	delayMS *int64 // nil if the node does not tell
+
+	met      bool // the function has reached it
+	seen     bool // the function knows that it has failed
+	attended bool // the function has waited for it or canceled it
 
 	finished bool
 	value    []byte // as stored; released once the function has it
 	large    bool
 	winner   int
+	won      *apiv1.JournalCase // nil if the node does not tell
+	order    uint64             // of a call
 	// Err is the entry's error, or nil. Job is the child job of a call.
 	Err *apiv1.TaskError
 	Job string
@@ -62,11 +74,13 @@ type Entry struct {
 
 // journal is an execution's copy of its journal, with the entries that it has yet to write.
 type journal struct {
-	id, run uint64
-	entries []*Entry // by number - 1
-	byName  map[identity]*Entry
-	written uint64   // how many of the entries the cluster has
-	running []uint64 // calls that have not finished, as far as the execution knows
+	id, run   uint64
+	entries   []*Entry // by number - 1
+	byName    map[identity]*Entry
+	written   uint64   // how many of the entries the cluster has
+	running   []uint64 // calls that have not finished, as far as the execution knows
+	bytes     uint64   // of the values
+	metBefore int      // the function has met this many entries from the start
 
 	// The entries that are not marked as added are in the order in which the function meets them.
 	ordered uint64 // the last of those
@@ -85,6 +99,7 @@ func (j *journal) add(e *Entry) {
 	j.entries = append(j.entries, e)
 	e.number = uint64(len(j.entries))
 	if e.kind == kindInput {
+		e.met = true
 		return
 	}
 	if j.byName == nil {
@@ -103,7 +118,7 @@ func (j *journal) add(e *Entry) {
 func (x *Execution) merge(all []*apiv1.JournalEntry) {
 	for _, m := range all {
 		if m.Number == x.written+1 {
-			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum, added: m.Added, Job: m.Job})
+			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum, added: m.Added, copied: m.Copied, delayMS: m.DelayMs, Job: m.Job})
 			x.written++
 		}
 		if m.Number == 0 || m.Number > x.written {
@@ -111,6 +126,8 @@ func (x *Execution) merge(all []*apiv1.JournalEntry) {
 		}
 		if e := x.entries[m.Number-1]; !e.finished && (m.State == "SUCCESS" || m.State == "FAILURE") {
 			e.finished, e.value, e.large, e.winner, e.Err, e.Job = true, m.Value, m.Large, int(m.Winner), m.Error, m.Job
+			e.won, e.order = m.Won, m.Order
+			x.bytes += m.Size
 		}
 	}
 	x.running = x.unfinished(x.running)
@@ -136,7 +153,14 @@ func (x *Execution) catchUp(awaited []uint64) {
 	for x.written < now.GetCount() {
 		x.fetch(&apiv1.ListJournalRequest{After: x.written})
 	}
-	x.refresh(stale)
+	x.refresh(slices.DeleteFunc(stale, x.ranAtDispatch))
+}
+
+// ranAtDispatch reports whether entry n is known to be a call that had not finished when this
+// attempt was dispatched.
+func (x *Execution) ranAtDispatch(n uint64) bool {
+	_, ok := slices.BinarySearch(x.host().Assignment().GetJournal().GetRunning(), n)
+	return ok
 }
 
 // refresh reads the given entries again, unless they have finished.
@@ -178,6 +202,9 @@ func (x *Execution) value(e *Entry) []byte {
 
 // store prepares a document for a record.
 func (x *Execution) store(what string, doc []byte) *apiv1.Value {
+	if x.dry != nil {
+		return nil
+	}
 	v, err := x.host().Store(doc)
 	if err != nil {
 		x.giveUp(fmt.Errorf("%s: %w", what, err))
@@ -195,10 +222,14 @@ func (x *Execution) record(id identity, r *apiv1.JournalRecord) *apiv1.JournalRe
 func (x *Execution) append(id identity, r *apiv1.JournalRecord) *Entry {
 	x.record(id, r)
 	x.seen = nil
-	e := &Entry{identity: id, x: x, kind: r.Kind, sum: r.Sum, added: r.Added}
+	e := &Entry{identity: id, x: x, kind: r.Kind, sum: r.Sum, added: r.Added, met: true}
 	x.add(e)
 	if !e.added {
 		x.cursor = e.number
+		x.reached.Store(e.number)
+	}
+	if r.Kind != kindCall { // whose input is stored with its job
+		x.bytes += uint64(len(r.Value.GetInline())) + r.Value.GetBlob().GetSize()
 	}
 	if bytes.Equal(r.Graph, x.lastGraph) {
 		r.Graph = nil
@@ -222,8 +253,9 @@ func (x *Execution) flush() {
 
 // write sends w with all that is pending, and returns when the cluster has it.
 func (x *Execution) write(w *apiv1.JournalWrite) {
-	x.publishViews()
-	w.After, w.Records, w.Cancel = x.written, x.pending, x.cancels
+	x.stopIfDry()
+	x.PublishViews()
+	w.After, w.Records, w.Cancel, w.Strict = x.written, x.pending, x.cancels, x.strict
 	host := x.host()
 	yield, err := host.Write(w)
 	if err != nil {
@@ -246,9 +278,10 @@ func (x *Execution) suspend(await []uint64, atLeast time.Duration) {
 	x.resume(await)
 }
 
-// awaitRoom suspends the function until it may start another call. It can also return earlier.
-func (x *Execution) awaitRoom() {
-	x.park(&apiv1.JournalWrite{Suspend: true, Await: []uint64{0}}, Outcome{Suspended: true}, 0)
+// awaitRoom suspends the function until fewer calls run than below, or with 0 until it may start
+// another. It can also return earlier.
+func (x *Execution) awaitRoom(below int) {
+	x.park(&apiv1.JournalWrite{Suspend: true, Await: []uint64{0}, CallsBelow: uint64(below)}, Outcome{Suspended: true}, 0)
 	x.resume(x.running)
 }
 

@@ -24,44 +24,45 @@ func (x *Execution) next(name string) identity {
 	return identity{name, x.counts[name]}
 }
 
-func (x *Execution) mismatch(kind string, id identity, format string, args ...any) {
-	x.Fail(&MismatchError{fmt.Sprintf("%s %s does not fit the journal: %s. The function has changed or is not deterministic: fix it, then retry the job",
-		kind, id, fmt.Sprintf(format, args...))})
-}
-
 // find returns the recorded entry of an operation. If it returns nil, the caller may append one.
-func (x *Execution) find(id identity, kind string, sum uint64) *Entry {
+func (x *Execution) find(id identity, kind string) *Entry {
 	for {
 		if e := x.byName[id]; e != nil {
-			x.meet(e, kind, sum)
+			x.meet(e, kind)
 			return e
+		}
+		if e := x.firstUnmet(); e != nil {
+			x.passOver(e, fmt.Sprintf("has %s %s", kind, id))
 		}
 		switch {
 		case x.yield:
 			x.suspend(nil, 0)
 		case kind == kindCall && len(x.running) >= maxRunningCalls:
-			x.awaitRoom()
+			x.awaitRoom(0)
 		default:
+			x.checkRoom()
 			x.host().SetReplaying(false)
 			return nil
 		}
 	}
 }
 
-// meet checks that a recorded entry belongs to the operation that the function has reached. The
-// function may have passed over other entries, as a worker with older code does.
-func (x *Execution) meet(e *Entry, kind string, sum uint64) {
+// meet checks that a recorded entry belongs to the operation that the function has reached.
+func (x *Execution) meet(e *Entry, kind string) {
 	switch {
 	case e.kind != kind:
-		x.mismatch(kind, e.identity, "it was recorded as a %s", e.kind)
-	case e.sum != sum && kind == kindFirst:
-		x.mismatch(kind, e.identity, "it was recorded with other futures")
+		x.mismatch(kind, e, "it was recorded as a %s", e.kind)
 	case !e.added && e.number < x.cursor:
 		later := x.entries[x.cursor-1]
-		x.mismatch(kind, e.identity, "it was recorded before %s %s, and now comes after it", later.kind, later.identity)
+		x.mismatch(kind, e, "it was recorded before %s %s, and now comes after it", later.kind, later.identity)
 	case !e.added:
+		if i := slices.IndexFunc(x.entries[x.cursor:e.number-1], func(e *Entry) bool { return !e.added && !e.met }); i >= 0 {
+			x.passOver(x.entries[int(x.cursor)+i], fmt.Sprintf("has %s %s", kind, e.identity))
+		}
 		x.cursor = e.number
+		x.reached.Store(e.number)
 	}
+	e.met = true
 	// Whoever recorded the entry has also sent what came before it.
 	x.seen = nil
 	x.host().DropReplies()
@@ -79,7 +80,7 @@ func (x *Execution) begin(name string) {
 // decode gives the function the value of a finished entry.
 func (x *Execution) decode(e *Entry, doc []byte, into Decoder) {
 	if err := into(doc); err != nil {
-		x.mismatch(e.kind, e.identity, "%v", err)
+		x.mismatch(e.kind, e, "%v", err)
 	}
 }
 
@@ -88,6 +89,9 @@ func (x *Execution) Start(name string, r *apiv1.JournalRecord, input *Input) *En
 	x.enter(name)
 	defer x.leave()
 	x.begin(name)
+	if r.Options.GetStartInMs() > 0 {
+		x.RequireUpgrade("a delayed call")
+	}
 	r.Kind = kindCall
 	e := x.findOrAppend(name, r, input)
 	x.latest[name] = e.number
@@ -110,9 +114,13 @@ func (x *Execution) Compensate(name, undoes string, r *apiv1.JournalRecord, inpu
 
 func (x *Execution) findOrAppend(name string, r *apiv1.JournalRecord, input *Input) *Entry {
 	id := x.next(name)
-	if e := x.find(id, r.Kind, r.Sum); e != nil {
-		if input != nil {
+	if e := x.find(id, r.Kind); e != nil {
+		switch {
+		case e.copied:
+		case input != nil:
 			x.checkInput(e, input)
+		case e.delayMS != nil && *e.delayMS != r.DelayMs: // timers share a name, so it may be another one
+			x.passOver(e, fmt.Sprintf("waits for %v instead of %v", time.Duration(r.DelayMs)*time.Millisecond, time.Duration(*e.delayMS)*time.Millisecond))
 		}
 		return e
 	}
@@ -150,9 +158,13 @@ func (x *Execution) Sleep(d time.Duration) {
 
 // Receive waits for a signal. A timeout of 0 means none. The entry has an error if it has expired.
 func (x *Execution) Receive(name string, timeout time.Duration, into Decoder) *Entry {
+	return x.receive(name, &apiv1.JournalRecord{Kind: kindSignal}, timeout, into)
+}
+
+func (x *Execution) receive(name string, r *apiv1.JournalRecord, timeout time.Duration, into Decoder) *Entry {
 	x.enter(name)
 	defer x.leave()
-	r := &apiv1.JournalRecord{Kind: kindSignal, DelayMs: x.milliseconds(name, timeout)}
+	r.DelayMs = x.milliseconds(name, timeout)
 	if timeout < 0 { // a deadline that has passed
 		r.DelayMs = 1
 	}
@@ -167,8 +179,19 @@ func (x *Execution) Receive(name string, timeout time.Duration, into Decoder) *E
 // decodeSignal is decode for a value that came from outside, and so says nothing about the code.
 // The error is for the function to handle.
 func (x *Execution) decodeSignal(e *Entry, into Decoder) {
-	if err := into(x.value(e)); err != nil {
-		e.Err = &apiv1.TaskError{Type: ErrorBadSignal, Message: err.Error()}
+	err := into(x.value(e))
+	if err == nil {
+		return
+	}
+	e.Err = &apiv1.TaskError{Type: ErrorBadSignal, Message: err.Error()}
+	// Without a marker, code with another type would reject all earlier requests, and reset its state.
+	switch id := (identity{"undecodable entry", e.number}); {
+	case x.byName[id] != nil:
+		x.meet(x.byName[id], kindMarker)
+	case x.cursor < x.ordered:
+		x.passOver(e, "cannot decode it: "+err.Error())
+	case x.strict:
+		x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
 	}
 }
 
@@ -186,10 +209,12 @@ func (x *Execution) Await(all []*Entry) {
 	x.await(numbers, 0)
 }
 
+// numberOf is called for each future that the function waits for or cancels.
 func (x *Execution) numberOf(e *Entry) uint64 {
 	if e.x != x {
 		x.Fail(&MisuseError{fmt.Sprintf("the future of %s %s belongs to another function or run", e.kind, e.identity)})
 	}
+	e.attended = true
 	return e.number
 }
 
@@ -201,9 +226,16 @@ func (x *Execution) Get(e *Entry, into Decoder) {
 	x.await([]uint64{x.numberOf(e)}, 0)
 	switch {
 	case e.Err != nil:
-		x.seen = append(x.seen, e.number)
+		x.see(e)
 	case e.kind == kindCall:
 		x.decode(e, x.value(e), into)
+	}
+}
+
+// see notes that the function knows of a call's failure.
+func (x *Execution) see(e *Entry) {
+	if !e.seen {
+		e.seen, x.seen = true, append(x.seen, e.number)
 	}
 }
 
@@ -218,35 +250,7 @@ func (x *Execution) Cancel(e *Entry) {
 	x.cancels = append(x.cancels, n)
 }
 
-// Case is one alternative of First: an entry, or the name of a signal and its receiver.
-type Case struct {
-	Entry  *Entry
-	Signal string
-	Into   Decoder
-}
-
-// First waits for the earliest of several cases and returns its position. For a signal it also
-// returns the error of decoding it, if there is one.
-func (x *Execution) First(cases []Case) (winner int, failure *apiv1.TaskError) {
-	x.enter("first")
-	defer x.leave()
-	if len(cases) == 0 || len(cases) > maxAwaited {
-		x.Fail(&MisuseError{fmt.Sprintf("First has %d futures, and needs 1 to %d", len(cases), maxAwaited)})
-	}
-	r := &apiv1.JournalRecord{Kind: kindFirst, Sum: sumOfCases(cases), Cases: make([]*apiv1.JournalCase, len(cases))}
-	for i, c := range cases {
-		r.Cases[i] = &apiv1.JournalCase{Signal: c.Signal}
-		if c.Entry != nil {
-			r.Cases[i].Entry = x.numberOf(c.Entry)
-		}
-	}
-	e := x.findOrAppend("first", r, nil)
-	x.await([]uint64{e.number}, 0)
-	switch won := cases[e.winner]; {
-	case won.Entry == nil:
-		x.decodeSignal(e, won.Into)
-	case won.Entry.kind == kindTimer:
-		won.Entry.finished = true
-	}
-	return e.winner, e.Err
+// Reply waits for the outcome of a request, like Receive.
+func (x *Execution) Reply(name string, request []byte, timeout time.Duration, into Decoder) *Entry {
+	return x.receive(name, &apiv1.JournalRecord{Kind: kindReply, Request: request}, timeout, into)
 }

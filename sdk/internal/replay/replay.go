@@ -28,6 +28,9 @@ import (
 // Host is one attempt of a function's task, on a worker.
 type Host interface {
 	Assignment() *apiv1.Assignment
+	// Strict reports whether the function holds its job when it does not fit; see fit.go.
+	Strict() bool
+	ClusterVersion() uint32
 	// Write completes w with the attempt's identity and its unsent replies, and waits until the
 	// cluster has committed it. If yield is true, the function should suspend before it does more.
 	Write(w *apiv1.JournalWrite) (yield bool, err error)
@@ -50,6 +53,10 @@ type Host interface {
 	Panicked(value any, stack []byte) error
 	// SetReplaying mutes the attempt's log while the function repeats what it has done before.
 	SetReplaying(bool)
+	// SetStep says which step is running, or that none is.
+	SetStep(*RunningStep)
+	// Warn reports what would hold a strict function. Only a deviation is specific to the job.
+	Warn(text string, deviation bool)
 }
 
 // Outcome is how an attempt of a function has ended.
@@ -92,12 +99,16 @@ type Execution struct {
 	key    taskKey
 	ctx    context.Context // the function's; canceled when the execution must end
 	cancel context.CancelCauseFunc
+	strict bool
+	dry    *DryRun // nil on a worker
 
-	mu     sync.Mutex
-	turn   atomic.Pointer[turn] // the latest; changed under mu
-	busy   atomic.Bool          // an operation is in progress
-	parked *parking             // its latest stay in the cache
-	views  deferredViews
+	mu      sync.Mutex
+	turn    atomic.Pointer[turn] // the latest; changed under mu
+	busy    atomic.Bool          // an operation is in progress
+	parked  *parking             // its latest stay in the cache
+	views   deferredViews
+	step    atomic.Pointer[RunningStep] // nil in the function's body
+	reached atomic.Uint64               // a copy of cursor for other goroutines
 
 	journal
 	yield    bool              // suspend before the next new entry
@@ -105,6 +116,8 @@ type Execution struct {
 	latest   map[string]uint64 // the number of the latest step or call, by name
 	expected []string          // the names that compensations have announced for the next step or call
 	seen     []uint64          // failed calls whose errors the function has got since its last new entry
+	changes  map[string]bool   // those that apply, by name
+	warned   bool              // of a deviation
 }
 
 // Run runs one attempt of a function: it resumes its parked execution or starts another, and returns
@@ -117,6 +130,7 @@ func Run(ctx context.Context, host Host, cache *Cache, input []byte, handler Han
 	resumed := x != nil
 	if !resumed {
 		x = &Execution{cache: cache, key: key, counts: map[string]uint64{}, latest: map[string]uint64{}}
+		x.strict, x.dry = host.Strict(), dryRunOf(ctx)
 		x.ctx, x.cancel = context.WithCancelCause(functionContext{context.Background(), x})
 	}
 	x.mu.Lock()
@@ -180,41 +194,58 @@ func (x *Execution) main(input []byte, handler Handler) {
 		t, err := x.turn.Load(), errGoexit
 		if v := recover(); v != nil {
 			err = t.host.Panicked(v, debug.Stack())
-			if x.cursor == x.ordered {
-				x.publishViews()
+			if x.strict {
+				err = &HeldError{x.reached.Load() + 1, err}
+			} else if x.cursor == x.ordered {
+				x.PublishViews()
 			}
 		}
 		t.finish(Outcome{Err: err}) // unless the turn has its outcome
 		x.cancel(errEnded)
 	}()
+	if x.strict {
+		x.RequireUpgrade("durable.Define")
+	}
 	x.catchUp(nil)
 	if x.run > 0 {
 		input = x.value(x.entries[0])
 	}
 	x.setReplaying(x.written > min(x.run, 1))
 	result, err := handler(x.ctx, input)
+	x.end(result, err)
+}
+
+// end handles the return of the function.
+func (x *Execution) end(result []byte, err error) {
 	x.enter("return")
-	x.publishViews()
 	var next *Continuation
 	if errors.As(err, &next) {
-		x.continueAsNew(next.Input)
+		result, err = next.Input, nil
+		x.pending, x.cancels = nil, nil // the end of the run would void them
 	}
+	x.checkReturn(err)
+	o := Outcome{Result: result, Err: err, Final: err != nil}
+	if x.dry != nil {
+		x.halt(o)
+	}
+	x.PublishViews()
 	if len(x.pending) > 0 || err != nil && x.host().HasReplies() {
 		x.write(&apiv1.JournalWrite{})
 	}
-	x.turn.Load().finish(Outcome{Result: result, Err: err, Final: err != nil})
+	if observe, ok := x.ctx.Value(observerKey{}).(func(Outcome)); ok && x.strict {
+		observe(o)
+	}
+	if next != nil {
+		x.write(&apiv1.JournalWrite{NextInput: x.store("the next input", result)})
+		o = Outcome{Suspended: true}
+	}
+	x.turn.Load().finish(o)
 }
 
 // Continuation is the error by which a function continues as new.
 type Continuation struct{ Input []byte }
 
 func (*Continuation) Error() string { return "the function continues as new" }
-
-func (x *Execution) continueAsNew(input []byte) {
-	x.pending, x.cancels = nil, nil // the end of the run would void them
-	x.write(&apiv1.JournalWrite{NextInput: x.store("the next input", input)})
-	x.halt(Outcome{Suspended: true})
-}
 
 // halt ends the attempt with an outcome, and the calling goroutine.
 func (x *Execution) halt(o Outcome) {
@@ -223,11 +254,16 @@ func (x *Execution) halt(o Outcome) {
 	runtime.Goexit()
 }
 
-// Fail fails the function for good. It does not return.
-func (x *Execution) Fail(err error) { x.halt(Outcome{Err: err, Final: true}) }
+// Abort fails the function for good. It does not return.
+func (x *Execution) Abort(err error) { x.halt(Outcome{Err: err, Final: true}) }
 
 // giveUp ends the attempt with an error of its host. It does not return.
-func (x *Execution) giveUp(err error) { x.halt(Outcome{Err: err, Final: errors.Is(err, ErrRejected)}) }
+func (x *Execution) giveUp(err error) {
+	if errors.Is(err, ErrRejected) {
+		x.Fail(err)
+	}
+	x.halt(Outcome{Err: err})
+}
 
 // stopIfCanceled does not return if the execution must end.
 func (x *Execution) stopIfCanceled() {
@@ -245,24 +281,3 @@ func (x *Execution) enter(name string) {
 }
 
 func (x *Execution) leave() { x.busy.Store(false) }
-
-// MisuseError is a mistake in a function's code.
-type MisuseError struct{ Text string }
-
-func (e *MisuseError) Error() string { return e.Text }
-
-// MismatchError means that a function's code does not fit its journal.
-type MismatchError struct{ Text string }
-
-func (e *MismatchError) Error() string { return e.Text }
-
-// ErrorType returns the type under which the cluster stores an error of this package, or "".
-func ErrorType(err error) string {
-	switch err.(type) {
-	case *MisuseError:
-		return "fanfold.InvalidFunction"
-	case *MismatchError:
-		return "fanfold.JournalMismatch"
-	}
-	return ""
-}

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,19 +35,29 @@ func WithStepInterceptor(ctx context.Context, i StepInterceptor) context.Context
 
 type stepKey struct{}
 
-// runningStep is the value of stepKey.
-type runningStep struct {
+// RunningStep is one attempt of a step.
+type RunningStep struct {
 	identity
-	run uint64
+	run, number uint64
+	started     time.Time
 }
 
-// KeySuffix returns what the idempotency key of a step adds to that of its function, or "" outside
-// a step.
-func KeySuffix(ctx context.Context) string {
-	s, ok := ctx.Value(stepKey{}).(*runningStep)
-	if !ok {
-		return ""
+// Proto describes the step for a progress report.
+func (s *RunningStep) Proto() *apiv1.JournalStep {
+	return &apiv1.JournalStep{Name: s.name, Occurrence: s.occurrence, Number: s.number, StartedMs: s.started.UnixMilli()}
+}
+
+// StepOf returns the step that ctx belongs to, or else the one that its function is running, or nil.
+// own reports the first case.
+func StepOf(ctx context.Context) (s *RunningStep, own bool) {
+	if s, own = ctx.Value(stepKey{}).(*RunningStep); !own && Of(ctx) != nil {
+		s = Of(ctx).step.Load()
 	}
+	return s, own
+}
+
+// KeySuffix returns what the idempotency key of a step adds to that of its function.
+func (s *RunningStep) KeySuffix() string {
 	suffix := "#" + s.name + "#" + strconv.FormatUint(s.occurrence, 10)
 	if s.run > 0 {
 		return "@" + strconv.FormatUint(s.run, 10) + suffix
@@ -54,19 +65,26 @@ func KeySuffix(ctx context.Context) string {
 	return suffix
 }
 
+// StepOptions configure one step. The zero value selects the options of its function.
+type StepOptions struct {
+	Pure      bool   // it has no effect, and so needs no compensation
+	Retry     []byte // see apiv1.JournalRecord
+	TimeoutMS int64
+}
+
 // Step returns the recorded outcome of a step, after running and recording it if there is none. It
-// passes a result to into. A pure step has no effect, and so needs no compensation.
-func (x *Execution) Step(ctx context.Context, name string, pure bool, run StepFunc, into Decoder) *Entry {
+// passes a result to into.
+func (x *Execution) Step(ctx context.Context, name string, opts StepOptions, run StepFunc, into Decoder) *Entry {
 	x.enter(name)
 	defer x.leave()
 	id := x.next(name)
-	if !pure {
+	if !opts.Pure {
 		x.begin(name)
 	}
 	for {
-		e := x.find(id, kindStep, 0)
+		e := x.find(id, kindStep)
 		if e == nil {
-			e = x.tryStep(ctx, id, run, into)
+			e = x.tryStep(ctx, id, opts, run, into)
 		} else {
 			x.views.noteRecordedStep()
 			if e.Err == nil {
@@ -82,7 +100,12 @@ func (x *Execution) Step(ctx context.Context, name string, pure bool, run StepFu
 
 // tryStep runs a step once. It returns nil if the attempt has ended and another has resumed the
 // execution, in which case the step may have been recorded elsewhere.
-func (x *Execution) tryStep(ctx context.Context, id identity, run StepFunc, into Decoder) *Entry {
+func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, run StepFunc, into Decoder) *Entry {
+	x.stopIfDry()
+	timeoutMS := x.host().Assignment().GetTimeoutMs()
+	if timeoutMS > 0 && opts.TimeoutMS > timeoutMS { // the cluster would end the attempt before that
+		x.write(&apiv1.JournalWrite{StepTimeoutMs: opts.TimeoutMS})
+	}
 	if x.flush(); x.yield {
 		return nil
 	}
@@ -93,9 +116,10 @@ func (x *Execution) tryStep(ctx context.Context, id identity, run StepFunc, into
 		x.write(&apiv1.JournalWrite{Suspend: true})
 		x.halt(Outcome{Suspended: true})
 	}
-	x.publishViews()
-	doc, timedOut, err := x.runStep(ctx, id, run)
-	r := &apiv1.JournalRecord{Kind: kindStep}
+	x.PublishViews()
+	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now()}
+	doc, timedOut, err := x.runStep(ctx, step, cmp.Or(opts.TimeoutMS, timeoutMS), run)
+	r := &apiv1.JournalRecord{Kind: kindStep, TookMs: max(time.Since(step.started).Milliseconds(), 1)}
 	if err == nil {
 		// The function gets the decoded result now too, so that it sees what a replay will see.
 		if err := into(doc); err != nil {
@@ -107,6 +131,7 @@ func (x *Execution) tryStep(ctx context.Context, id identity, run StepFunc, into
 		f := x.host().Describe(err)
 		r.Error = f.Error
 		if !f.Permanent || f.Discard || f.Snooze || f.RateLimitedMs > 0 {
+			r.Retry = opts.Retry
 			o := Outcome{Err: &StepFailure{id.name, err, f, timedOut}, Step: x.record(id, r)}
 			if _, expires := ctx.Deadline(); expires || ctx.Err() != nil {
 				x.halt(o)
@@ -137,21 +162,25 @@ func (e *StepFailure) Unwrap() error { return e.Err }
 
 var errStepTimeout = fmt.Errorf("the step has exceeded its timeout: %w", context.DeadlineExceeded)
 
-func (x *Execution) runStep(ctx context.Context, id identity, run StepFunc) (doc []byte, timedOut bool, err error) {
-	ctx = context.WithValue(ctx, stepKey{}, &runningStep{id, x.run})
-	if ms := x.host().Assignment().GetTimeoutMs(); ms > 0 {
+func (x *Execution) runStep(ctx context.Context, step *RunningStep, timeoutMS int64, run StepFunc) (doc []byte, timedOut bool, err error) {
+	ctx = context.WithValue(ctx, stepKey{}, step)
+	x.step.Store(step)
+	x.host().SetStep(step)
+	if timeoutMS > 0 {
 		var stop context.CancelFunc
-		ctx, stop = context.WithTimeoutCause(ctx, time.Duration(ms)*time.Millisecond, errStepTimeout)
+		ctx, stop = context.WithTimeoutCause(ctx, time.Duration(timeoutMS)*time.Millisecond, errStepTimeout)
 		defer stop()
 	}
 	defer func() {
+		x.step.Store(nil)
+		x.host().SetStep(nil)
 		if v := recover(); v != nil {
 			err = x.host().Panicked(v, debug.Stack())
 		}
 		timedOut = errors.Is(context.Cause(ctx), errStepTimeout)
 	}()
 	if intercept, ok := ctx.Value(interceptorKey{}).(StepInterceptor); ok {
-		doc, err = intercept(ctx, id.name, run)
+		doc, err = intercept(ctx, step.name, run)
 	} else {
 		doc, err = run(ctx)
 	}

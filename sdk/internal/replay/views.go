@@ -36,6 +36,9 @@ func (x *Execution) setReplaying(on bool) {
 
 // DeferView takes over the publication of a value, if the function is replaying.
 func (x *Execution) DeferView(name string, doc []byte) (deferred bool) {
+	if x.dry != nil {
+		return true
+	}
 	v := &x.views
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -58,8 +61,8 @@ func (v *deferredViews) noteRecordedStep() {
 	}
 }
 
-// publishViews ends the deferral.
-func (x *Execution) publishViews() {
+// PublishViews ends the deferral.
+func (x *Execution) PublishViews() {
 	v := &x.views
 	v.mu.Lock()
 	all := v.all

@@ -1,0 +1,120 @@
+package durable
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/replay"
+)
+
+// Sending is a step that calls the application's client with an idempotency key. So tokens, quotas and
+// interceptors apply as they do to any sender.
+
+// Send sends a signal to another job, once. With [sdk.OrStart] it is signal-with-start. The error
+// matches [sdk.ErrNotFound] or [sdk.ErrConflict] if no job can take it; others are retried like those
+// of a [Step]. The step's name is "send" and that of the signal. It uses [sdk.ClientOf].
+func Send[T any](ctx context.Context, signal *sdk.Signal[T], to sdk.Callee, v T) error {
+	_, err := message{step: "send " + signal.Name(), signal: signal.Name(), to: to, typ: reflect.TypeFor[T](), value: v}.send(ctx)
+	return err
+}
+
+// Request sends a request like [Send], and waits for its reply without a slot. The errors are those of
+// [sdk.Request.Call]. A timeout of 0 means none. When it expires, the error matches [ErrTimeout], and
+// the request stays with its recipient.
+func Request[In, Out any](ctx context.Context, r *sdk.Request[In, Out], to sdk.Callee, in In, timeout time.Duration) (Out, error) {
+	var out Out
+	m := message{step: "request " + r.Name(), signal: r.Name(), request: true, to: to, typ: reflect.TypeFor[In](), value: in}
+	err := m.call(ctx, timeout, &out)
+	return out, err
+}
+
+// StartDetached submits an independent job, once, and returns its ID. The function does not wait for
+// it, cancel it or compensate it. It takes all options of a submission, such as [sdk.RunIn], and is a
+// step like [Send], whose name is "start" and that of u.
+func StartDetached[In, Out any](ctx context.Context, u sdk.Submittable[In, Out], in In, opts ...sdk.SubmitOption) (id string, err error) {
+	return message{step: "start " + u.Name(), to: sdk.OrStart(u, in, opts...), typ: reflect.TypeFor[In](), value: in}.send(ctx)
+}
+
+// message is a signal, a request, or without a signal's name a submission.
+type message struct {
+	step, signal string
+	request      bool
+	to           sdk.Callee
+	typ          reflect.Type
+	value        any
+}
+
+// receipt is the recorded result of sending a message.
+type receipt struct {
+	ID    string          `json:"id,omitempty"` // of the request or job
+	To    []byte          `json:"to"`           // a hash of the address
+	Value json.RawMessage `json:"value"`
+}
+
+func digest(text string) []byte {
+	sum := sha256.Sum256([]byte(text))
+	return sum[:16]
+}
+
+func (m message) send(ctx context.Context) (id string, err error) {
+	x := executionOf(ctx, m.step)
+	input, err := link.EncodeInput(ctx, m.typ, m.value)
+	if err != nil {
+		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("%s: %v", m.step, err)})
+	}
+	to := digest(link.Address(m.to, m.signal))
+	run := func(ctx context.Context) ([]byte, error) {
+		key := "~" + hex.EncodeToString(digest(sdk.Key(ctx))) // the step's own key can be too long
+		id, err := link.Send(ctx, m.to, &apiv1.SendSignalRequest{Name: m.signal, Value: input.Doc, Key: key, Request: m.request})
+		if err != nil {
+			return nil, err
+		}
+		return link.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), receipt{id, to, input.Doc})
+	}
+	var sent receipt
+	e := x.Step(ctx, m.step, replay.StepOptions{}, run, decoder(ctx, "result", &sent))
+	if e.Err == nil {
+		x.CheckSent(e, string(sent.To) == string(to), sent.Value, input)
+		return sent.ID, nil
+	}
+	if code, refused := strings.CutPrefix(e.Err.Type, replay.RefusedPrefix); refused {
+		return "", fmt.Errorf("%s: %w", m.step, link.Refusal(code, e.Err.Message))
+	}
+	return "", &StepError{Step: m.step, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)}
+}
+
+func (m message) call(ctx context.Context, timeout time.Duration, out any) error {
+	x := executionOf(ctx, "Request")
+	x.RequireUpgrade("durable.Request")
+	id, err := m.send(ctx)
+	if err != nil {
+		return err
+	}
+	request, _ := hex.DecodeString(id) // the cluster has encoded it
+	e := x.Reply("reply to "+m.signal, request, timeout, decoder(ctx, "reply", out))
+	switch kind := replyErrors[e.Err.GetType()]; {
+	case e.Err == nil:
+		return nil
+	case kind != nil:
+		return fmt.Errorf("%s: %w: %s", m.step, kind, e.Err.Message)
+	}
+	return fmt.Errorf("%s: %w", m.step, &sdk.RejectedError{Job: e.Job, Type: e.Err.Type, Message: e.Err.Message, Details: detailsOf(e.Err)})
+}
+
+// replyErrors has the recorded outcomes of a request that are neither a reply nor a rejection.
+var replyErrors = map[string]error{
+	"fanfold.SignalTimeout":  ErrTimeout,
+	"fanfold.NoReply":        sdk.ErrNoReply,
+	"fanfold.RequestDropped": sdk.ErrConflict,
+	"fanfold.ReplyExpired":   sdk.ErrOutcomeUnknown,
+	replay.ErrorBadSignal:    sdk.ErrTypeMismatch,
+}

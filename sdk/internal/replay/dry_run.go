@@ -1,0 +1,44 @@
+package replay
+
+import (
+	"context"
+	"sync/atomic"
+)
+
+// DryRun makes Run replay a journal without effects. The assignment must have all entries, with their
+// values. Where a worker would run a step or write, the outcome is Suspended.
+type DryRun struct {
+	// ReadInput replaces Host.ReadInput.
+	ReadInput func(job string) ([]byte, error)
+	// Deviation is set if a function that is not strict departs from the journal.
+	Deviation atomic.Pointer[HeldError]
+}
+
+type dryRunKey struct{}
+
+// WithDryRun returns the context of an attempt that is a dry run.
+func WithDryRun(ctx context.Context, d *DryRun) context.Context {
+	return context.WithValue(ctx, dryRunKey{}, d)
+}
+
+func dryRunOf(ctx context.Context) *DryRun {
+	d, _ := ctx.Value(dryRunKey{}).(*DryRun)
+	return d
+}
+
+// IsDry reports whether ctx belongs to a dry run.
+func IsDry(ctx context.Context) bool { return dryRunOf(ctx) != nil }
+
+func (x *Execution) stopIfDry() {
+	if x.dry != nil {
+		x.halt(Outcome{Suspended: true})
+	}
+}
+
+type observerKey struct{}
+
+// WithObserver returns the context of an attempt that calls observe when a run of a strict function
+// has returned, and its journal is complete. For continue-as-new, the result is the next input.
+func WithObserver(ctx context.Context, observe func(Outcome)) context.Context {
+	return context.WithValue(ctx, observerKey{}, observe)
+}

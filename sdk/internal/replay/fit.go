@@ -1,0 +1,161 @@
+package replay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Code can depart from its journal in two ways. After a mismatch it cannot continue, as when a
+// recorded result does not decode. After a deviation it could, as when it skips an entry, but it may
+// be on another branch than the one whose effects are recorded.
+//
+// A strict function holds its job in both cases: failing would compensate it for a mistake that a
+// rollback cures. Any other function fails at a mismatch, and warns of a deviation.
+
+// versionHolds is the cluster version that has strict functions and the newer operations.
+const versionHolds = 7
+
+func (x *Execution) upgraded() bool { return x.dry != nil || x.host().ClusterVersion() >= versionHolds }
+
+// RequireUpgrade does not return on an older cluster, which takes the hold for a snooze.
+func (x *Execution) RequireUpgrade(what string) {
+	if !x.upgraded() {
+		x.halt(Outcome{Err: &HeldError{x.reached.Load() + 1, errors.New(what + " needs cluster version 7: run `fanfold cluster upgrade finish`")}})
+	}
+}
+
+// Fail stops the function for a mistake in its code. It does not return.
+func (x *Execution) Fail(err error) {
+	if x.strict {
+		x.halt(Outcome{Err: &HeldError{x.reached.Load() + 1, err}})
+	}
+	x.Abort(err)
+}
+
+// mismatch stops a function that has reached e as an operation of the given kind.
+func (x *Execution) mismatch(kind string, e *Entry, format string, args ...any) {
+	why := fmt.Sprintf(format, args...)
+	if x.strict {
+		x.deviate(e, fmt.Sprintf("the code has %s %s, but %s", kind, e.identity, why))
+	}
+	x.Abort(&MismatchError{fmt.Sprintf("%s %s does not fit the journal: %s. The function has changed or is not deterministic: fix it, then retry the job",
+		kind, e.identity, why)})
+}
+
+// deviate returns only if the function is not strict.
+func (x *Execution) deviate(e *Entry, text string) {
+	switch {
+	case x.strict:
+		x.halt(Outcome{Err: &HeldError{e.number, &MismatchError{text}}})
+	case x.warned:
+	case x.dry != nil:
+		x.dry.Deviation.CompareAndSwap(nil, &HeldError{e.number, &MismatchError{text}})
+	default:
+		x.host().Warn(fmt.Sprintf("at entry %d, %s", e.number, text), true)
+	}
+	x.warned = true
+}
+
+// passOver is deviate for code that does something else where the journal has e.
+func (x *Execution) passOver(e *Entry, instead string) {
+	x.deviate(e, fmt.Sprintf("the journal has %s %s, but the code %s", e.kind, e.identity, instead))
+}
+
+// firstUnmet returns the first recorded entry that the function has not met, or nil.
+func (x *Execution) firstUnmet() *Entry {
+	for ; x.metBefore < len(x.entries); x.metBefore++ {
+		if e := x.entries[x.metBefore]; !e.met {
+			return e
+		}
+	}
+	return nil
+}
+
+// checkReturn is called when the function has returned err, or nil to succeed or continue as new.
+func (x *Execution) checkReturn(err error) {
+	if e := x.firstUnmet(); e != nil && err != nil {
+		x.passOver(e, "returns an error: "+x.host().Describe(err).Error.Message)
+	} else if e != nil {
+		x.passOver(e, "returns")
+	}
+	for _, e := range x.entries {
+		if e.kind == kindCall && e.met && !e.attended && err == nil {
+			x.Hazard(fmt.Sprintf("the function returns and would cancel its call of %s: wait for it with Get, end it with Cancel, or use durable.StartDetached", e.name))
+			return
+		}
+	}
+}
+
+// BadInput is called if the function's input does not decode. After continue-as-new, that input is
+// its recorded state.
+func (x *Execution) BadInput(err error) {
+	if x.strict && x.run > 0 {
+		x.mismatch(kindInput, x.entries[0], "%v", err)
+	}
+}
+
+// Hazard stops a strict function for code that can give wrong results, and warns any other. It may
+// be called from any goroutine.
+func (x *Execution) Hazard(text string) {
+	if x.strict {
+		x.Fail(&MisuseError{text})
+	}
+	if x.dry == nil {
+		x.host().Warn(text, false)
+	}
+}
+
+// Effect is Hazard for something that a dry run must not do.
+func (x *Execution) Effect(text string) {
+	if x.Hazard(text); x.dry != nil {
+		x.dry.Deviation.CompareAndSwap(nil, &HeldError{x.reached.Load() + 1, &MisuseError{text}})
+		x.stopIfDry()
+	}
+}
+
+// InBody returns the execution whose body, outside its steps, ctx belongs to, or nil.
+func InBody(ctx context.Context) *Execution {
+	if x := Of(ctx); x != nil && x.step.Load() == nil && ctx.Value(stepKey{}) == nil && x.ctx.Err() == nil {
+		return x
+	}
+	return nil
+}
+
+// Outside returns a context for the SDK's own calls, to which the rules of a body do not apply.
+func Outside(ctx context.Context) context.Context { return context.WithValue(ctx, executionKey{}, nil) }
+
+// checkRoom holds a strict function whose journal is full. The cluster would say so only after the
+// next step has run, and so that would run again with each offer.
+func (x *Execution) checkRoom() {
+	if x.strict && (len(x.entries) >= maxEntries || x.bytes >= maxBytes) {
+		x.Fail(&MisuseError{fmt.Sprintf("the journal is full, at %d entries and %d MiB: return durable.Continue here", len(x.entries), x.bytes>>20)})
+	}
+}
+
+// Changed reports whether a change applies from here on, and with record notes that in the journal.
+// The marker's occurrence says which call with that name was the first to which it applied.
+func (x *Execution) Changed(name string, record bool) bool {
+	x.enter("Changed")
+	defer x.leave()
+	if x.changes[name] {
+		return true
+	}
+	id := x.next("changed " + name)
+	switch e := x.byName[id]; {
+	case e != nil:
+		x.meet(e, kindMarker)
+	case x.cursor < x.ordered || !record:
+		return false
+	default:
+		x.RequireUpgrade("durable.Changed")
+		x.append(id, &apiv1.JournalRecord{Kind: kindMarker})
+	}
+	if x.changes == nil {
+		x.changes = map[string]bool{}
+	}
+	x.changes[name] = true
+	return true
+}
