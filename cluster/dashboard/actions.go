@@ -39,9 +39,7 @@ var actions = map[string]action{
 	"job.cancel": on(apiv1connect.FanfoldHandler.CancelJob, func(ns, name string) *apiv1.CancelJobRequest {
 		return &apiv1.CancelJobRequest{Id: name, Namespace: ns, Reason: actionReason}
 	}),
-	"job.retry": on(apiv1connect.FanfoldHandler.RetryJob, func(ns, name string) *apiv1.RetryJobRequest {
-		return &apiv1.RetryJobRequest{Id: name, Namespace: ns}
-	}),
+	"job.retry": retryJob,
 	"job.now": on(apiv1connect.FanfoldHandler.RetryNow, func(ns, name string) *apiv1.RetryNowRequest {
 		return &apiv1.RetryNowRequest{Id: name, Namespace: ns}
 	}),

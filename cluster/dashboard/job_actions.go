@@ -23,6 +23,11 @@ func changeInput(ctx context.Context, api apiv1connect.FanfoldHandler, form url.
 	return "", err
 }
 
+func retryJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+	_, err := call(ctx, api.RetryJob, &apiv1.RetryJobRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("entry")})
+	return "", err
+}
+
 // forkJob starts a job that continues from a step of another, and redirects to it.
 func forkJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 	q := &apiv1.ForkJobRequest{Id: form.Get("name"), Namespace: form.Get("namespace"), From: form.Get("from")}

@@ -23,12 +23,12 @@ func (s treeSource) Job(id string) (*jobtrace.Trace, error) {
 }
 
 func (s treeSource) Journal(id, step string, entry uint64) (*apiv1.ListJournalResponse, error) {
-	q := &apiv1.ListJournalRequest{Id: id, Namespace: s.namespace, Step: step, Tail: true, PageSize: journalPage, Consistency: stale}
+	q := &apiv1.ListJournalRequest{Id: id, Namespace: s.namespace, Step: step, Tail: true, PageSize: journalPage, Consistency: stale, WithCurrent: true}
 	last, err := call(s.ctx, s.d.api.ListJournal, q)
 	if err != nil || entry == 0 || len(last.GetEntries()) == 0 || entry >= last.GetEntries()[0].GetNumber() {
 		return last, err
 	}
-	q.Tail, q.After = false, (entry-1)/journalPage*journalPage
+	q.Tail, q.WithCurrent, q.After = false, false, (entry-1)/journalPage*journalPage
 	if page, err := call(s.ctx, s.d.api.ListJournal, q); err != nil || q.After+uint64(len(page.GetEntries())) >= entry {
 		return page, err
 	}

@@ -46,7 +46,7 @@ func problemPage(ns string, p *apiv1.Problem) string {
 		return address("workers", "namespace", ns) + "#lost"
 	case code == "WORKER_STUCK", code == "WORKER_FAILING":
 		return address("workers", "namespace", ns)
-	case p.GetJob() != "" && (code == "SLOW_ATTEMPT" || code == "NOT_STOPPING" || code == "ISOLATION"):
+	case p.GetJob() != "" && (code == "SLOW_ATTEMPT" || code == "NOT_STOPPING" || code == "ISOLATION" || code == "HELD"):
 		return taskPage(ns, p.GetJob(), p.GetStep(), p.Shard)
 	case p.GetTask() != "":
 		return address("tasktype", "namespace", ns, "name", p.GetTask())
@@ -54,7 +54,7 @@ func problemPage(ns string, p *apiv1.Problem) string {
 		return address("queue", "namespace", ns, "name", p.GetQueue())
 	case code == "SLOW_ATTEMPT", code == "NOT_STOPPING": // the rest sum up several problems
 		return address("workers", "namespace", ns)
-	case code == "FAILING", code == "NO_WORKER_FOR_TASK":
+	case code == "FAILING", code == "HELD", code == "NO_WORKER_FOR_TASK":
 		return address("tasktypes", "namespace", ns)
 	}
 	return address("queues", "namespace", ns)

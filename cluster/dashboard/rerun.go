@@ -36,8 +36,8 @@ func (d *dashboard) fork(ctx context.Context, q url.Values, _ *pageState) (any, 
 }
 
 func (d *dashboard) rerun(ctx context.Context, q url.Values, fork *apiv1.ForkPreview) (any, error) {
-	v := &rerunView{Job: q.Get("id"), From: fork.GetFrom(), NewInput: fork.GetInput() != nil}
-	plan, err := call(ctx, d.api.PreviewRerun, &apiv1.PreviewRerunRequest{Id: v.Job, Namespace: q.Get("namespace"), Fork: fork})
+	v := &rerunView{Job: q.Get("id"), From: q.Get("from"), NewInput: fork.GetInput() != nil}
+	plan, err := call(ctx, d.api.PreviewRerun, &apiv1.PreviewRerunRequest{Id: v.Job, Namespace: q.Get("namespace"), Fork: fork, RetryFrom: v.From})
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return nil, err
 	}

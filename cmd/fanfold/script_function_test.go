@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -15,7 +17,7 @@ var (
 	addSignal  = sdk.NewSignal[int]("add")
 
 	// tallyFunction counts to n in steps, doubles that in a call, and adds the value of a signal.
-	tallyFunction = durable.New("tally", func(ctx context.Context, n int) (sum int, err error) {
+	tallyFunction = durable.Define("tally", func(ctx context.Context, n int) (sum int, err error) {
 		for i := 0; i < n && err == nil; i++ {
 			sum, err = durable.Step(ctx, "count", func(context.Context) (int, error) { return sum + 1, nil })
 		}
@@ -31,12 +33,33 @@ var (
 	})
 )
 
+// shipFunction has a step that does what its input says, until a file exists.
+func shipFunction(file string) sdk.Registrable {
+	return durable.Define("ship", func(ctx context.Context, how string) (int, error) {
+		if how == "misuse" {
+			sdk.Key(ctx)
+		}
+		_, err := durable.StepWith(ctx, "book", func(ctx context.Context) (int, error) {
+			_, err := os.Stat(file)
+			for ; err != nil && how == "hang" && ctx.Err() == nil; _, err = os.Stat(file) {
+				time.Sleep(10 * time.Millisecond)
+			}
+			if err != nil && how == "fail" {
+				return 0, sdk.Permanent(err)
+			}
+			return 0, err
+		}, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 7, First: time.Hour}))
+		durable.Now(ctx)
+		return 1, err
+	})
+}
+
 // tally: runs a worker for tallyFunction until the script ends.
 func scriptTally(ts *testscript.TestScript, _ bool, _ []string) {
 	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{ts.Getenv("FANFOLD_ADDR")}})
 	ts.Check(err)
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
-	worker.Register(tallyFunction, doubleTask)
+	worker.Register(tallyFunction, doubleTask, shipFunction(ts.MkAbs("carrier")))
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- worker.Run(ctx) }()

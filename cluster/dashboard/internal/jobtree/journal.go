@@ -27,9 +27,18 @@ func (l *loader) addJournal(n *Node) {
 		return
 	}
 	n.Journal = journal
+	if e := journal.GetCurrent(); e != nil {
+		if all := journal.Entries; len(all) > 0 { // the worker's clock may be behind
+			e.StartedMs = max(e.StartedMs, all[len(all)-1].StartedMs, all[len(all)-1].FinishedMs)
+		}
+		journal.Entries, journal.Count = append(journal.Entries, e), journal.Count+1
+	}
 	l.steps += len(journal.GetEntries())
 	for _, e := range journal.GetEntries() {
 		key := keyOf(n.Job.GetId(), n.Step.GetName()+"#"+strconv.FormatUint(e.GetNumber(), 10))
+		if e.GetKind() == "reply" { // its job is no child
+			e.Job = ""
+		}
 		if e.GetJob() != "" {
 			key = keyOf(e.GetJob(), "")
 		}
@@ -65,20 +74,22 @@ func (n *Node) measureFunction() {
 	switch {
 	case n.EndedMS == 0 || n.Journal != nil && len(entries) == 0:
 	case len(entries) > 0 && entries[0].GetNumber() == 1 && n.Journal.GetRun() == 0:
-		n.BeganMS = max(n.ReadyMS, min(entries[0].GetStartedMs(), cmp.Or(n.BeganMS, n.EndedMS)))
+		n.BeganMS = max(n.ReadyMS, min(entries[0].GetStartedMs()-entries[0].GetTookMs(), cmp.Or(n.BeganMS, n.EndedMS)))
 	default:
 		n.BeganMS = n.ReadyMS
 	}
 	for _, inner := range n.Inner {
 		e := inner.Entry
 		t := Times{ReadyMS: e.GetStartedMs(), BeganMS: e.GetStartedMs(), EndedMS: max(e.GetStartedMs(), cmp.Or(e.GetFinishedMs(), n.EndedMS))}
-		if e.GetKind() == "step" && len(inner.After) > 0 { // only its end is recorded
+		t.Inferred = e.GetKind() == "step" && e.GetTookMs() == 0 && e.GetFinishedMs() != 0 // an older worker records only its end
+		if e.GetTookMs() > 0 {
+			t.ReadyMS, t.BeganMS = t.EndedMS-e.GetTookMs(), t.EndedMS-e.GetTookMs()
+		} else if t.Inferred && len(inner.After) > 0 {
 			t.ReadyMS = slices.MaxFunc(inner.After, func(a, b *Node) int { return cmp.Compare(a.EndedMS, b.EndedMS) }).EndedMS
 			t.BeganMS = t.ReadyMS
-		} else if e.GetKind() == "step" && e.GetNumber() == 1 && n.BeganMS < t.EndedMS {
+		} else if t.Inferred && e.GetNumber() == 1 && n.BeganMS < t.EndedMS {
 			t.ReadyMS, t.BeganMS = n.BeganMS, n.BeganMS
 		}
-		t.Inferred = e.GetKind() == "step"
 		inner.Times = t
 	}
 }
@@ -167,7 +178,7 @@ func (h *history) addEntry(n *Node) {
 	case "call":
 		h.add(e.GetStartedMs(), n, Queued, "child job created", "")
 		ended = "child job " + string(n.Look())
-	case "timer", "signal", "first":
+	case "timer", "signal", "first", "reply":
 		h.add(e.GetStartedMs(), n, Waiting, "wait started", "")
 		ended = "wait ended"
 	case "step":

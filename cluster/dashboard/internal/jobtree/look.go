@@ -95,7 +95,7 @@ func (n *Node) What() string {
 		return entryKind(n.Entry)
 	}
 	if n.Function() {
-		return cmp.Or(n.Journal.GetWaitingFor(), "function "+n.Step.GetTask())
+		return cmp.Or(n.Journal.GetHeld(), n.Journal.GetWaitingFor(), "function "+n.Step.GetTask())
 	}
 	switch kind, task := n.Step.GetKind(), n.Step.GetTask(); kind {
 	case "":

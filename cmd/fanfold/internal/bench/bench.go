@@ -128,6 +128,7 @@ var workloads = []workload{
 	{"latency", latency, true},
 	{"chain", chain, true},
 	{"functions", functions, true},
+	{"collect", collect, false},
 	{"map", mapReduce, true},
 	{"results", results, true},
 	{"signals", signals, false},

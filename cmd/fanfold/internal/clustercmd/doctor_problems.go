@@ -15,7 +15,7 @@ import (
 
 // problemSubjects gives the name of the check for a problem's code. The default is "queues".
 var problemSubjects = map[string]string{
-	"FAILING": "tasks", "SLOW_ATTEMPT": "tasks", "NO_WORKER_FOR_TASK": "tasks", "ISOLATION": "isolation",
+	"FAILING": "tasks", "HELD": "tasks", "SLOW_ATTEMPT": "tasks", "NO_WORKER_FOR_TASK": "tasks", "ISOLATION": "isolation",
 	"WORKER_STUCK": "workers", "WORKER_LOST": "workers", "WORKER_FAILING": "workers", "NOT_STOPPING": "workers", "INTERRUPTED": "workers",
 }
 

@@ -59,6 +59,7 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				warnOfRetry(a, answer)
 				return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetState()) })
 			}
 			return startRedrive(a, cmd, client, f, all, rate, &apiv1.StartRedriveRequest{Reason: reason, TopLevel: topLevel})

@@ -77,7 +77,7 @@ func reasonText(r *apiv1.Reason, now time.Time) string {
 	if age := now.Sub(time.UnixMilli(r.GetSinceMs())); r.GetSinceMs() > 0 && (!queued || age >= 10*time.Second) {
 		text += " (since " + output.Duration(age) + " ago)"
 	}
-	if p := r.GetProgress(); p != nil {
+	if p := r.GetProgress(); p.GetDone()+p.GetTotal() > 0 || p.GetNote() != "" {
 		text += ", at " + progressText(p)
 	}
 	if r.GetCode() == "LIMIT_FULL" && r.GetPosition() > 0 {

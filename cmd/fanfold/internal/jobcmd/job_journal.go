@@ -40,13 +40,13 @@ func journalsOf(ctx context.Context, client *apiclient.Client, job *apiv1.JobSta
 
 func lastEntries(ctx context.Context, client *apiclient.Client, job *apiv1.JobStatus, step string, n uint64) (*apiv1.ListJournalResponse, error) {
 	q := &apiv1.ListJournalRequest{
-		Id: job.GetId(), Namespace: job.GetNamespace(), Step: step, Tail: true, PageSize: uint32(min(n, journalPage)), WithValues: true,
+		Id: job.GetId(), Namespace: job.GetNamespace(), Step: step, Tail: true, PageSize: uint32(min(n, journalPage)), WithValues: true, WithCurrent: true,
 	}
 	journal, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJournal, q)
 	if err != nil || uint64(len(journal.GetEntries())) >= min(n, journal.GetCount()) {
 		return journal, err
 	}
-	journal.Entries = nil
+	journal.Entries, q.WithCurrent = nil, false
 	q.Tail, q.After, q.PageSize = false, journal.GetCount()-min(n, journal.GetCount()), journalPage
 	for more := true; more; {
 		page, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJournal, q)
@@ -73,11 +73,15 @@ func journalRows(rows *output.Rows, journal *apiv1.ListJournalResponse) {
 	}
 	rows.Add()
 	rows.Add(title)
-	if len(journal.GetEntries()) == 0 {
+	entries := journal.GetEntries()
+	if journal.Current != nil {
+		entries = append(entries, journal.Current)
+	}
+	if len(entries) == 0 {
 		return
 	}
 	rows.Add("ENTRY", "KIND", "NAME", "STATE", "STARTED", "OUTCOME")
-	for _, e := range journal.GetEntries() {
+	for _, e := range entries {
 		name := e.GetName()
 		if e.GetOccurrence() > 1 {
 			name += fmt.Sprintf(" #%d", e.GetOccurrence())
@@ -104,6 +108,9 @@ func entryOutcome(e *apiv1.JournalEntry) string {
 		notes = append(notes, shortened(string(e.GetValue())))
 	case e.GetState() == "WAITING" && e.GetDueMs() != 0:
 		notes = append(notes, "due at "+time.UnixMilli(e.GetDueMs()).UTC().Format(time.RFC3339))
+	}
+	if e.GetTookMs() > 0 {
+		notes = append(notes, "took "+(time.Duration(e.GetTookMs())*time.Millisecond).String())
 	}
 	return strings.Join(notes, "; ")
 }

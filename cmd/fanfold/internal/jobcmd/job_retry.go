@@ -2,6 +2,7 @@ package jobcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -22,18 +23,24 @@ const dryRunUsage = "list which steps would be kept and which would run, and cha
 
 func jobRetryCmd(a *cli.App) *cobra.Command {
 	var dryRun bool
-	cmd := onJob(a, "retry ID", "Retry a failed or canceled job from where it stopped",
+	var from string
+	cmd := onJob(a, "retry ID [--from ENTRY]", "Retry a failed or canceled job from where it stopped",
 		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 			if dryRun {
-				return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace})
+				return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, RetryFrom: from})
 			}
 			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
-				&apiv1.RetryJobRequest{Id: id, Namespace: namespace})
+				&apiv1.RetryJobRequest{Id: id, Namespace: namespace, From: from})
+			if err == nil && from != "" && answer.GetFromEntry() == 0 {
+				return errors.New("the leader runs an older version, and has made a plain retry: --from needs an upgraded cluster")
+			}
+			warnOfRetry(a, answer)
 			return a.Done(err, "job %s is %s", id, answer.GetState())
 		})
 	cmd.Example = cli.Examples(
 		"fanfold job retry 01M84AC5 --dry-run",
 		"fanfold job retry 01M84AC5",
+		"fanfold job retry 01M84AC5 --from ship",
 	)
 	cmd.Long = `Retries a failed or canceled job under the same ID. --dry-run lists one action for each step:
 
@@ -46,9 +53,19 @@ func jobRetryCmd(a *cli.App) *cobra.Command {
 
 A job cannot be retried while it is being compensated, while another job holds its unique key, or
 while its schedule's overlap policy forbids it. The key and the schedule of a child job are those
-of its top-level job. If the rest of its saga was compensated, retry the top-level job instead.`
+of its top-level job. If the rest of its saga was compensated, retry the top-level job instead.
+
+A durable function keeps its journal. With --from, it forgets the given entry and all later ones,
+and runs them again. Steps keep their idempotency keys; later calls become new jobs.`
+	cmd.Flags().StringVar(&from, "from", "", "journal entry to run again: [STEP:]NUMBER, NAME or NAME#OCCURRENCE")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
+}
+
+func warnOfRetry(a *cli.App, answer *apiv1.RetryJobResponse) {
+	if note := answer.GetNote(); note != "" {
+		fmt.Fprintln(a.Err, "warning:", output.Plain(note))
+	}
 }
 
 // previewRerun prints the dry run of a retry or a fork.
@@ -117,7 +134,7 @@ The fork reuses the result of every step that succeeded, except the given step, 
 steps, and the steps that come after either. All other steps run from their start. A branch that
 was decided stays decided, unless the fork starts at or before the decision. --dry-run lists
 each step as KEEP, SKIP or RUN.`
-	cmd.Flags().StringVar(&request.From, "from", "", "first step to run again")
+	cmd.Flags().StringVar(&request.From, "from", "", "first step or journal entry to run again")
 	cmd.Flags().StringVarP(&input, "input", "i", "",
 		"new input: JSON, @FILE, or - for stdin (default: the original job's input)")
 	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")

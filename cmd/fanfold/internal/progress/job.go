@@ -15,7 +15,10 @@ func OfJob(prefix string, job *apiv1.JobStatus) []Bar {
 			Label: prefix + step.GetName(), State: step.GetState(), Done: step.GetSucceeded(), Total: step.GetTotal(),
 		}
 		var notes []string
-		if p := step.GetProgress(); p != nil {
+		if running := step.GetProgress().GetStep(); running != nil {
+			notes = append(notes, running.GetName())
+		}
+		if p := step.GetProgress(); p.GetDone()+p.GetTotal() > 0 || p.GetNote() != "" {
 			notes = append(notes, strings.TrimSpace(fmt.Sprintf("%d/%d %s", p.GetDone(), p.GetTotal(), p.GetNote())))
 		}
 		if step.GetRetrying() > 0 {
