@@ -117,6 +117,15 @@ groups:
         annotations:
           summary: 'Compensation failed for {{ $value }} job(s) in {{ $labels.job }}. Their side effects are still in place.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldnotundone
+      - alert: FanfoldJobsHeld
+        expr: max by (job, namespace, task) (fanfold_function_held_jobs) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $value }} job(s) of function {{ $labels.task }} are held{{ with printf "fanfold_function_held_info{job=%q,namespace=%q,task=%q}"
+            $labels.job $labels.namespace $labels.task | query }}, at entry {{ first . | label "entry" }}: {{ first . | label "reason" }}{{ end }}.
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldjobsheld
       - alert: FanfoldWorkersLost
         expr: max by (job) (increase(fanfold_workers_lost_total[10m])) > 3
         labels: {severity: warning}

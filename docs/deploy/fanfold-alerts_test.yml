@@ -203,6 +203,25 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 2h
         exp_samples: []
+  - name: a deploy holds jobs
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_function_held_jobs{job="f", namespace="n", task="pay"}', values: 3x60}
+      - {series: 'fanfold_function_held_info{job="f", namespace="n", task="pay", entry="2", reason="panic"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="FanfoldJobsHeld"}', value: 1}
+    alert_rule_test:
+      - alertname: FanfoldJobsHeld
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {job: f, namespace: n, task: pay, severity: critical}
+            exp_annotations:
+              summary: '3 job(s) of function pay are held, at entry 2: panic.'
+              runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldjobsheld
   - name: workers crash
     interval: 1m
     input_series:

@@ -42,7 +42,7 @@ var (
 )
 
 // Agent thinks and searches until it has an answer.
-var Agent = durable.New("agent", func(ctx context.Context, q Question) (string, error) {
+var Agent = durable.Define("agent", func(ctx context.Context, q Question) (string, error) {
 	for {
 		thought, err := durable.Step(ctx, "think", q.Think) // runs here; its result is recorded
 		if err != nil || thought.Answer != "" {

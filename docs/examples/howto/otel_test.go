@@ -205,7 +205,7 @@ func TestTracer_OneSpanForEachStepOfAFunction(t *testing.T) {
 			inner.End()
 			return n, nil
 		})
-		function := durable.New("function", func(ctx context.Context, n int) (int, error) {
+		function := durable.Define("function", func(ctx context.Context, n int) (int, error) {
 			_, _ = durable.Step(ctx, "first", func(context.Context) (int, error) { return n, nil })
 			durable.Sleep(ctx, time.Hour)
 			return durable.Call(ctx, called, n)

@@ -18,7 +18,7 @@ var (
 )
 
 // Convert encodes a file on the host that has downloaded it, and starts over if that host is gone.
-var Convert = durable.New("convert", func(ctx context.Context, url string) (out string, err error) {
+var Convert = durable.Define("convert", func(ctx context.Context, url string) (out string, err error) {
 	for range 3 {
 		var file File
 		if file, err = durable.Call(ctx, Download, url); err != nil {

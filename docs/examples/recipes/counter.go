@@ -12,18 +12,20 @@ import (
 var Add = sdk.NewRequest[int, int]("add")
 
 // Counter serves one request after another.
-var Counter = durable.New("counter", func(ctx context.Context, total int) (int, error) {
+var Counter = durable.Define("counter", func(ctx context.Context, total int) (int, error) {
 	for range 1000 {
 		r, err := durable.Next(ctx, Add.Signal).Get(ctx)
-		if err != nil || r.Value < 0 {
-			err = Add.Reject(ctx, r, errors.New("add a number that is not negative"))
-		} else {
-			total += r.Value
-			err = Add.Reply(ctx, r, total)
+		if err == nil && r.Value < 0 {
+			err = errors.New("add a number that is not negative")
+		}
+		if err == nil {
+			err = Add.Reply(ctx, r, total+r.Value) // fails if the reply is too large
 		}
 		if err != nil {
-			return total, err
+			_ = Add.Reject(ctx, r, err) // returning the error would lose the total
+			continue
 		}
+		total += r.Value
 	}
 	return total, durable.Continue(ctx, total)
 })

@@ -11,7 +11,7 @@ import (
 var Migrate = sdk.Declare[string, string]("migrate")
 
 // Deploy holds the lock of its database only while it migrates.
-var Deploy = durable.New("deploy", func(ctx context.Context, database string) (string, error) {
+var Deploy = durable.Define("deploy", func(ctx context.Context, database string) (string, error) {
 	lock := sdk.Unique(sdk.UniqueConfig{Key: database, OnConflict: sdk.Wait, SharedScope: "databases"})
 	return durable.Call(ctx, Migrate, database, lock)
 })

@@ -15,7 +15,7 @@ var (
 )
 
 // Order tells the customer if processing takes more than an hour.
-var Order = durable.New("order", func(ctx context.Context, id string) (string, error) {
+var Order = durable.Define("order", func(ctx context.Context, id string) (string, error) {
 	work := durable.Start(ctx, Process, id)
 	if durable.First(ctx, work, durable.After(ctx, time.Hour)) == 1 {
 		if _, err := durable.Call(ctx, Apologize, id); err != nil {
