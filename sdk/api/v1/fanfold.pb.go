@@ -449,102 +449,6 @@ func (x *JobResult) GetRefused() *ErrorInfo {
 	return nil
 }
 
-type TaskError struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Type    string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	Message string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	Stack   string                 `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`
-	Step    string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
-	Shard   uint64                 `protobuf:"varint,5,opt,name=shard,proto3" json:"shard,omitempty"`
-	// The fields of an error that the application has declared, whose code is in type: a JSON
-	// document of at most 4 KiB. It is kept from cluster version 6.
-	Details string `protobuf:"bytes,6,opt,name=details,proto3" json:"details,omitempty"`
-	// If type is fanfold.JobFailed: the type of the error that failed the child job, at any depth.
-	// details belongs to that error. Workers do not set it.
-	Cause         string `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *TaskError) Reset() {
-	*x = TaskError{}
-	mi := &file_v1_fanfold_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *TaskError) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*TaskError) ProtoMessage() {}
-
-func (x *TaskError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
-func (*TaskError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *TaskError) GetType() string {
-	if x != nil {
-		return x.Type
-	}
-	return ""
-}
-
-func (x *TaskError) GetMessage() string {
-	if x != nil {
-		return x.Message
-	}
-	return ""
-}
-
-func (x *TaskError) GetStack() string {
-	if x != nil {
-		return x.Stack
-	}
-	return ""
-}
-
-func (x *TaskError) GetStep() string {
-	if x != nil {
-		return x.Step
-	}
-	return ""
-}
-
-func (x *TaskError) GetShard() uint64 {
-	if x != nil {
-		return x.Shard
-	}
-	return 0
-}
-
-func (x *TaskError) GetDetails() string {
-	if x != nil {
-		return x.Details
-	}
-	return ""
-}
-
-func (x *TaskError) GetCause() string {
-	if x != nil {
-		return x.Cause
-	}
-	return ""
-}
-
 // Reply answers a request that the job, or one of its ancestors, has consumed. The first reply to a
 // request counts, and others are ignored.
 type Reply struct {
@@ -558,7 +462,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_v1_fanfold_proto_msgTypes[8]
+	mi := &file_v1_fanfold_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +474,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[8]
+	mi := &file_v1_fanfold_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +487,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{8}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Reply) GetRequest() string {
@@ -618,7 +522,7 @@ type AwaitReplyRequest struct {
 
 func (x *AwaitReplyRequest) Reset() {
 	*x = AwaitReplyRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[9]
+	mi := &file_v1_fanfold_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -630,7 +534,7 @@ func (x *AwaitReplyRequest) String() string {
 func (*AwaitReplyRequest) ProtoMessage() {}
 
 func (x *AwaitReplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[9]
+	mi := &file_v1_fanfold_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -643,7 +547,7 @@ func (x *AwaitReplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitReplyRequest.ProtoReflect.Descriptor instead.
 func (*AwaitReplyRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{9}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AwaitReplyRequest) GetRequest() string {
@@ -684,7 +588,7 @@ type AwaitReplyResponse struct {
 
 func (x *AwaitReplyResponse) Reset() {
 	*x = AwaitReplyResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[10]
+	mi := &file_v1_fanfold_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +600,7 @@ func (x *AwaitReplyResponse) String() string {
 func (*AwaitReplyResponse) ProtoMessage() {}
 
 func (x *AwaitReplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[10]
+	mi := &file_v1_fanfold_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +613,7 @@ func (x *AwaitReplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitReplyResponse.ProtoReflect.Descriptor instead.
 func (*AwaitReplyResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{10}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AwaitReplyResponse) GetState() string {
@@ -767,7 +671,7 @@ type GetJobRequest struct {
 
 func (x *GetJobRequest) Reset() {
 	*x = GetJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[11]
+	mi := &file_v1_fanfold_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +683,7 @@ func (x *GetJobRequest) String() string {
 func (*GetJobRequest) ProtoMessage() {}
 
 func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[11]
+	mi := &file_v1_fanfold_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +696,7 @@ func (x *GetJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobRequest.ProtoReflect.Descriptor instead.
 func (*GetJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{11}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetJobRequest) GetId() string {
@@ -841,7 +745,7 @@ type GetJobResponse struct {
 
 func (x *GetJobResponse) Reset() {
 	*x = GetJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[12]
+	mi := &file_v1_fanfold_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -853,7 +757,7 @@ func (x *GetJobResponse) String() string {
 func (*GetJobResponse) ProtoMessage() {}
 
 func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[12]
+	mi := &file_v1_fanfold_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +770,7 @@ func (x *GetJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetJobResponse.ProtoReflect.Descriptor instead.
 func (*GetJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{12}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetJobResponse) GetJob() *JobStatus {
@@ -935,7 +839,7 @@ type JobStatus struct {
 
 func (x *JobStatus) Reset() {
 	*x = JobStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[13]
+	mi := &file_v1_fanfold_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -947,7 +851,7 @@ func (x *JobStatus) String() string {
 func (*JobStatus) ProtoMessage() {}
 
 func (x *JobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[13]
+	mi := &file_v1_fanfold_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -960,7 +864,7 @@ func (x *JobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStatus.ProtoReflect.Descriptor instead.
 func (*JobStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{13}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JobStatus) GetId() string {
@@ -1215,7 +1119,7 @@ type UndoStatus struct {
 
 func (x *UndoStatus) Reset() {
 	*x = UndoStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[14]
+	mi := &file_v1_fanfold_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1131,7 @@ func (x *UndoStatus) String() string {
 func (*UndoStatus) ProtoMessage() {}
 
 func (x *UndoStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[14]
+	mi := &file_v1_fanfold_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1144,7 @@ func (x *UndoStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndoStatus.ProtoReflect.Descriptor instead.
 func (*UndoStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{14}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UndoStatus) GetState() string {
@@ -1310,7 +1214,7 @@ type StepStatus struct {
 
 func (x *StepStatus) Reset() {
 	*x = StepStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[15]
+	mi := &file_v1_fanfold_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1226,7 @@ func (x *StepStatus) String() string {
 func (*StepStatus) ProtoMessage() {}
 
 func (x *StepStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[15]
+	mi := &file_v1_fanfold_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1239,7 @@ func (x *StepStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepStatus.ProtoReflect.Descriptor instead.
 func (*StepStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StepStatus) GetName() string {
@@ -1527,7 +1431,7 @@ type ListJobsRequest struct {
 
 func (x *ListJobsRequest) Reset() {
 	*x = ListJobsRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1443,7 @@ func (x *ListJobsRequest) String() string {
 func (*ListJobsRequest) ProtoMessage() {}
 
 func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[16]
+	mi := &file_v1_fanfold_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1456,7 @@ func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
 func (*ListJobsRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListJobsRequest) GetNamespace() string {
@@ -1679,7 +1583,7 @@ type ListJobsResponse struct {
 
 func (x *ListJobsResponse) Reset() {
 	*x = ListJobsResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1595,7 @@ func (x *ListJobsResponse) String() string {
 func (*ListJobsResponse) ProtoMessage() {}
 
 func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[17]
+	mi := &file_v1_fanfold_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1608,7 @@ func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
 func (*ListJobsResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ListJobsResponse) GetJobs() []*JobStatus {
@@ -1750,7 +1654,7 @@ type ListTasksRequest struct {
 
 func (x *ListTasksRequest) Reset() {
 	*x = ListTasksRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1666,7 @@ func (x *ListTasksRequest) String() string {
 func (*ListTasksRequest) ProtoMessage() {}
 
 func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[18]
+	mi := &file_v1_fanfold_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1679,7 @@ func (x *ListTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListTasksRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListTasksRequest) GetId() string {
@@ -1838,7 +1742,7 @@ type ListTasksResponse struct {
 
 func (x *ListTasksResponse) Reset() {
 	*x = ListTasksResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1850,7 +1754,7 @@ func (x *ListTasksResponse) String() string {
 func (*ListTasksResponse) ProtoMessage() {}
 
 func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[19]
+	mi := &file_v1_fanfold_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1863,7 +1767,7 @@ func (x *ListTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListTasksResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListTasksResponse) GetTasks() []*TaskStatus {
@@ -1908,7 +1812,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +1824,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[20]
+	mi := &file_v1_fanfold_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +1837,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TaskStatus) GetStep() string {
@@ -2033,7 +1937,7 @@ type WatchJobRequest struct {
 
 func (x *WatchJobRequest) Reset() {
 	*x = WatchJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +1949,7 @@ func (x *WatchJobRequest) String() string {
 func (*WatchJobRequest) ProtoMessage() {}
 
 func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[21]
+	mi := &file_v1_fanfold_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +1962,7 @@ func (x *WatchJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobRequest.ProtoReflect.Descriptor instead.
 func (*WatchJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *WatchJobRequest) GetId() string {
@@ -2099,7 +2003,7 @@ type WatchJobResponse struct {
 
 func (x *WatchJobResponse) Reset() {
 	*x = WatchJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2111,7 +2015,7 @@ func (x *WatchJobResponse) String() string {
 func (*WatchJobResponse) ProtoMessage() {}
 
 func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[22]
+	mi := &file_v1_fanfold_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2124,7 +2028,7 @@ func (x *WatchJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchJobResponse.ProtoReflect.Descriptor instead.
 func (*WatchJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchJobResponse) GetJob() *JobStatus {
@@ -2152,7 +2056,7 @@ type CancelJobRequest struct {
 
 func (x *CancelJobRequest) Reset() {
 	*x = CancelJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2068,7 @@ func (x *CancelJobRequest) String() string {
 func (*CancelJobRequest) ProtoMessage() {}
 
 func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[23]
+	mi := &file_v1_fanfold_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2081,7 @@ func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
 func (*CancelJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CancelJobRequest) GetId() string {
@@ -2211,7 +2115,7 @@ type CancelJobResponse struct {
 
 func (x *CancelJobResponse) Reset() {
 	*x = CancelJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2223,7 +2127,7 @@ func (x *CancelJobResponse) String() string {
 func (*CancelJobResponse) ProtoMessage() {}
 
 func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[24]
+	mi := &file_v1_fanfold_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2236,7 +2140,7 @@ func (x *CancelJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelJobResponse.ProtoReflect.Descriptor instead.
 func (*CancelJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelJobResponse) GetState() string {
@@ -2266,7 +2170,7 @@ type RetryJobRequest struct {
 
 func (x *RetryJobRequest) Reset() {
 	*x = RetryJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2182,7 @@ func (x *RetryJobRequest) String() string {
 func (*RetryJobRequest) ProtoMessage() {}
 
 func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[25]
+	mi := &file_v1_fanfold_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2195,7 @@ func (x *RetryJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobRequest.ProtoReflect.Descriptor instead.
 func (*RetryJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetryJobRequest) GetId() string {
@@ -2327,7 +2231,7 @@ type RetryJobResponse struct {
 
 func (x *RetryJobResponse) Reset() {
 	*x = RetryJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2243,7 @@ func (x *RetryJobResponse) String() string {
 func (*RetryJobResponse) ProtoMessage() {}
 
 func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[26]
+	mi := &file_v1_fanfold_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2256,7 @@ func (x *RetryJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryJobResponse.ProtoReflect.Descriptor instead.
 func (*RetryJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RetryJobResponse) GetState() string {
@@ -2395,7 +2299,7 @@ type StartJobRequest struct {
 
 func (x *StartJobRequest) Reset() {
 	*x = StartJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2407,7 +2311,7 @@ func (x *StartJobRequest) String() string {
 func (*StartJobRequest) ProtoMessage() {}
 
 func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[27]
+	mi := &file_v1_fanfold_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2420,7 +2324,7 @@ func (x *StartJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobRequest.ProtoReflect.Descriptor instead.
 func (*StartJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *StartJobRequest) GetId() string {
@@ -2461,7 +2365,7 @@ type StartJobResponse struct {
 
 func (x *StartJobResponse) Reset() {
 	*x = StartJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2377,7 @@ func (x *StartJobResponse) String() string {
 func (*StartJobResponse) ProtoMessage() {}
 
 func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[28]
+	mi := &file_v1_fanfold_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2390,7 @@ func (x *StartJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartJobResponse.ProtoReflect.Descriptor instead.
 func (*StartJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *StartJobResponse) GetState() string {
@@ -2513,7 +2417,7 @@ type PurgeJobRequest struct {
 
 func (x *PurgeJobRequest) Reset() {
 	*x = PurgeJobRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2525,7 +2429,7 @@ func (x *PurgeJobRequest) String() string {
 func (*PurgeJobRequest) ProtoMessage() {}
 
 func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[29]
+	mi := &file_v1_fanfold_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2538,7 +2442,7 @@ func (x *PurgeJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobRequest.ProtoReflect.Descriptor instead.
 func (*PurgeJobRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PurgeJobRequest) GetId() string {
@@ -2564,7 +2468,7 @@ type PurgeJobResponse struct {
 
 func (x *PurgeJobResponse) Reset() {
 	*x = PurgeJobResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2576,7 +2480,7 @@ func (x *PurgeJobResponse) String() string {
 func (*PurgeJobResponse) ProtoMessage() {}
 
 func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[30]
+	mi := &file_v1_fanfold_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2589,7 +2493,7 @@ func (x *PurgeJobResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeJobResponse.ProtoReflect.Descriptor instead.
 func (*PurgeJobResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PurgeJobResponse) GetIndex() uint64 {
@@ -2613,7 +2517,7 @@ type PutChunkRequest struct {
 
 func (x *PutChunkRequest) Reset() {
 	*x = PutChunkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2625,7 +2529,7 @@ func (x *PutChunkRequest) String() string {
 func (*PutChunkRequest) ProtoMessage() {}
 
 func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[31]
+	mi := &file_v1_fanfold_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2638,7 +2542,7 @@ func (x *PutChunkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkRequest.ProtoReflect.Descriptor instead.
 func (*PutChunkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PutChunkRequest) GetBlob() []byte {
@@ -2678,7 +2582,7 @@ type PutChunkResponse struct {
 
 func (x *PutChunkResponse) Reset() {
 	*x = PutChunkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2690,7 +2594,7 @@ func (x *PutChunkResponse) String() string {
 func (*PutChunkResponse) ProtoMessage() {}
 
 func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[32]
+	mi := &file_v1_fanfold_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2703,7 +2607,7 @@ func (x *PutChunkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunkResponse.ProtoReflect.Descriptor instead.
 func (*PutChunkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PutChunkResponse) GetIndex() uint64 {
@@ -2734,7 +2638,7 @@ type ReadValueRequest struct {
 
 func (x *ReadValueRequest) Reset() {
 	*x = ReadValueRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2650,7 @@ func (x *ReadValueRequest) String() string {
 func (*ReadValueRequest) ProtoMessage() {}
 
 func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[33]
+	mi := &file_v1_fanfold_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2663,7 @@ func (x *ReadValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueRequest.ProtoReflect.Descriptor instead.
 func (*ReadValueRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ReadValueRequest) GetId() string {
@@ -2902,7 +2806,7 @@ type ReadValueResponse struct {
 
 func (x *ReadValueResponse) Reset() {
 	*x = ReadValueResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +2818,7 @@ func (x *ReadValueResponse) String() string {
 func (*ReadValueResponse) ProtoMessage() {}
 
 func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[34]
+	mi := &file_v1_fanfold_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +2831,7 @@ func (x *ReadValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadValueResponse.ProtoReflect.Descriptor instead.
 func (*ReadValueResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReadValueResponse) GetData() []byte {
@@ -2948,7 +2852,7 @@ type Task struct {
 
 func (x *Task) Reset() {
 	*x = Task{}
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +2864,7 @@ func (x *Task) String() string {
 func (*Task) ProtoMessage() {}
 
 func (x *Task) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[35]
+	mi := &file_v1_fanfold_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +2877,7 @@ func (x *Task) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Task.ProtoReflect.Descriptor instead.
 func (*Task) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Task) GetJob() []byte {
@@ -3024,7 +2928,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +2940,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[36]
+	mi := &file_v1_fanfold_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +2953,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WorkRequest) GetHello() *Hello {
@@ -3146,7 +3050,7 @@ type PollWorkRequest struct {
 
 func (x *PollWorkRequest) Reset() {
 	*x = PollWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3062,7 @@ func (x *PollWorkRequest) String() string {
 func (*PollWorkRequest) ProtoMessage() {}
 
 func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[37]
+	mi := &file_v1_fanfold_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3075,7 @@ func (x *PollWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PollWorkRequest.ProtoReflect.Descriptor instead.
 func (*PollWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PollWorkRequest) GetHello() *Hello {
@@ -3225,7 +3129,7 @@ type SendWorkRequest struct {
 
 func (x *SendWorkRequest) Reset() {
 	*x = SendWorkRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3237,7 +3141,7 @@ func (x *SendWorkRequest) String() string {
 func (*SendWorkRequest) ProtoMessage() {}
 
 func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[38]
+	mi := &file_v1_fanfold_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3250,7 +3154,7 @@ func (x *SendWorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendWorkRequest.ProtoReflect.Descriptor instead.
 func (*SendWorkRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SendWorkRequest) GetSession() uint64 {
@@ -3301,7 +3205,7 @@ type TaskLog struct {
 
 func (x *TaskLog) Reset() {
 	*x = TaskLog{}
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3217,7 @@ func (x *TaskLog) String() string {
 func (*TaskLog) ProtoMessage() {}
 
 func (x *TaskLog) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[39]
+	mi := &file_v1_fanfold_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3230,7 @@ func (x *TaskLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskLog.ProtoReflect.Descriptor instead.
 func (*TaskLog) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TaskLog) GetFence() *Fence {
@@ -3387,7 +3291,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3303,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[40]
+	mi := &file_v1_fanfold_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3316,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Hello) GetSession() uint64 {
@@ -3537,7 +3441,7 @@ type QueueSlots struct {
 
 func (x *QueueSlots) Reset() {
 	*x = QueueSlots{}
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3453,7 @@ func (x *QueueSlots) String() string {
 func (*QueueSlots) ProtoMessage() {}
 
 func (x *QueueSlots) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[41]
+	mi := &file_v1_fanfold_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3466,7 @@ func (x *QueueSlots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueSlots.ProtoReflect.Descriptor instead.
 func (*QueueSlots) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *QueueSlots) GetQueue() string {
@@ -3593,7 +3497,7 @@ type TaskKind struct {
 
 func (x *TaskKind) Reset() {
 	*x = TaskKind{}
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3509,7 @@ func (x *TaskKind) String() string {
 func (*TaskKind) ProtoMessage() {}
 
 func (x *TaskKind) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[42]
+	mi := &file_v1_fanfold_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3522,7 @@ func (x *TaskKind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskKind.ProtoReflect.Descriptor instead.
 func (*TaskKind) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TaskKind) GetName() string {
@@ -3670,7 +3574,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3586,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[43]
+	mi := &file_v1_fanfold_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +3599,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Report) GetFence() *Fence {
@@ -3825,7 +3729,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3837,7 +3741,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[44]
+	mi := &file_v1_fanfold_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3850,7 +3754,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Failure) GetError() *TaskError {
@@ -3944,7 +3848,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3956,7 +3860,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[45]
+	mi := &file_v1_fanfold_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3969,7 +3873,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WorkResponse) GetWelcome() *Welcome {
@@ -4034,7 +3938,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4046,7 +3950,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[46]
+	mi := &file_v1_fanfold_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4059,7 +3963,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Welcome) GetSession() uint64 {
@@ -4181,7 +4085,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4193,7 +4097,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[47]
+	mi := &file_v1_fanfold_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4206,7 +4110,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Assignment) GetFence() *Fence {
@@ -4399,7 +4303,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4411,7 +4315,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[48]
+	mi := &file_v1_fanfold_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4424,7 +4328,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Ack) GetFence() *Fence {
@@ -4487,7 +4391,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4403,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[49]
+	mi := &file_v1_fanfold_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4416,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Revoke) GetFence() *Fence {
@@ -4564,7 +4468,7 @@ type JournalWrite struct {
 
 func (x *JournalWrite) Reset() {
 	*x = JournalWrite{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4576,7 +4480,7 @@ func (x *JournalWrite) String() string {
 func (*JournalWrite) ProtoMessage() {}
 
 func (x *JournalWrite) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4589,7 +4493,7 @@ func (x *JournalWrite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalWrite.ProtoReflect.Descriptor instead.
 func (*JournalWrite) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *JournalWrite) GetFence() *Fence {
@@ -4718,7 +4622,7 @@ type JournalRecord struct {
 
 func (x *JournalRecord) Reset() {
 	*x = JournalRecord{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4730,7 +4634,7 @@ func (x *JournalRecord) String() string {
 func (*JournalRecord) ProtoMessage() {}
 
 func (x *JournalRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4743,7 +4647,7 @@ func (x *JournalRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRecord.ProtoReflect.Descriptor instead.
 func (*JournalRecord) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *JournalRecord) GetKind() string {
@@ -4858,351 +4762,6 @@ func (x *JournalRecord) GetRequest() []byte {
 	return nil
 }
 
-// JournalCase is one of the things that an entry of the kind first waits for.
-type JournalCase struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Entry         uint64                 `protobuf:"varint,1,opt,name=entry,proto3" json:"entry,omitempty"`  // a call or a timer
-	Signal        string                 `protobuf:"bytes,2,opt,name=signal,proto3" json:"signal,omitempty"` // or the name of a signal
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *JournalCase) Reset() {
-	*x = JournalCase{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *JournalCase) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*JournalCase) ProtoMessage() {}
-
-func (x *JournalCase) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use JournalCase.ProtoReflect.Descriptor instead.
-func (*JournalCase) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
-}
-
-func (x *JournalCase) GetEntry() uint64 {
-	if x != nil {
-		return x.Entry
-	}
-	return 0
-}
-
-func (x *JournalCase) GetSignal() string {
-	if x != nil {
-		return x.Signal
-	}
-	return ""
-}
-
-type JournalExcerpt struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // changes when entries are removed or reopened
-	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	Run           uint64                 `protobuf:"varint,3,opt,name=run,proto3" json:"run,omitempty"`
-	Entries       []*JournalEntry        `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
-	Running       []uint64               `protobuf:"varint,5,rep,packed,name=running,proto3" json:"running,omitempty"` // the calls that have not finished, ascending; from release 0.5
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *JournalExcerpt) Reset() {
-	*x = JournalExcerpt{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *JournalExcerpt) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*JournalExcerpt) ProtoMessage() {}
-
-func (x *JournalExcerpt) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use JournalExcerpt.ProtoReflect.Descriptor instead.
-func (*JournalExcerpt) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
-}
-
-func (x *JournalExcerpt) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *JournalExcerpt) GetCount() uint64 {
-	if x != nil {
-		return x.Count
-	}
-	return 0
-}
-
-func (x *JournalExcerpt) GetRun() uint64 {
-	if x != nil {
-		return x.Run
-	}
-	return 0
-}
-
-func (x *JournalExcerpt) GetEntries() []*JournalEntry {
-	if x != nil {
-		return x.Entries
-	}
-	return nil
-}
-
-func (x *JournalExcerpt) GetRunning() []uint64 {
-	if x != nil {
-		return x.Running
-	}
-	return nil
-}
-
-type JournalEntry struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // from 1
-	// step, call, timer, signal, first (which of several finished first), compensation, input (of a
-	// run after continue-as-new), marker (of a change in the code), or reply (to a request)
-	Kind       string     `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	Name       string     `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Occurrence uint64     `protobuf:"varint,4,opt,name=occurrence,proto3" json:"occurrence,omitempty"`                // counts the entries with this name, from 1, in the function's order
-	State      string     `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`                           // WAITING, SUCCESS, FAILURE, or CANCELED if the function ended first
-	StartedMs  int64      `protobuf:"varint,6,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"` // for a step: when it was recorded
-	FinishedMs int64      `protobuf:"varint,7,opt,name=finished_ms,json=finishedMs,proto3" json:"finished_ms,omitempty"`
-	DueMs      int64      `protobuf:"varint,8,opt,name=due_ms,json=dueMs,proto3" json:"due_ms,omitempty"` // timer; signal with a timeout
-	Job        string     `protobuf:"bytes,9,opt,name=job,proto3" json:"job,omitempty"`                   // call: its child job; reply: the job that has the request
-	Error      *TaskError `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
-	Size       uint64     `protobuf:"varint,11,opt,name=size,proto3" json:"size,omitempty"` // of the value, in bytes
-	// step, call: the result; signal, first: the signal as a step of a graph receives it;
-	// compensation, input: the input
-	Value         []byte       `protobuf:"bytes,12,opt,name=value,proto3" json:"value,omitempty"`
-	Large         bool         `protobuf:"varint,13,opt,name=large,proto3" json:"large,omitempty"`                          // the value is not inline: use ReadValue
-	Cases         []string     `protobuf:"bytes,14,rep,name=cases,proto3" json:"cases,omitempty"`                           // first: what it waits for, or what has won; only in ListJournal
-	Winner        uint32       `protobuf:"varint,15,opt,name=winner,proto3" json:"winner,omitempty"`                        // first: the position of the case that has won, from 0
-	Sum           uint64       `protobuf:"varint,16,opt,name=sum,proto3" json:"sum,omitempty"`                              // the worker's checksum of a call's input or of the cases
-	Added         bool         `protobuf:"varint,17,opt,name=added,proto3" json:"added,omitempty"`                          // written by newer code, in the middle of the recorded entries
-	Won           *JournalCase `protobuf:"bytes,18,opt,name=won,proto3" json:"won,omitempty"`                               // first: the case that has won
-	TookMs        int64        `protobuf:"varint,19,opt,name=took_ms,json=tookMs,proto3" json:"took_ms,omitempty"`          // step: the duration of its last attempt; 0: unknown
-	DelayMs       *int64       `protobuf:"varint,20,opt,name=delay_ms,json=delayMs,proto3,oneof" json:"delay_ms,omitempty"` // timer, signal, reply: as in JournalRecord
-	Order         uint64       `protobuf:"varint,21,opt,name=order,proto3" json:"order,omitempty"`                          // call: ascends in the order in which calls have finished
-	Copied        bool         `protobuf:"varint,22,opt,name=copied,proto3" json:"copied,omitempty"`                        // a fork has taken it over from another job
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *JournalEntry) Reset() {
-	*x = JournalEntry{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *JournalEntry) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*JournalEntry) ProtoMessage() {}
-
-func (x *JournalEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use JournalEntry.ProtoReflect.Descriptor instead.
-func (*JournalEntry) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
-}
-
-func (x *JournalEntry) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetKind() string {
-	if x != nil {
-		return x.Kind
-	}
-	return ""
-}
-
-func (x *JournalEntry) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *JournalEntry) GetOccurrence() uint64 {
-	if x != nil {
-		return x.Occurrence
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetState() string {
-	if x != nil {
-		return x.State
-	}
-	return ""
-}
-
-func (x *JournalEntry) GetStartedMs() int64 {
-	if x != nil {
-		return x.StartedMs
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetFinishedMs() int64 {
-	if x != nil {
-		return x.FinishedMs
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetDueMs() int64 {
-	if x != nil {
-		return x.DueMs
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetJob() string {
-	if x != nil {
-		return x.Job
-	}
-	return ""
-}
-
-func (x *JournalEntry) GetError() *TaskError {
-	if x != nil {
-		return x.Error
-	}
-	return nil
-}
-
-func (x *JournalEntry) GetSize() uint64 {
-	if x != nil {
-		return x.Size
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetValue() []byte {
-	if x != nil {
-		return x.Value
-	}
-	return nil
-}
-
-func (x *JournalEntry) GetLarge() bool {
-	if x != nil {
-		return x.Large
-	}
-	return false
-}
-
-func (x *JournalEntry) GetCases() []string {
-	if x != nil {
-		return x.Cases
-	}
-	return nil
-}
-
-func (x *JournalEntry) GetWinner() uint32 {
-	if x != nil {
-		return x.Winner
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetSum() uint64 {
-	if x != nil {
-		return x.Sum
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetAdded() bool {
-	if x != nil {
-		return x.Added
-	}
-	return false
-}
-
-func (x *JournalEntry) GetWon() *JournalCase {
-	if x != nil {
-		return x.Won
-	}
-	return nil
-}
-
-func (x *JournalEntry) GetTookMs() int64 {
-	if x != nil {
-		return x.TookMs
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetDelayMs() int64 {
-	if x != nil && x.DelayMs != nil {
-		return *x.DelayMs
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetOrder() uint64 {
-	if x != nil {
-		return x.Order
-	}
-	return 0
-}
-
-func (x *JournalEntry) GetCopied() bool {
-	if x != nil {
-		return x.Copied
-	}
-	return false
-}
-
 type JournalRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Step          string                 `protobuf:"bytes,1,opt,name=step,proto3" json:"step,omitempty"`
@@ -5213,7 +4772,7 @@ type JournalRef struct {
 
 func (x *JournalRef) Reset() {
 	*x = JournalRef{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +4784,7 @@ func (x *JournalRef) String() string {
 func (*JournalRef) ProtoMessage() {}
 
 func (x *JournalRef) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +4797,7 @@ func (x *JournalRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalRef.ProtoReflect.Descriptor instead.
 func (*JournalRef) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *JournalRef) GetStep() string {
@@ -5255,263 +4814,6 @@ func (x *JournalRef) GetNumber() uint64 {
 	return 0
 }
 
-type ListJournalRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Step          string                 `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`                          // "": the job's first function
-	After         uint64                 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`                       // list the entries after this number
-	Tail          bool                   `protobuf:"varint,5,opt,name=tail,proto3" json:"tail,omitempty"`                         // instead: list the last page
-	Numbers       []uint64               `protobuf:"varint,6,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`            // instead: list these entries, at most 1,000
-	PageSize      uint32                 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"` // default 100, at most 1,000; a page also ends after 1 MiB
-	WithValues    bool                   `protobuf:"varint,8,opt,name=with_values,json=withValues,proto3" json:"with_values,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,9,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
-	WithCurrent   bool                   `protobuf:"varint,10,opt,name=with_current,json=withCurrent,proto3" json:"with_current,omitempty"` // set ListJournalResponse.current
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListJournalRequest) Reset() {
-	*x = ListJournalRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListJournalRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListJournalRequest) ProtoMessage() {}
-
-func (x *ListJournalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListJournalRequest.ProtoReflect.Descriptor instead.
-func (*ListJournalRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
-}
-
-func (x *ListJournalRequest) GetId() string {
-	if x != nil {
-		return x.Id
-	}
-	return ""
-}
-
-func (x *ListJournalRequest) GetNamespace() string {
-	if x != nil {
-		return x.Namespace
-	}
-	return ""
-}
-
-func (x *ListJournalRequest) GetStep() string {
-	if x != nil {
-		return x.Step
-	}
-	return ""
-}
-
-func (x *ListJournalRequest) GetAfter() uint64 {
-	if x != nil {
-		return x.After
-	}
-	return 0
-}
-
-func (x *ListJournalRequest) GetTail() bool {
-	if x != nil {
-		return x.Tail
-	}
-	return false
-}
-
-func (x *ListJournalRequest) GetNumbers() []uint64 {
-	if x != nil {
-		return x.Numbers
-	}
-	return nil
-}
-
-func (x *ListJournalRequest) GetPageSize() uint32 {
-	if x != nil {
-		return x.PageSize
-	}
-	return 0
-}
-
-func (x *ListJournalRequest) GetWithValues() bool {
-	if x != nil {
-		return x.WithValues
-	}
-	return false
-}
-
-func (x *ListJournalRequest) GetConsistency() Consistency {
-	if x != nil {
-		return x.Consistency
-	}
-	return Consistency_CONSISTENCY_UNSPECIFIED
-}
-
-func (x *ListJournalRequest) GetWithCurrent() bool {
-	if x != nil {
-		return x.WithCurrent
-	}
-	return false
-}
-
-type ListJournalResponse struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Entries    []*JournalEntry        `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
-	More       bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"` // the page has ended before the last entry that was asked for
-	Index      uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
-	Step       string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
-	JournalId  uint64                 `protobuf:"varint,5,opt,name=journal_id,json=journalId,proto3" json:"journal_id,omitempty"`    // as in JournalExcerpt
-	Count      uint64                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`                             // entries in the journal
-	Bytes      uint64                 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // their size
-	Run        uint64                 `protobuf:"varint,8,opt,name=run,proto3" json:"run,omitempty"`                                 // how many times the function has continued as new
-	Awaited    []uint64               `protobuf:"varint,9,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`                  // while the function is suspended: the entries that it waits for
-	WaitingFor string                 `protobuf:"bytes,10,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"` // the same, as a line of text
-	// The step that is running (STARTED), or whose last attempt has failed (RETRY). It is no entry yet.
-	Current       *JournalEntry `protobuf:"bytes,11,opt,name=current,proto3" json:"current,omitempty"`
-	Held          string        `protobuf:"bytes,12,opt,name=held,proto3" json:"held,omitempty"`      // why the function is held; "": it is not
-	Undone        uint32        `protobuf:"varint,13,opt,name=undone,proto3" json:"undone,omitempty"` // as in Assignment
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListJournalResponse) Reset() {
-	*x = ListJournalResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListJournalResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListJournalResponse) ProtoMessage() {}
-
-func (x *ListJournalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListJournalResponse.ProtoReflect.Descriptor instead.
-func (*ListJournalResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
-}
-
-func (x *ListJournalResponse) GetEntries() []*JournalEntry {
-	if x != nil {
-		return x.Entries
-	}
-	return nil
-}
-
-func (x *ListJournalResponse) GetMore() bool {
-	if x != nil {
-		return x.More
-	}
-	return false
-}
-
-func (x *ListJournalResponse) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-func (x *ListJournalResponse) GetStep() string {
-	if x != nil {
-		return x.Step
-	}
-	return ""
-}
-
-func (x *ListJournalResponse) GetJournalId() uint64 {
-	if x != nil {
-		return x.JournalId
-	}
-	return 0
-}
-
-func (x *ListJournalResponse) GetCount() uint64 {
-	if x != nil {
-		return x.Count
-	}
-	return 0
-}
-
-func (x *ListJournalResponse) GetBytes() uint64 {
-	if x != nil {
-		return x.Bytes
-	}
-	return 0
-}
-
-func (x *ListJournalResponse) GetRun() uint64 {
-	if x != nil {
-		return x.Run
-	}
-	return 0
-}
-
-func (x *ListJournalResponse) GetAwaited() []uint64 {
-	if x != nil {
-		return x.Awaited
-	}
-	return nil
-}
-
-func (x *ListJournalResponse) GetWaitingFor() string {
-	if x != nil {
-		return x.WaitingFor
-	}
-	return ""
-}
-
-func (x *ListJournalResponse) GetCurrent() *JournalEntry {
-	if x != nil {
-		return x.Current
-	}
-	return nil
-}
-
-func (x *ListJournalResponse) GetHeld() string {
-	if x != nil {
-		return x.Held
-	}
-	return ""
-}
-
-func (x *ListJournalResponse) GetUndone() uint32 {
-	if x != nil {
-		return x.Undone
-	}
-	return 0
-}
-
 type ListWorkersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -5523,7 +4825,7 @@ type ListWorkersRequest struct {
 
 func (x *ListWorkersRequest) Reset() {
 	*x = ListWorkersRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5535,7 +4837,7 @@ func (x *ListWorkersRequest) String() string {
 func (*ListWorkersRequest) ProtoMessage() {}
 
 func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5548,7 +4850,7 @@ func (x *ListWorkersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersRequest.ProtoReflect.Descriptor instead.
 func (*ListWorkersRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListWorkersRequest) GetNamespace() string {
@@ -5582,7 +4884,7 @@ type ListWorkersResponse struct {
 
 func (x *ListWorkersResponse) Reset() {
 	*x = ListWorkersResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5594,7 +4896,7 @@ func (x *ListWorkersResponse) String() string {
 func (*ListWorkersResponse) ProtoMessage() {}
 
 func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5607,7 +4909,7 @@ func (x *ListWorkersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWorkersResponse.ProtoReflect.Descriptor instead.
 func (*ListWorkersResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListWorkersResponse) GetWorkers() []*Worker {
@@ -5650,7 +4952,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5662,7 +4964,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5675,7 +4977,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Worker) GetSession() uint64 {
@@ -5800,7 +5102,7 @@ type ListQueuesRequest struct {
 
 func (x *ListQueuesRequest) Reset() {
 	*x = ListQueuesRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5812,7 +5114,7 @@ func (x *ListQueuesRequest) String() string {
 func (*ListQueuesRequest) ProtoMessage() {}
 
 func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5825,7 +5127,7 @@ func (x *ListQueuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListQueuesRequest) GetNamespace() string {
@@ -5852,7 +5154,7 @@ type ListQueuesResponse struct {
 
 func (x *ListQueuesResponse) Reset() {
 	*x = ListQueuesResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5864,7 +5166,7 @@ func (x *ListQueuesResponse) String() string {
 func (*ListQueuesResponse) ProtoMessage() {}
 
 func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5877,7 +5179,7 @@ func (x *ListQueuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListQueuesResponse) GetQueues() []*Queue {
@@ -5907,7 +5209,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +5221,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +5234,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ClusterStatusRequest) GetBrief() bool {
@@ -5969,7 +5271,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5981,7 +5283,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5994,7 +5296,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *NodeDisk) GetFreeBytes() uint64 {
@@ -6065,7 +5367,7 @@ type NodeConnections struct {
 
 func (x *NodeConnections) Reset() {
 	*x = NodeConnections{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6077,7 +5379,7 @@ func (x *NodeConnections) String() string {
 func (*NodeConnections) ProtoMessage() {}
 
 func (x *NodeConnections) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6090,7 +5392,7 @@ func (x *NodeConnections) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConnections.ProtoReflect.Descriptor instead.
 func (*NodeConnections) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *NodeConnections) GetOpen() uint64 {
@@ -6166,7 +5468,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6178,7 +5480,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6191,7 +5493,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -6445,7 +5747,7 @@ type SharedLimit struct {
 
 func (x *SharedLimit) Reset() {
 	*x = SharedLimit{}
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6457,7 +5759,7 @@ func (x *SharedLimit) String() string {
 func (*SharedLimit) ProtoMessage() {}
 
 func (x *SharedLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[67]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6470,7 +5772,7 @@ func (x *SharedLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedLimit.ProtoReflect.Descriptor instead.
 func (*SharedLimit) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SharedLimit) GetName() string {
@@ -6515,7 +5817,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +5829,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[68]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +5842,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -6590,7 +5892,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6602,7 +5904,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[69]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6615,7 +5917,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -6660,7 +5962,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6672,7 +5974,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[70]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6685,7 +5987,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Node) GetId() string {
@@ -6804,7 +6106,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6816,7 +6118,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[71]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6829,7 +6131,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -7096,7 +6398,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7108,7 +6410,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[72]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7121,7 +6423,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -7161,7 +6463,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7173,7 +6475,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[73]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7186,7 +6488,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -7205,7 +6507,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7217,7 +6519,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[74]
+	mi := &file_v1_fanfold_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7230,7 +6532,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -7248,7 +6550,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7260,7 +6562,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[75]
+	mi := &file_v1_fanfold_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7273,7 +6575,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{69}
 }
 
 type TransferLeadershipRequest struct {
@@ -7285,7 +6587,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7297,7 +6599,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[76]
+	mi := &file_v1_fanfold_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7310,7 +6612,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -7328,7 +6630,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7340,7 +6642,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[77]
+	mi := &file_v1_fanfold_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7353,7 +6655,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{71}
 }
 
 type FinishUpgradeRequest struct {
@@ -7364,7 +6666,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7376,7 +6678,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[78]
+	mi := &file_v1_fanfold_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7389,7 +6691,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{78}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{72}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -7402,7 +6704,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7414,7 +6716,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[79]
+	mi := &file_v1_fanfold_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7427,7 +6729,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{79}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -7445,7 +6747,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[80]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7457,7 +6759,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[80]
+	mi := &file_v1_fanfold_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7470,7 +6772,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{80}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{74}
 }
 
 type HashStateResponse struct {
@@ -7483,7 +6785,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[81]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7495,7 +6797,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[81]
+	mi := &file_v1_fanfold_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7508,7 +6810,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{81}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -7535,7 +6837,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[82]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7547,7 +6849,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[82]
+	mi := &file_v1_fanfold_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7560,7 +6862,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{82}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -7589,7 +6891,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[83]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7601,7 +6903,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[83]
+	mi := &file_v1_fanfold_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7614,7 +6916,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{83}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -7650,7 +6952,7 @@ var File_v1_fanfold_proto protoreflect.FileDescriptor
 const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/fanfold.proto\x12\n" +
-	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x10v1/monitor.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/schedules.proto\"8\n" +
+	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x10v1/journal.proto\x1a\x10v1/monitor.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/schedules.proto\"8\n" +
 	"\x11SubmitJobsRequest\x12#\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0f.fanfold.v1.JobR\x04jobs\"^\n" +
 	"\x12SubmitJobsResponse\x122\n" +
@@ -7678,15 +6980,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05large\x18\x04 \x01(\bR\x05large\x12+\n" +
 	"\x05error\x18\x05 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12*\n" +
 	"\x04undo\x18F \x01(\v2\x16.fanfold.v1.UndoStatusR\x04undo\x12/\n" +
-	"\arefused\x18\x06 \x01(\v2\x15.fanfold.v1.ErrorInfoR\arefused\"\xa9\x01\n" +
-	"\tTaskError\x12\x12\n" +
-	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
-	"\x05stack\x18\x03 \x01(\tR\x05stack\x12\x12\n" +
-	"\x04step\x18\x04 \x01(\tR\x04step\x12\x14\n" +
-	"\x05shard\x18\x05 \x01(\x04R\x05shard\x12\x18\n" +
-	"\adetails\x18\x06 \x01(\tR\adetails\x12\x14\n" +
-	"\x05cause\x18\a \x01(\tR\x05cause\"l\n" +
+	"\arefused\x18\x06 \x01(\v2\x15.fanfold.v1.ErrorInfoR\arefused\"l\n" +
 	"\x05Reply\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x123\n" +
@@ -8101,79 +7395,11 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06undoes\x18\r \x01(\x04R\x06undoes\x12\x17\n" +
 	"\atook_ms\x18\x0e \x01(\x03R\x06tookMs\x12\x14\n" +
 	"\x05retry\x18\x0f \x01(\fR\x05retry\x12\x18\n" +
-	"\arequest\x18\x10 \x01(\fR\arequest\";\n" +
-	"\vJournalCase\x12\x14\n" +
-	"\x05entry\x18\x01 \x01(\x04R\x05entry\x12\x16\n" +
-	"\x06signal\x18\x02 \x01(\tR\x06signal\"\x96\x01\n" +
-	"\x0eJournalExcerpt\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05count\x18\x02 \x01(\x04R\x05count\x12\x10\n" +
-	"\x03run\x18\x03 \x01(\x04R\x03run\x122\n" +
-	"\aentries\x18\x04 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x18\n" +
-	"\arunning\x18\x05 \x03(\x04R\arunning\"\xcf\x04\n" +
-	"\fJournalEntry\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
-	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\x12\x1e\n" +
-	"\n" +
-	"occurrence\x18\x04 \x01(\x04R\n" +
-	"occurrence\x12\x14\n" +
-	"\x05state\x18\x05 \x01(\tR\x05state\x12\x1d\n" +
-	"\n" +
-	"started_ms\x18\x06 \x01(\x03R\tstartedMs\x12\x1f\n" +
-	"\vfinished_ms\x18\a \x01(\x03R\n" +
-	"finishedMs\x12\x15\n" +
-	"\x06due_ms\x18\b \x01(\x03R\x05dueMs\x12\x10\n" +
-	"\x03job\x18\t \x01(\tR\x03job\x12+\n" +
-	"\x05error\x18\n" +
-	" \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x12\n" +
-	"\x04size\x18\v \x01(\x04R\x04size\x12\x14\n" +
-	"\x05value\x18\f \x01(\fR\x05value\x12\x14\n" +
-	"\x05large\x18\r \x01(\bR\x05large\x12\x14\n" +
-	"\x05cases\x18\x0e \x03(\tR\x05cases\x12\x16\n" +
-	"\x06winner\x18\x0f \x01(\rR\x06winner\x12\x10\n" +
-	"\x03sum\x18\x10 \x01(\x04R\x03sum\x12\x14\n" +
-	"\x05added\x18\x11 \x01(\bR\x05added\x12)\n" +
-	"\x03won\x18\x12 \x01(\v2\x17.fanfold.v1.JournalCaseR\x03won\x12\x17\n" +
-	"\atook_ms\x18\x13 \x01(\x03R\x06tookMs\x12\x1e\n" +
-	"\bdelay_ms\x18\x14 \x01(\x03H\x00R\adelayMs\x88\x01\x01\x12\x14\n" +
-	"\x05order\x18\x15 \x01(\x04R\x05order\x12\x16\n" +
-	"\x06copied\x18\x16 \x01(\bR\x06copiedB\v\n" +
-	"\t_delay_ms\"8\n" +
+	"\arequest\x18\x10 \x01(\fR\arequest\"8\n" +
 	"\n" +
 	"JournalRef\x12\x12\n" +
 	"\x04step\x18\x01 \x01(\tR\x04step\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"\xb6\x02\n" +
-	"\x12ListJournalRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
-	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04step\x18\x03 \x01(\tR\x04step\x12\x14\n" +
-	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x12\n" +
-	"\x04tail\x18\x05 \x01(\bR\x04tail\x12\x18\n" +
-	"\anumbers\x18\x06 \x03(\x04R\anumbers\x12\x1b\n" +
-	"\tpage_size\x18\a \x01(\rR\bpageSize\x12\x1f\n" +
-	"\vwith_values\x18\b \x01(\bR\n" +
-	"withValues\x129\n" +
-	"\vconsistency\x18\t \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
-	"\fwith_current\x18\n" +
-	" \x01(\bR\vwithCurrent\"\xff\x02\n" +
-	"\x13ListJournalResponse\x122\n" +
-	"\aentries\x18\x01 \x03(\v2\x18.fanfold.v1.JournalEntryR\aentries\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04step\x18\x04 \x01(\tR\x04step\x12\x1d\n" +
-	"\n" +
-	"journal_id\x18\x05 \x01(\x04R\tjournalId\x12\x14\n" +
-	"\x05count\x18\x06 \x01(\x04R\x05count\x12\x14\n" +
-	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12\x10\n" +
-	"\x03run\x18\b \x01(\x04R\x03run\x12\x18\n" +
-	"\aawaited\x18\t \x03(\x04R\aawaited\x12\x1f\n" +
-	"\vwaiting_for\x18\n" +
-	" \x01(\tR\n" +
-	"waitingFor\x122\n" +
-	"\acurrent\x18\v \x01(\v2\x18.fanfold.v1.JournalEntryR\acurrent\x12\x12\n" +
-	"\x04held\x18\f \x01(\tR\x04held\x12\x16\n" +
-	"\x06undone\x18\r \x01(\rR\x06undone\"\x90\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x90\x01\n" +
 	"\x12ListWorkersRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
@@ -8490,7 +7716,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\fSetNamespace\x12\x1f.fanfold.v1.SetNamespaceRequest\x1a .fanfold.v1.SetNamespaceResponse\x12Q\n" +
 	"\fGetNamespace\x12\x1f.fanfold.v1.GetNamespaceRequest\x1a .fanfold.v1.GetNamespaceResponse\x12W\n" +
 	"\x0eListNamespaces\x12!.fanfold.v1.ListNamespacesRequest\x1a\".fanfold.v1.ListNamespacesResponse\x12Z\n" +
-	"\x0fDeleteNamespace\x12\".fanfold.v1.DeleteNamespaceRequest\x1a#.fanfold.v1.DeleteNamespaceResponseB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x0fDeleteNamespace\x12\".fanfold.v1.DeleteNamespaceRequest\x1a#.fanfold.v1.DeleteNamespaceResponseB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1P\x02P\x03b\x06proto3"
 
 var (
 	file_v1_fanfold_proto_rawDescOnce sync.Once
@@ -8504,7 +7730,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -8513,560 +7739,553 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*PollJobsRequest)(nil),            // 4: fanfold.v1.PollJobsRequest
 	(*AwaitJobsResponse)(nil),          // 5: fanfold.v1.AwaitJobsResponse
 	(*JobResult)(nil),                  // 6: fanfold.v1.JobResult
-	(*TaskError)(nil),                  // 7: fanfold.v1.TaskError
-	(*Reply)(nil),                      // 8: fanfold.v1.Reply
-	(*AwaitReplyRequest)(nil),          // 9: fanfold.v1.AwaitReplyRequest
-	(*AwaitReplyResponse)(nil),         // 10: fanfold.v1.AwaitReplyResponse
-	(*GetJobRequest)(nil),              // 11: fanfold.v1.GetJobRequest
-	(*GetJobResponse)(nil),             // 12: fanfold.v1.GetJobResponse
-	(*JobStatus)(nil),                  // 13: fanfold.v1.JobStatus
-	(*UndoStatus)(nil),                 // 14: fanfold.v1.UndoStatus
-	(*StepStatus)(nil),                 // 15: fanfold.v1.StepStatus
-	(*ListJobsRequest)(nil),            // 16: fanfold.v1.ListJobsRequest
-	(*ListJobsResponse)(nil),           // 17: fanfold.v1.ListJobsResponse
-	(*ListTasksRequest)(nil),           // 18: fanfold.v1.ListTasksRequest
-	(*ListTasksResponse)(nil),          // 19: fanfold.v1.ListTasksResponse
-	(*TaskStatus)(nil),                 // 20: fanfold.v1.TaskStatus
-	(*WatchJobRequest)(nil),            // 21: fanfold.v1.WatchJobRequest
-	(*WatchJobResponse)(nil),           // 22: fanfold.v1.WatchJobResponse
-	(*CancelJobRequest)(nil),           // 23: fanfold.v1.CancelJobRequest
-	(*CancelJobResponse)(nil),          // 24: fanfold.v1.CancelJobResponse
-	(*RetryJobRequest)(nil),            // 25: fanfold.v1.RetryJobRequest
-	(*RetryJobResponse)(nil),           // 26: fanfold.v1.RetryJobResponse
-	(*StartJobRequest)(nil),            // 27: fanfold.v1.StartJobRequest
-	(*StartJobResponse)(nil),           // 28: fanfold.v1.StartJobResponse
-	(*PurgeJobRequest)(nil),            // 29: fanfold.v1.PurgeJobRequest
-	(*PurgeJobResponse)(nil),           // 30: fanfold.v1.PurgeJobResponse
-	(*PutChunkRequest)(nil),            // 31: fanfold.v1.PutChunkRequest
-	(*PutChunkResponse)(nil),           // 32: fanfold.v1.PutChunkResponse
-	(*ReadValueRequest)(nil),           // 33: fanfold.v1.ReadValueRequest
-	(*ReadValueResponse)(nil),          // 34: fanfold.v1.ReadValueResponse
-	(*Task)(nil),                       // 35: fanfold.v1.Task
-	(*WorkRequest)(nil),                // 36: fanfold.v1.WorkRequest
-	(*PollWorkRequest)(nil),            // 37: fanfold.v1.PollWorkRequest
-	(*SendWorkRequest)(nil),            // 38: fanfold.v1.SendWorkRequest
-	(*TaskLog)(nil),                    // 39: fanfold.v1.TaskLog
-	(*Hello)(nil),                      // 40: fanfold.v1.Hello
-	(*QueueSlots)(nil),                 // 41: fanfold.v1.QueueSlots
-	(*TaskKind)(nil),                   // 42: fanfold.v1.TaskKind
-	(*Report)(nil),                     // 43: fanfold.v1.Report
-	(*Failure)(nil),                    // 44: fanfold.v1.Failure
-	(*WorkResponse)(nil),               // 45: fanfold.v1.WorkResponse
-	(*Welcome)(nil),                    // 46: fanfold.v1.Welcome
-	(*Assignment)(nil),                 // 47: fanfold.v1.Assignment
-	(*Ack)(nil),                        // 48: fanfold.v1.Ack
-	(*Revoke)(nil),                     // 49: fanfold.v1.Revoke
-	(*JournalWrite)(nil),               // 50: fanfold.v1.JournalWrite
-	(*JournalRecord)(nil),              // 51: fanfold.v1.JournalRecord
-	(*JournalCase)(nil),                // 52: fanfold.v1.JournalCase
-	(*JournalExcerpt)(nil),             // 53: fanfold.v1.JournalExcerpt
-	(*JournalEntry)(nil),               // 54: fanfold.v1.JournalEntry
-	(*JournalRef)(nil),                 // 55: fanfold.v1.JournalRef
-	(*ListJournalRequest)(nil),         // 56: fanfold.v1.ListJournalRequest
-	(*ListJournalResponse)(nil),        // 57: fanfold.v1.ListJournalResponse
-	(*ListWorkersRequest)(nil),         // 58: fanfold.v1.ListWorkersRequest
-	(*ListWorkersResponse)(nil),        // 59: fanfold.v1.ListWorkersResponse
-	(*Worker)(nil),                     // 60: fanfold.v1.Worker
-	(*ListQueuesRequest)(nil),          // 61: fanfold.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),         // 62: fanfold.v1.ListQueuesResponse
-	(*ClusterStatusRequest)(nil),       // 63: fanfold.v1.ClusterStatusRequest
-	(*NodeDisk)(nil),                   // 64: fanfold.v1.NodeDisk
-	(*NodeConnections)(nil),            // 65: fanfold.v1.NodeConnections
-	(*ClusterStatusResponse)(nil),      // 66: fanfold.v1.ClusterStatusResponse
-	(*SharedLimit)(nil),                // 67: fanfold.v1.SharedLimit
-	(*InternalError)(nil),              // 68: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 69: fanfold.v1.ReleasedTask
-	(*Node)(nil),                       // 70: fanfold.v1.Node
-	(*Counters)(nil),                   // 71: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 72: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 73: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 74: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 75: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 76: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 77: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 78: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 79: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 80: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 81: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 82: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 83: fanfold.v1.NodeHashResponse
-	nil,                                // 84: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 85: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 86: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 87: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 88: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 89: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 90: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 91: fanfold.v1.ErrorInfo
-	(Consistency)(0),                   // 92: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 93: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 94: fanfold.v1.PauseStatus
-	(*Activity)(nil),                   // 95: fanfold.v1.Activity
-	(*Progress)(nil),                   // 96: fanfold.v1.Progress
-	(*Fence)(nil),                      // 97: fanfold.v1.Fence
-	(*JobTime)(nil),                    // 98: fanfold.v1.JobTime
-	(*LogLine)(nil),                    // 99: fanfold.v1.LogLine
-	(*Value)(nil),                      // 100: fanfold.v1.Value
-	(*JobOptions)(nil),                 // 101: fanfold.v1.JobOptions
-	(*RunningTask)(nil),                // 102: fanfold.v1.RunningTask
-	(*Queue)(nil),                      // 103: fanfold.v1.Queue
-	(*CountJobsRequest)(nil),           // 104: fanfold.v1.CountJobsRequest
-	(*ListRetriesRequest)(nil),         // 105: fanfold.v1.ListRetriesRequest
-	(*GetHistoryRequest)(nil),          // 106: fanfold.v1.GetHistoryRequest
-	(*ListProblemsRequest)(nil),        // 107: fanfold.v1.ListProblemsRequest
-	(*RetryNowRequest)(nil),            // 108: fanfold.v1.RetryNowRequest
-	(*PauseJobRequest)(nil),            // 109: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 110: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 111: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 112: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 113: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 114: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 115: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 116: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 117: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 118: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 119: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 120: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 121: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 122: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 123: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 124: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 125: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 126: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 127: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 128: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 129: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 130: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 131: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 132: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 133: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 134: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 135: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 136: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 137: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 138: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 139: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 140: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 141: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 142: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 143: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 144: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 145: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 146: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 147: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 148: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 149: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 150: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 151: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 152: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 153: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 154: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 155: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 156: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 157: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 158: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 159: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 160: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 161: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 162: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 163: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 164: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 165: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 166: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 167: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 168: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 169: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 170: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 171: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 172: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 173: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 174: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 175: fanfold.v1.DeleteNamespaceRequest
-	(*CountJobsResponse)(nil),          // 176: fanfold.v1.CountJobsResponse
-	(*ListRetriesResponse)(nil),        // 177: fanfold.v1.ListRetriesResponse
-	(*GetHistoryResponse)(nil),         // 178: fanfold.v1.GetHistoryResponse
-	(*ListProblemsResponse)(nil),       // 179: fanfold.v1.ListProblemsResponse
-	(*RetryNowResponse)(nil),           // 180: fanfold.v1.RetryNowResponse
-	(*PauseJobResponse)(nil),           // 181: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 182: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 183: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 184: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 185: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 186: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 187: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 188: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 189: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 190: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 191: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 192: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 193: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 194: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 195: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 196: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 197: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 198: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 199: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 200: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 201: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 202: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 203: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 204: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 205: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 206: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 207: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 208: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 209: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 210: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 211: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 212: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 213: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 214: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 215: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 216: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 217: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 218: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 219: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 220: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 221: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 222: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 223: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 224: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 225: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 226: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 227: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 228: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 229: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 230: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 231: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 232: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 233: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 234: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 235: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 236: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 237: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 238: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 239: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 240: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 241: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 242: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 243: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 244: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 245: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 246: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 247: fanfold.v1.DeleteNamespaceResponse
+	(*Reply)(nil),                      // 7: fanfold.v1.Reply
+	(*AwaitReplyRequest)(nil),          // 8: fanfold.v1.AwaitReplyRequest
+	(*AwaitReplyResponse)(nil),         // 9: fanfold.v1.AwaitReplyResponse
+	(*GetJobRequest)(nil),              // 10: fanfold.v1.GetJobRequest
+	(*GetJobResponse)(nil),             // 11: fanfold.v1.GetJobResponse
+	(*JobStatus)(nil),                  // 12: fanfold.v1.JobStatus
+	(*UndoStatus)(nil),                 // 13: fanfold.v1.UndoStatus
+	(*StepStatus)(nil),                 // 14: fanfold.v1.StepStatus
+	(*ListJobsRequest)(nil),            // 15: fanfold.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),           // 16: fanfold.v1.ListJobsResponse
+	(*ListTasksRequest)(nil),           // 17: fanfold.v1.ListTasksRequest
+	(*ListTasksResponse)(nil),          // 18: fanfold.v1.ListTasksResponse
+	(*TaskStatus)(nil),                 // 19: fanfold.v1.TaskStatus
+	(*WatchJobRequest)(nil),            // 20: fanfold.v1.WatchJobRequest
+	(*WatchJobResponse)(nil),           // 21: fanfold.v1.WatchJobResponse
+	(*CancelJobRequest)(nil),           // 22: fanfold.v1.CancelJobRequest
+	(*CancelJobResponse)(nil),          // 23: fanfold.v1.CancelJobResponse
+	(*RetryJobRequest)(nil),            // 24: fanfold.v1.RetryJobRequest
+	(*RetryJobResponse)(nil),           // 25: fanfold.v1.RetryJobResponse
+	(*StartJobRequest)(nil),            // 26: fanfold.v1.StartJobRequest
+	(*StartJobResponse)(nil),           // 27: fanfold.v1.StartJobResponse
+	(*PurgeJobRequest)(nil),            // 28: fanfold.v1.PurgeJobRequest
+	(*PurgeJobResponse)(nil),           // 29: fanfold.v1.PurgeJobResponse
+	(*PutChunkRequest)(nil),            // 30: fanfold.v1.PutChunkRequest
+	(*PutChunkResponse)(nil),           // 31: fanfold.v1.PutChunkResponse
+	(*ReadValueRequest)(nil),           // 32: fanfold.v1.ReadValueRequest
+	(*ReadValueResponse)(nil),          // 33: fanfold.v1.ReadValueResponse
+	(*Task)(nil),                       // 34: fanfold.v1.Task
+	(*WorkRequest)(nil),                // 35: fanfold.v1.WorkRequest
+	(*PollWorkRequest)(nil),            // 36: fanfold.v1.PollWorkRequest
+	(*SendWorkRequest)(nil),            // 37: fanfold.v1.SendWorkRequest
+	(*TaskLog)(nil),                    // 38: fanfold.v1.TaskLog
+	(*Hello)(nil),                      // 39: fanfold.v1.Hello
+	(*QueueSlots)(nil),                 // 40: fanfold.v1.QueueSlots
+	(*TaskKind)(nil),                   // 41: fanfold.v1.TaskKind
+	(*Report)(nil),                     // 42: fanfold.v1.Report
+	(*Failure)(nil),                    // 43: fanfold.v1.Failure
+	(*WorkResponse)(nil),               // 44: fanfold.v1.WorkResponse
+	(*Welcome)(nil),                    // 45: fanfold.v1.Welcome
+	(*Assignment)(nil),                 // 46: fanfold.v1.Assignment
+	(*Ack)(nil),                        // 47: fanfold.v1.Ack
+	(*Revoke)(nil),                     // 48: fanfold.v1.Revoke
+	(*JournalWrite)(nil),               // 49: fanfold.v1.JournalWrite
+	(*JournalRecord)(nil),              // 50: fanfold.v1.JournalRecord
+	(*JournalRef)(nil),                 // 51: fanfold.v1.JournalRef
+	(*ListWorkersRequest)(nil),         // 52: fanfold.v1.ListWorkersRequest
+	(*ListWorkersResponse)(nil),        // 53: fanfold.v1.ListWorkersResponse
+	(*Worker)(nil),                     // 54: fanfold.v1.Worker
+	(*ListQueuesRequest)(nil),          // 55: fanfold.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),         // 56: fanfold.v1.ListQueuesResponse
+	(*ClusterStatusRequest)(nil),       // 57: fanfold.v1.ClusterStatusRequest
+	(*NodeDisk)(nil),                   // 58: fanfold.v1.NodeDisk
+	(*NodeConnections)(nil),            // 59: fanfold.v1.NodeConnections
+	(*ClusterStatusResponse)(nil),      // 60: fanfold.v1.ClusterStatusResponse
+	(*SharedLimit)(nil),                // 61: fanfold.v1.SharedLimit
+	(*InternalError)(nil),              // 62: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 63: fanfold.v1.ReleasedTask
+	(*Node)(nil),                       // 64: fanfold.v1.Node
+	(*Counters)(nil),                   // 65: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 66: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 67: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 68: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 69: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 70: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 71: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 72: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 73: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 74: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 75: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 76: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 77: fanfold.v1.NodeHashResponse
+	nil,                                // 78: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 79: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 80: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 81: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 82: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 83: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 84: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 85: fanfold.v1.ErrorInfo
+	(*TaskError)(nil),                  // 86: fanfold.v1.TaskError
+	(Consistency)(0),                   // 87: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 88: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 89: fanfold.v1.PauseStatus
+	(*Activity)(nil),                   // 90: fanfold.v1.Activity
+	(*Progress)(nil),                   // 91: fanfold.v1.Progress
+	(*Fence)(nil),                      // 92: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 93: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 94: fanfold.v1.LogLine
+	(*Value)(nil),                      // 95: fanfold.v1.Value
+	(*JournalExcerpt)(nil),             // 96: fanfold.v1.JournalExcerpt
+	(*JournalCase)(nil),                // 97: fanfold.v1.JournalCase
+	(*JobOptions)(nil),                 // 98: fanfold.v1.JobOptions
+	(*RunningTask)(nil),                // 99: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 100: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 101: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 102: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 103: fanfold.v1.GetHistoryRequest
+	(*ListProblemsRequest)(nil),        // 104: fanfold.v1.ListProblemsRequest
+	(*RetryNowRequest)(nil),            // 105: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 106: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 107: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 108: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 109: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 110: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 111: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 112: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 113: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 114: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 115: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 116: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 117: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 118: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 119: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 120: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 121: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 122: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 123: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 124: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 125: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 126: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 127: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 128: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 129: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 130: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 131: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 132: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 133: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 134: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 135: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 136: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 137: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 138: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 139: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 140: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 141: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 142: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 143: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 144: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 145: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 146: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 147: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 148: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 149: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 150: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 151: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 152: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 153: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 154: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 155: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 156: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 157: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 158: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 159: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 160: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 161: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 162: fanfold.v1.ListSavedRequest
+	(*ListJournalRequest)(nil),         // 163: fanfold.v1.ListJournalRequest
+	(*ListLogsRequest)(nil),            // 164: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 165: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 166: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 167: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 168: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 169: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 170: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 171: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 172: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 173: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 174: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 175: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 176: fanfold.v1.GetHistoryResponse
+	(*ListProblemsResponse)(nil),       // 177: fanfold.v1.ListProblemsResponse
+	(*RetryNowResponse)(nil),           // 178: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 179: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 180: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 181: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 182: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 183: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 184: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 185: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 186: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 187: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 188: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 189: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 190: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 191: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 192: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 193: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 194: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 195: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 196: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 197: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 198: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 199: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 200: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 201: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 202: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 203: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 204: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 205: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 206: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 207: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 208: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 209: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 210: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 211: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 212: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 213: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 214: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 215: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 216: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 217: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 218: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 219: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 220: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 221: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 222: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 223: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 224: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 225: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 226: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 227: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 228: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 229: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 230: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 231: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 232: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 233: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 234: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 235: fanfold.v1.ListSavedResponse
+	(*ListJournalResponse)(nil),        // 236: fanfold.v1.ListJournalResponse
+	(*ListLogsResponse)(nil),           // 237: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 238: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 239: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 240: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 241: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 242: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 243: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 244: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 245: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 246: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	90,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	84,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	91,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	85,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	6,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
-	7,   // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
-	14,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	91,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	7,   // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
-	7,   // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
-	92,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
-	13,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
+	86,  // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
+	13,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
+	85,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	86,  // 7: fanfold.v1.Reply.rejection:type_name -> fanfold.v1.TaskError
+	86,  // 8: fanfold.v1.AwaitReplyResponse.rejection:type_name -> fanfold.v1.TaskError
+	87,  // 9: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	12,  // 10: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	6,   // 11: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	93,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
-	7,   // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
-	15,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	84,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
-	14,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	94,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	85,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	95,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
-	7,   // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	96,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	97,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	92,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	86,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	98,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
-	13,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	92,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
-	20,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	7,   // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	96,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	97,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
-	13,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	35,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	55,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
-	92,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	40,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	43,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	96,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	41,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	39,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	50,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
-	40,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	97,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	36,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	97,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	97,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
-	97,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	35,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	99,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	97,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	41,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	42,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	87,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	97,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	35,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	100, // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	44,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	8,   // 58: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
-	7,   // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	51,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
-	46,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	47,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	48,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	49,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	97,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	97,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	35,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	88,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	88,  // 12: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	86,  // 13: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
+	14,  // 14: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
+	78,  // 15: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	13,  // 16: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
+	89,  // 17: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	79,  // 18: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	90,  // 19: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	86,  // 20: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	91,  // 21: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	92,  // 22: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	87,  // 23: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	80,  // 24: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	93,  // 25: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	12,  // 26: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
+	87,  // 27: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	19,  // 28: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
+	86,  // 29: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	91,  // 30: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	92,  // 31: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	12,  // 32: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
+	34,  // 33: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	51,  // 34: fanfold.v1.ReadValueRequest.journal:type_name -> fanfold.v1.JournalRef
+	87,  // 35: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	39,  // 36: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	42,  // 37: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	91,  // 38: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	40,  // 39: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	38,  // 40: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	49,  // 41: fanfold.v1.WorkRequest.journal_writes:type_name -> fanfold.v1.JournalWrite
+	39,  // 42: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	92,  // 43: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	35,  // 44: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	92,  // 45: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	92,  // 46: fanfold.v1.SendWorkRequest.withheld:type_name -> fanfold.v1.Fence
+	92,  // 47: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	34,  // 48: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	94,  // 49: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	92,  // 50: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	40,  // 51: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	41,  // 52: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	81,  // 53: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	92,  // 54: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	34,  // 55: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	95,  // 56: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	43,  // 57: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 58: fanfold.v1.Report.replies:type_name -> fanfold.v1.Reply
+	86,  // 59: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	50,  // 60: fanfold.v1.Failure.step:type_name -> fanfold.v1.JournalRecord
+	45,  // 61: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	46,  // 62: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	47,  // 63: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	48,  // 64: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	92,  // 65: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	92,  // 66: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	34,  // 67: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	82,  // 68: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
 	6,   // 69: fanfold.v1.Assignment.outcome:type_name -> fanfold.v1.JobResult
-	53,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
-	97,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	97,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	97,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
-	35,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
-	51,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
-	8,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
-	100, // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
-	52,  // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
-	100, // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
-	7,   // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
-	101, // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
-	52,  // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
-	54,  // 83: fanfold.v1.JournalExcerpt.entries:type_name -> fanfold.v1.JournalEntry
-	7,   // 84: fanfold.v1.JournalEntry.error:type_name -> fanfold.v1.TaskError
-	52,  // 85: fanfold.v1.JournalEntry.won:type_name -> fanfold.v1.JournalCase
-	92,  // 86: fanfold.v1.ListJournalRequest.consistency:type_name -> fanfold.v1.Consistency
-	54,  // 87: fanfold.v1.ListJournalResponse.entries:type_name -> fanfold.v1.JournalEntry
-	54,  // 88: fanfold.v1.ListJournalResponse.current:type_name -> fanfold.v1.JournalEntry
-	92,  // 89: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	60,  // 90: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	41,  // 91: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	41,  // 92: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	42,  // 93: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	89,  // 94: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	41,  // 95: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	102, // 96: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
-	92,  // 97: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	103, // 98: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	70,  // 99: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	71,  // 100: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	64,  // 101: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	65,  // 102: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
-	68,  // 103: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	69,  // 104: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	67,  // 105: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
-	0,   // 106: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 107: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 108: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	11,  // 109: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	16,  // 110: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	104, // 111: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
-	105, // 112: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
-	106, // 113: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
-	107, // 114: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
-	18,  // 115: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	21,  // 116: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	23,  // 117: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	25,  // 118: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	108, // 119: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
-	27,  // 120: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	109, // 121: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	110, // 122: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	111, // 123: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	112, // 124: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	113, // 125: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	114, // 126: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	115, // 127: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	116, // 128: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	117, // 129: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	118, // 130: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	9,   // 131: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
-	119, // 132: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	29,  // 133: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	31,  // 134: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	33,  // 135: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	36,  // 136: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	37,  // 137: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	38,  // 138: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 139: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	58,  // 140: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	61,  // 141: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	63,  // 142: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	72,  // 143: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	74,  // 144: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	76,  // 145: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	78,  // 146: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	80,  // 147: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	82,  // 148: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	120, // 149: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	121, // 150: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	122, // 151: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	123, // 152: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	124, // 153: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	125, // 154: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	126, // 155: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	127, // 156: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	128, // 157: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	129, // 158: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	130, // 159: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	131, // 160: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	132, // 161: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	133, // 162: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	134, // 163: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	135, // 164: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	136, // 165: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	137, // 166: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	138, // 167: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	139, // 168: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	140, // 169: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	141, // 170: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	142, // 171: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	143, // 172: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	144, // 173: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	145, // 174: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	146, // 175: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	147, // 176: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	148, // 177: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	149, // 178: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	150, // 179: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	151, // 180: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	152, // 181: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	153, // 182: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	154, // 183: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	155, // 184: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	156, // 185: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	157, // 186: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	158, // 187: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	159, // 188: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	160, // 189: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	161, // 190: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	162, // 191: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	163, // 192: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	164, // 193: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	165, // 194: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	56,  // 195: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
-	166, // 196: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	167, // 197: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	168, // 198: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	169, // 199: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	170, // 200: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	171, // 201: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	172, // 202: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	173, // 203: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	174, // 204: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	175, // 205: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 206: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 207: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 208: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	12,  // 209: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	17,  // 210: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	176, // 211: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
-	177, // 212: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
-	178, // 213: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
-	179, // 214: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
-	19,  // 215: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	22,  // 216: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	24,  // 217: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	26,  // 218: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	180, // 219: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
-	28,  // 220: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	181, // 221: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	182, // 222: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	183, // 223: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	184, // 224: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	185, // 225: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	186, // 226: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	187, // 227: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	188, // 228: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	189, // 229: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	190, // 230: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	10,  // 231: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
-	191, // 232: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	30,  // 233: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	32,  // 234: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	34,  // 235: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	45,  // 236: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 237: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	45,  // 238: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 239: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	59,  // 240: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	62,  // 241: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	66,  // 242: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	73,  // 243: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	75,  // 244: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	77,  // 245: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	79,  // 246: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	81,  // 247: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	83,  // 248: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	192, // 249: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	193, // 250: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	194, // 251: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	195, // 252: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	196, // 253: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	197, // 254: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	198, // 255: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	199, // 256: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	200, // 257: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	201, // 258: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	202, // 259: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	203, // 260: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	204, // 261: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	205, // 262: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	206, // 263: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	207, // 264: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	208, // 265: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	209, // 266: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	210, // 267: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	211, // 268: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	212, // 269: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	213, // 270: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	214, // 271: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	215, // 272: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	216, // 273: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	217, // 274: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	218, // 275: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	219, // 276: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	220, // 277: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	221, // 278: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	222, // 279: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	223, // 280: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	224, // 281: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	225, // 282: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	226, // 283: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	227, // 284: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	228, // 285: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	229, // 286: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	230, // 287: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	231, // 288: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	232, // 289: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	233, // 290: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	234, // 291: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	235, // 292: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	236, // 293: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	237, // 294: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	57,  // 295: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
-	238, // 296: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	239, // 297: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	240, // 298: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	241, // 299: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	242, // 300: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	243, // 301: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	244, // 302: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	245, // 303: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	246, // 304: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	247, // 305: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	206, // [206:306] is the sub-list for method output_type
-	106, // [106:206] is the sub-list for method input_type
-	106, // [106:106] is the sub-list for extension type_name
-	106, // [106:106] is the sub-list for extension extendee
-	0,   // [0:106] is the sub-list for field type_name
+	96,  // 70: fanfold.v1.Assignment.journal:type_name -> fanfold.v1.JournalExcerpt
+	92,  // 71: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	92,  // 72: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	92,  // 73: fanfold.v1.JournalWrite.fence:type_name -> fanfold.v1.Fence
+	34,  // 74: fanfold.v1.JournalWrite.task:type_name -> fanfold.v1.Task
+	50,  // 75: fanfold.v1.JournalWrite.records:type_name -> fanfold.v1.JournalRecord
+	7,   // 76: fanfold.v1.JournalWrite.replies:type_name -> fanfold.v1.Reply
+	95,  // 77: fanfold.v1.JournalWrite.next_input:type_name -> fanfold.v1.Value
+	97,  // 78: fanfold.v1.JournalWrite.more_cases:type_name -> fanfold.v1.JournalCase
+	95,  // 79: fanfold.v1.JournalRecord.value:type_name -> fanfold.v1.Value
+	86,  // 80: fanfold.v1.JournalRecord.error:type_name -> fanfold.v1.TaskError
+	98,  // 81: fanfold.v1.JournalRecord.options:type_name -> fanfold.v1.JobOptions
+	97,  // 82: fanfold.v1.JournalRecord.cases:type_name -> fanfold.v1.JournalCase
+	87,  // 83: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	54,  // 84: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	40,  // 85: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	40,  // 86: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	41,  // 87: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	83,  // 88: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	40,  // 89: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	99,  // 90: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	87,  // 91: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	100, // 92: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	64,  // 93: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	65,  // 94: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	58,  // 95: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	59,  // 96: fanfold.v1.ClusterStatusResponse.connections:type_name -> fanfold.v1.NodeConnections
+	62,  // 97: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	63,  // 98: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	61,  // 99: fanfold.v1.ClusterStatusResponse.shared_limits:type_name -> fanfold.v1.SharedLimit
+	0,   // 100: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 101: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 102: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	10,  // 103: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	15,  // 104: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	101, // 105: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	102, // 106: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	103, // 107: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	104, // 108: fanfold.v1.Fanfold.ListProblems:input_type -> fanfold.v1.ListProblemsRequest
+	17,  // 109: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	20,  // 110: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	22,  // 111: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	24,  // 112: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	105, // 113: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	26,  // 114: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	106, // 115: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	107, // 116: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	108, // 117: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	109, // 118: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	110, // 119: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	111, // 120: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	112, // 121: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	113, // 122: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	114, // 123: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	115, // 124: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	8,   // 125: fanfold.v1.Fanfold.AwaitReply:input_type -> fanfold.v1.AwaitReplyRequest
+	116, // 126: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	28,  // 127: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	30,  // 128: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	32,  // 129: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	35,  // 130: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	36,  // 131: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	37,  // 132: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 133: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	52,  // 134: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	55,  // 135: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	57,  // 136: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	66,  // 137: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	68,  // 138: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	70,  // 139: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	72,  // 140: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	74,  // 141: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	76,  // 142: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	117, // 143: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	118, // 144: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	119, // 145: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	120, // 146: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	121, // 147: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	122, // 148: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	123, // 149: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	124, // 150: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	125, // 151: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	126, // 152: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	127, // 153: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	128, // 154: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	129, // 155: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	130, // 156: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	131, // 157: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	132, // 158: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	133, // 159: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	134, // 160: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	135, // 161: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	136, // 162: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	137, // 163: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	138, // 164: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	139, // 165: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	140, // 166: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	141, // 167: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	142, // 168: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	143, // 169: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	144, // 170: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	145, // 171: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	146, // 172: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	147, // 173: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	148, // 174: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	149, // 175: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	150, // 176: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	151, // 177: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	152, // 178: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	153, // 179: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	154, // 180: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	155, // 181: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	156, // 182: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	157, // 183: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	158, // 184: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	159, // 185: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	160, // 186: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	161, // 187: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	162, // 188: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	163, // 189: fanfold.v1.Fanfold.ListJournal:input_type -> fanfold.v1.ListJournalRequest
+	164, // 190: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	165, // 191: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	166, // 192: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	167, // 193: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	168, // 194: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	169, // 195: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	170, // 196: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	171, // 197: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	172, // 198: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	173, // 199: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 200: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 201: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 202: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	11,  // 203: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	16,  // 204: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	174, // 205: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	175, // 206: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	176, // 207: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	177, // 208: fanfold.v1.Fanfold.ListProblems:output_type -> fanfold.v1.ListProblemsResponse
+	18,  // 209: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	21,  // 210: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	23,  // 211: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	25,  // 212: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	178, // 213: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	27,  // 214: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	179, // 215: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	180, // 216: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	181, // 217: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	182, // 218: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	183, // 219: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	184, // 220: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	185, // 221: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	186, // 222: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	187, // 223: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	188, // 224: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	9,   // 225: fanfold.v1.Fanfold.AwaitReply:output_type -> fanfold.v1.AwaitReplyResponse
+	189, // 226: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	29,  // 227: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	31,  // 228: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	33,  // 229: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	44,  // 230: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	44,  // 231: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	44,  // 232: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 233: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	53,  // 234: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	56,  // 235: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	60,  // 236: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	67,  // 237: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	69,  // 238: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	71,  // 239: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	73,  // 240: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	75,  // 241: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	77,  // 242: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	190, // 243: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	191, // 244: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	192, // 245: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	193, // 246: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	194, // 247: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	195, // 248: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	196, // 249: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	197, // 250: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	198, // 251: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	199, // 252: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	200, // 253: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	201, // 254: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	202, // 255: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	203, // 256: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	204, // 257: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	205, // 258: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	206, // 259: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	207, // 260: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	208, // 261: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	209, // 262: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	210, // 263: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	211, // 264: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	212, // 265: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	213, // 266: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	214, // 267: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	215, // 268: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	216, // 269: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	217, // 270: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	218, // 271: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	219, // 272: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	220, // 273: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	221, // 274: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	222, // 275: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	223, // 276: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	224, // 277: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	225, // 278: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	226, // 279: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	227, // 280: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	228, // 281: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	229, // 282: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	230, // 283: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	231, // 284: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	232, // 285: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	233, // 286: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	234, // 287: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	235, // 288: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	236, // 289: fanfold.v1.Fanfold.ListJournal:output_type -> fanfold.v1.ListJournalResponse
+	237, // 290: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	238, // 291: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	239, // 292: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	240, // 293: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	241, // 294: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	242, // 295: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	243, // 296: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	244, // 297: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	245, // 298: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	246, // 299: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	200, // [200:300] is the sub-list for method output_type
+	100, // [100:200] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -9077,6 +8296,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_audit_proto_init()
 	file_v1_batches_proto_init()
 	file_v1_job_proto_init()
+	file_v1_journal_proto_init()
 	file_v1_monitor_proto_init()
 	file_v1_namespaces_proto_init()
 	file_v1_dead_proto_init()
@@ -9088,7 +8308,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_versions_proto_init()
 	file_v1_webhooks_proto_init()
 	file_v1_schedules_proto_init()
-	file_v1_fanfold_proto_msgTypes[33].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[32].OneofWrappers = []any{
 		(*ReadValueRequest_Input)(nil),
 		(*ReadValueRequest_Result)(nil),
 		(*ReadValueRequest_Step)(nil),
@@ -9096,19 +8316,18 @@ func file_v1_fanfold_proto_init() {
 		(*ReadValueRequest_Graph)(nil),
 		(*ReadValueRequest_Journal)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[43].OneofWrappers = []any{
+	file_v1_fanfold_proto_msgTypes[42].OneofWrappers = []any{
 		(*Report_Result)(nil),
 		(*Report_Failure)(nil),
 		(*Report_Release)(nil),
 	}
-	file_v1_fanfold_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   90,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

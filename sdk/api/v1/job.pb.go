@@ -602,6 +602,102 @@ func (x *JobOptions) GetAttributes() map[string]string {
 	return nil
 }
 
+type TaskError struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Type    string                 `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	Message string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Stack   string                 `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`
+	Step    string                 `protobuf:"bytes,4,opt,name=step,proto3" json:"step,omitempty"`
+	Shard   uint64                 `protobuf:"varint,5,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The fields of an error that the application has declared, whose code is in type: a JSON
+	// document of at most 4 KiB. It is kept from cluster version 6.
+	Details string `protobuf:"bytes,6,opt,name=details,proto3" json:"details,omitempty"`
+	// If type is fanfold.JobFailed: the type of the error that failed the child job, at any depth.
+	// details belongs to that error. Workers do not set it.
+	Cause         string `protobuf:"bytes,7,opt,name=cause,proto3" json:"cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TaskError) Reset() {
+	*x = TaskError{}
+	mi := &file_v1_job_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TaskError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TaskError) ProtoMessage() {}
+
+func (x *TaskError) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_job_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TaskError.ProtoReflect.Descriptor instead.
+func (*TaskError) Descriptor() ([]byte, []int) {
+	return file_v1_job_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TaskError) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *TaskError) GetMessage() string {
+	if x != nil {
+		return x.Message
+	}
+	return ""
+}
+
+func (x *TaskError) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+func (x *TaskError) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *TaskError) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *TaskError) GetDetails() string {
+	if x != nil {
+		return x.Details
+	}
+	return ""
+}
+
+func (x *TaskError) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
 var File_v1_job_proto protoreflect.FileDescriptor
 
 const file_v1_job_proto_rawDesc = "" +
@@ -662,7 +758,15 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01*_\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa9\x01\n" +
+	"\tTaskError\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\tR\x04type\x12\x18\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
+	"\x05stack\x18\x03 \x01(\tR\x05stack\x12\x12\n" +
+	"\x04step\x18\x04 \x01(\tR\x04step\x12\x14\n" +
+	"\x05shard\x18\x05 \x01(\x04R\x05shard\x12\x18\n" +
+	"\adetails\x18\x06 \x01(\tR\adetails\x12\x14\n" +
+	"\x05cause\x18\a \x01(\tR\x05cause*_\n" +
 	"\vConsistency\x12\x1b\n" +
 	"\x17CONSISTENCY_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18CONSISTENCY_LINEARIZABLE\x10\x01\x12\x15\n" +
@@ -681,7 +785,7 @@ func file_v1_job_proto_rawDescGZIP() []byte {
 }
 
 var file_v1_job_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_v1_job_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_v1_job_proto_goTypes = []any{
 	(Consistency)(0),   // 0: fanfold.v1.Consistency
 	(*ErrorInfo)(nil),  // 1: fanfold.v1.ErrorInfo
@@ -690,23 +794,24 @@ var file_v1_job_proto_goTypes = []any{
 	(*Job)(nil),        // 4: fanfold.v1.Job
 	(*JobSignal)(nil),  // 5: fanfold.v1.JobSignal
 	(*JobOptions)(nil), // 6: fanfold.v1.JobOptions
-	nil,                // 7: fanfold.v1.JobOptions.HeadersEntry
-	nil,                // 8: fanfold.v1.JobOptions.AttributesEntry
-	(*Unique)(nil),     // 9: fanfold.v1.Unique
+	(*TaskError)(nil),  // 7: fanfold.v1.TaskError
+	nil,                // 8: fanfold.v1.JobOptions.HeadersEntry
+	nil,                // 9: fanfold.v1.JobOptions.AttributesEntry
+	(*Unique)(nil),     // 10: fanfold.v1.Unique
 }
 var file_v1_job_proto_depIdxs = []int32{
-	3, // 0: fanfold.v1.Value.blob:type_name -> fanfold.v1.Blob
-	2, // 1: fanfold.v1.Job.input:type_name -> fanfold.v1.Value
-	6, // 2: fanfold.v1.Job.options:type_name -> fanfold.v1.JobOptions
-	5, // 3: fanfold.v1.Job.signal:type_name -> fanfold.v1.JobSignal
-	9, // 4: fanfold.v1.JobOptions.unique:type_name -> fanfold.v1.Unique
-	7, // 5: fanfold.v1.JobOptions.headers:type_name -> fanfold.v1.JobOptions.HeadersEntry
-	8, // 6: fanfold.v1.JobOptions.attributes:type_name -> fanfold.v1.JobOptions.AttributesEntry
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	3,  // 0: fanfold.v1.Value.blob:type_name -> fanfold.v1.Blob
+	2,  // 1: fanfold.v1.Job.input:type_name -> fanfold.v1.Value
+	6,  // 2: fanfold.v1.Job.options:type_name -> fanfold.v1.JobOptions
+	5,  // 3: fanfold.v1.Job.signal:type_name -> fanfold.v1.JobSignal
+	10, // 4: fanfold.v1.JobOptions.unique:type_name -> fanfold.v1.Unique
+	8,  // 5: fanfold.v1.JobOptions.headers:type_name -> fanfold.v1.JobOptions.HeadersEntry
+	9,  // 6: fanfold.v1.JobOptions.attributes:type_name -> fanfold.v1.JobOptions.AttributesEntry
+	7,  // [7:7] is the sub-list for method output_type
+	7,  // [7:7] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_v1_job_proto_init() }
@@ -721,7 +826,7 @@ func file_v1_job_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_job_proto_rawDesc), len(file_v1_job_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
