@@ -48,7 +48,7 @@ var commands = []command{
 
 	// Worker sessions.
 	row(inOrder, (*fsmpb.Command).GetOpenSession, journal.OpenSession),
-	core(inOrder, (*fsmpb.Command).GetCloseSession, worker.CloseSession),
+	row(inOrder, (*fsmpb.Command).GetCloseSession, journal.CloseSession),
 	core(inOrder, (*fsmpb.Command).GetDrainSession, worker.DrainSession),
 	core(inOrder, (*fsmpb.Command).GetSetPrefetch, worker.SetPrefetch),
 	core(inOrder, (*fsmpb.Command).GetSetConnected, worker.SetConnected).since(meta.VersionConnected),

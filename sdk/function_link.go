@@ -133,17 +133,20 @@ func stepOptions(opts any) (o replay.StepOptions, err error) {
 	return o, errors.Join(append(s.errs, err)...)
 }
 
-func addressOf(to any, signal string) string {
+func addressOf(ctx context.Context, to any, signal string) (_ string, input *replay.Input, err error) {
 	if start, ok := to.(*starter); ok {
 		var s submitSettings
 		for _, o := range slices.Concat(start.unit.submitDefaults(), start.opts) {
 			o.submitOption(&s)
 		}
-		return fmt.Sprintf("start/%s/%s/%s", s.job.Id, s.job.Key, s.job.Options.GetUnique().GetKey())
+		if signal != "" { // otherwise the input is the message
+			input, err = encodeInput(ctx, start.unit.inputType(), start.in)
+		}
+		return fmt.Sprintf("start/%s/%s/%s/%s", start.name, s.job.Id, s.job.Key, s.job.Options.GetUnique().GetKey()), input, err
 	}
 	q := &apiv1.SendSignalRequest{Name: signal}
 	to.(Recipient)(q)
-	return fmt.Sprintf("%s/%s/%s/%s/%s", q.Id, q.JobKey, q.Workflow, q.Unique, q.Subject)
+	return fmt.Sprintf("%s/%s/%s/%s/%s", q.Id, q.JobKey, q.Workflow, q.Unique, q.Subject), nil, nil
 }
 
 // finalCodes are the rejections of a send that its function handles. Others, such as a full inbox or
@@ -155,7 +158,7 @@ func sendFromStep(ctx context.Context, to any, q *apiv1.SendSignalRequest) (id s
 	q.Namespace = c.cfg.Namespace
 	start, submits := to.(*starter)
 	if submits { // another attempt must find the same job
-		start = &starter{start.unit, start.in, append(slices.Clip(start.opts), submitFunc(func(s *submitSettings) {
+		start = &starter{start.name, start.unit, start.in, append(slices.Clip(start.opts), submitFunc(func(s *submitSettings) {
 			if s.job.Key == "" && s.job.Id == "" && (q.Name == "" || s.job.Options.GetUnique() == nil) {
 				s.job.Key = q.Key
 			}
@@ -169,7 +172,8 @@ func sendFromStep(ctx context.Context, to any, q *apiv1.SendSignalRequest) (id s
 			id = job.id
 		}
 	case len(q.Value) > wire.MaxInline:
-		return "", Permanent(&replay.RefusedError{Code: "TOO_LARGE", Text: fmt.Sprintf("the value has %d bytes, the limit is %d", len(q.Value), wire.MaxInline)})
+		text := fmt.Sprintf("the value has %d bytes, the limit is %d", len(q.Value), wire.MaxInline)
+		return "", Permanent(&replay.RefusedError{Code: "TOO_LARGE", Text: text})
 	default:
 		id, err = to.(Callee).sendRequest(ctx, c, q)
 	}

@@ -76,10 +76,11 @@ func (to Recipient) sendRequest(ctx context.Context, c *Client, q *apiv1.SendSig
 //
 //	total, err := Add.Call(ctx, client, sdk.OrStart(Counter, 0, sdk.Unique(sdk.UniqueConfig{Key: "visits"})), 5)
 func OrStart[In, Out any](u Submittable[In, Out], in In, opts ...SubmitOption) Callee {
-	return &starter{u.definition(), in, opts}
+	return &starter{u.Name(), u.definition(), in, opts}
 }
 
 type starter struct {
+	name string
 	unit definition
 	in   any
 	opts []SubmitOption

@@ -223,7 +223,7 @@ func (c *Client) whyStuck(id string) (reason string, waiters int, err error) {
 		id = ""
 		for _, r := range e.GetReasons() {
 			switch r.GetCode() {
-			case "NO_WORKER", "DEADLOCK":
+			case "NO_WORKER", "DEADLOCK", "HELD":
 				return r.GetText(), waiters, nil
 			case "WAITING", "AWAITING":
 				id = r.GetJob()

@@ -125,6 +125,9 @@ func (a *attempt) do() (result []byte, err error) {
 		return nil, err // another worker may have the key
 	}
 	if result, err = a.session.worker.intercept(core.run)(a.ctx, input); err != nil {
+		if err == errSuspended { // needs no report, and so no description
+			return nil, err
+		}
 		if a.session.isStopping() && finite(err) && errors.Is(err, ErrDraining) {
 			a.cancel(ErrDraining)
 		}

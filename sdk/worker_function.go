@@ -155,7 +155,8 @@ func (f *functionAttempt) reportStep() {
 // checkClientCall applies the rules of a function's body to a call of a client with its context.
 func checkClientCall(ctx context.Context) {
 	if x := replay.InBody(ctx); x != nil {
-		x.Effect("each replay repeats a client's call in the body of a function: use durable.Call, StartDetached, Send or Request, or put it into a durable.Step")
+		x.Effect("each replay repeats a client's call in the body of a function: " +
+			"use durable.Call, StartDetached, Send or Request, or put it into a durable.Step")
 		if !attemptOf(ctx, "a function").function.Load().replaying.Load() {
 			x.PublishViews() // the call may wait for someone who reads them
 		}

@@ -54,6 +54,7 @@ func TestJob_ShowsAFunctionsJournalAndItsWaits(t *testing.T) {
 			"&step=agent":           "Earlier steps",
 			"&step=agent&shard=42":  "Journal entry 42<",
 			"&step=agent&shard=251": "Journal entry 251<",
+			"&step=agent&shard=43":  "from=agent%3A43",
 			"&view=steps":           "waiting for signal &lt;script&gt;",
 			"&view=timeline":        "holder</a>, which holds the key, and up to 2 more",
 			"&view=events":          "wait started",

@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -101,4 +103,21 @@ func (t Tx) onlyLateSignals(j *job.Job, in *inbox) bool {
 	mayStart := func(q queue) bool { return q.plainFrom == 0 || q.first < q.plainFrom }
 	strict := func(i dag.StepID) bool { return job.ReadJournal(t, j.Ref(uint32(i))).Strict }
 	return !slices.ContainsFunc(in.queues, mayStart) && slices.ContainsFunc(j.Plan.Graph.FunctionSteps(), strict)
+}
+
+// stepKeyPrefix starts the keys that the SDK derives from a step of a function.
+const stepKeyPrefix = "~step/"
+
+// sendFromStep deduplicates a signal by its key alone. The step may be repeated when its address leads
+// to another job, or to none.
+func (t Tx) sendFromStep(c *fsmpb.SendSignal, l *bufferedSignal, from txn.Origin) txn.Answer {
+	h := dedupHash(c.Namespace, c.Name, "", c.Key)
+	if _, yes := t.repeated(c.Key, h, 0); yes {
+		return txn.Answer{Existing: true}
+	}
+	a := t.route(c, "", l, from)
+	if a.Refusal == nil {
+		t.rememberIn(c.Namespace, c.Key, h)
+	}
+	return a
 }

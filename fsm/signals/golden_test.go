@@ -12,7 +12,8 @@ func TestGolden_Records(t *testing.T) {
 	k := &Link{Signal: "yes", Person: "ann", Workflow: "w", By: "ci", Asks: "is it?", UntilMS: 300,
 		Answers: []Offer{{"Yes", []byte(`1`)}, {"No", []byte(`2`)}}, Chosen: 2, ChosenMS: 4}
 	back := &bufferedSignal{name: "yes", value: []byte(`{"at":"x"}`), until: 4, rendered: true}
-	in := &inbox{queues: []queue{{"yes", 300, fifo{4, 5}}}, inherited: 2, origin: golden.ID, originMS: 6, next: golden.ID}
+	in := &inbox{queues: []queue{{"yes", 300, fifo{4, 5}, 0}}, inherited: 2, origin: golden.ID, originMS: 6, next: golden.ID}
+	late := &inbox{queues: []queue{{"yes", 300, fifo{4, 5}, 7}}}
 	r := &receipt{seq: 300, subject: golden.ID, lostRace: 3, returned: true}
 	x := &subjectIndex{signals: fifo{300, 2}, waits: fifo{400, 3}}
 	asked := &bufferedSignal{name: "yes", value: []byte(`1`), at: 300, request: golden.ID}
@@ -31,5 +32,6 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "receipt of a request", Encode: taken.encode, Decode: func(b []byte) any { return decodeReceipt(b) }, Want: taken},
 		{Name: "request", Encode: q.encode, Decode: func(b []byte) any { return decodeRequest(b) }, Want: q},
 		{Name: "unanswered requests", Encode: func() []byte { return encodeUnanswered(open) }, Decode: func(b []byte) any { return decodeUnanswered(b) }, Want: open},
+		{Name: "inbox with plain signals", Encode: late.encode, Decode: func(b []byte) any { return decodeInbox(b) }, Want: late},
 	})
 }

@@ -62,6 +62,9 @@ func (t Tx) send(c *fsmpb.SendSignal, link string, from txn.Origin) txn.Answer {
 	if c.Request && t.Since(meta.VersionRequests) {
 		return t.sendRequest(c, l, from)
 	}
+	if strings.HasPrefix(c.Key, stepKeyPrefix) && t.Since(meta.VersionHolds) {
+		return t.sendFromStep(c, l, from)
+	}
 	return t.route(c, c.Key, l, from)
 }
 

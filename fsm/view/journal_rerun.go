@@ -49,7 +49,8 @@ func (v View) JournalCut(id record.JobID, from string) (cut *fsmpb.JournalCut, e
 	case len(found) == 0:
 		return nil, refusal.New(refusal.CodeNotFound, "job %s has no step or journal entry %.255q to start from: `fanfold job show` lists them", id, from)
 	case len(found) > 1:
-		return nil, refusal.New(refusal.CodeInvalid, "%d entries match %q: give one by its number, such as %s:%d", len(found), from, found[0].Step, found[0].Entry)
+		return nil, refusal.New(refusal.CodeInvalid, "%d entries match %q: give one by its number, such as %s:%d",
+			len(found), from, found[0].Step, found[0].Entry)
 	case v.State.Version < meta.VersionRerunFromEntry:
 		return nil, refusal.New(refusal.CodeConflict, "starting from a journal entry requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 	}
@@ -197,7 +198,8 @@ func (v View) forkCut(j *job.Job, from string, newInput bool) (*fsmpb.JournalCut
 	undoable := v.firstUndoable(ref, h)
 	switch {
 	case newInput && h.Run > 0:
-		return nil, refusal.New(refusal.CodeInvalid, "function %s has continued as new, and would not see another input: fork from the function itself", cut.Step)
+		return nil, refusal.New(refusal.CodeInvalid,
+			"function %s has continued as new, and would not see another input: fork from the function itself", cut.Step)
 	case g.Rerun(history)[i] == dag.RerunReset:
 		return nil, refusal.New(refusal.CodeConflict, "function %s comes after a step that runs again: fork from the function itself", cut.Step)
 	case undoable < cut.Entry && history[i].Compensated:

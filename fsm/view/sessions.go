@@ -136,7 +136,7 @@ func (v View) grant(session uint64, f record.Fence, l *dispatch.Lease, queue str
 	}
 	var journal *job.Excerpt
 	if s.Function() {
-		journal = job.ReadExcerpt(v.Disk, l.Ref, job.ReadJournal(v.Disk, l.Ref))
+		journal = job.ReadExcerpt(v.Disk, l.Ref, job.ReadJournal(v.Disk, l.Ref), false)
 	}
 	return txn.Grant{
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,

@@ -40,6 +40,7 @@ const (
 	Deviates Verdict = "would deviate" // it continues, because its function is declared with [New]
 )
 
+// String describes the finding in one line.
 func (f Finding) String() string {
 	at := ""
 	if f.Entry > 0 {

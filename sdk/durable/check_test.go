@@ -16,13 +16,14 @@ import (
 func TestCheck_ListsWhatWouldHappenAndChangesNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		view := sdk.NewView[int]("view")
+		begin := func(ctx context.Context, step, subject string, in any) *durable.Future[int] {
+			_, _ = view.Publish(ctx, 1), sdk.SetAttributes(ctx, map[string]string{"a": "b"})
+			w.step(ctx, step)
+			_ = durable.Send(ctx, proceed, sdk.ToSubject(subject), 1)
+			return durable.Start(ctx, sdk.Declare[any, int]("unserved"), in)
+		}
 		body := func(step, subject string, in any) func(context.Context) {
-			return func(ctx context.Context) {
-				_, _ = view.Publish(ctx, 1), sdk.SetAttributes(ctx, map[string]string{"a": "b"})
-				w.step(ctx, step)
-				_ = durable.Send(ctx, proceed, sdk.ToSubject(subject), 1)
-				durable.Start(ctx, sdk.Declare[any, int]("unserved"), in)
-			}
+			return func(ctx context.Context) { begin(ctx, step, subject, in) }
 		}
 		input := map[string]int{"n": 1}
 		f := strict(body("a", "s", input))
@@ -39,6 +40,7 @@ func TestCheck_ListsWhatWouldHappenAndChangesNothing(t *testing.T) {
 			"would be held at entry 1": strict(body("b", "s", input)),
 			"another recipient":        strict(body("a", "t", input)),
 			"would deviate at entry 1": release(body("b", "s", input)),
+			"waits for call":           strict(func(ctx context.Context) { _, _ = begin(ctx, "a", "s", input).Get(ctx) }),
 			"would fail":               release(body("a", "s", 2)),
 			"a client's call":          release(func(ctx context.Context) { _, _ = double.Submit(ctx, w.Client(), 1) }),
 		} {

@@ -70,7 +70,8 @@ func Adopted(ctx context.Context, name string) { executionOf(ctx, "Adopted").Cha
 func executionOf(ctx context.Context, what string) *replay.Execution {
 	x := replay.Of(ctx)
 	if x == nil {
-		panic("durable: " + what + " needs the context of a durable function; declare the task with durable.Define or durable.Declare, and test it with sdktest.Run")
+		panic("durable: " + what + " needs the context of a durable function; " +
+			"declare the task with durable.Define or durable.Declare, and test it with sdktest.Run")
 	}
 	return x
 }

@@ -16,9 +16,9 @@ import (
 const releases = 3
 
 func editableOps(r *rand.Rand, n, depth int) (ops []op) {
-	kinds := []string{"step", "step", "task", "sleep", "sleep", "saga", "if", "loop"}
+	kinds := []string{"step", "step", "task", "sleep", "sleep", "saga", "race", "if", "loop"}
 	for range n {
-		o := op{Kind: kinds[r.IntN(6+2*min(depth, 1))], Name: string(rune('a' + r.IntN(3)))}
+		o := op{Kind: kinds[r.IntN(7+2*min(depth, 1))], Name: string(rune('a' + r.IntN(3)))}
 		if o.Kind == "if" || o.Kind == "loop" {
 			o.Body, o.Else = editableOps(r, 2, depth-1), editableOps(r, 1, depth-1)
 		}
@@ -94,6 +94,10 @@ func plainTrace(ops []op, markers map[string]uint64) (trace []string, result uin
 		case "sleep":
 			trace = append(trace, fmt.Sprint("timer sleep ", pauseOf(o).Milliseconds()))
 			return acc
+		case "race":
+			acc = mix(acc, "x")
+			trace = append(trace, fmt.Sprint("call pure ", acc), fmt.Sprint("timer timer ", pauseOf(o).Milliseconds()), "first first ")
+			return acc
 		case "task":
 			acc = mix(mix(acc, o.Name), "x")
 			trace = append(trace, fmt.Sprint("call pure ", acc))
@@ -119,6 +123,11 @@ func editedRelease(release int) sdk.Registrable {
 			case "sleep":
 				durable.Sleep(ctx, pauseOf(o))
 				return acc
+			case "race":
+				call := durable.Start(ctx, pure, acc)
+				durable.First(ctx, call, durable.After(ctx, pauseOf(o)))
+				out, _ = call.Get(ctx)
+				return out
 			case "task":
 				out, _ = durable.Call(ctx, pure, mix(acc, o.Name))
 				return out
@@ -153,7 +162,10 @@ func (w *world) recordedTrace(id string) (trace []string, markers map[string]uin
 func TestDifferential_RandomEditsInAMixedFleet(t *testing.T) {
 	const perCluster = 30
 	held, marked := 0, 0
-	for first := *seed; first < *seed+programCount(perCluster, 5*perCluster); first += perCluster {
+	for first := *seed; first < *seed+5*perCluster; first += perCluster {
+		if first >= *seed+programCount(perCluster, 5*perCluster) && held > 0 && marked > 0 {
+			break
+		}
 		inWorld(t, func(w *world) {
 			r := rand.New(rand.NewPCG(first, 3))
 			start := func(release int) *sdktest.Worker {

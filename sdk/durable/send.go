@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -58,6 +59,7 @@ type receipt struct {
 	ID    string          `json:"id,omitempty"` // of the request or job
 	To    []byte          `json:"to"`           // a hash of the address
 	Value json.RawMessage `json:"value"`
+	Start json.RawMessage `json:"start,omitempty"` // the input in sdk.OrStart
 }
 
 func digest(text string) []byte {
@@ -67,23 +69,33 @@ func digest(text string) []byte {
 
 func (m message) send(ctx context.Context) (id string, err error) {
 	x := executionOf(ctx, m.step)
+	x.RequireUpgrade(m.step)
 	input, err := link.EncodeInput(ctx, m.typ, m.value)
-	if err != nil {
+	address, start, startErr := link.Address(ctx, m.to, m.signal)
+	if err := errors.Join(err, startErr); err != nil {
 		x.Fail(&replay.MisuseError{Text: fmt.Sprintf("%s: %v", m.step, err)})
 	}
-	to := digest(link.Address(m.to, m.signal))
+	to := digest(address)
 	run := func(ctx context.Context) ([]byte, error) {
-		key := "~" + hex.EncodeToString(digest(sdk.Key(ctx))) // the step's own key can be too long
+		// With this prefix, the cluster recognizes a repetition even after the recipient has finished.
+		key := "~step/" + hex.EncodeToString(digest(sdk.Key(ctx)))
 		id, err := link.Send(ctx, m.to, &apiv1.SendSignalRequest{Name: m.signal, Value: input.Doc, Key: key, Request: m.request})
 		if err != nil {
 			return nil, err
 		}
-		return link.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), receipt{id, to, input.Doc})
+		r := receipt{ID: id, To: to, Value: input.Doc}
+		if start != nil {
+			r.Start = start.Doc
+		}
+		return link.EncodeValue(ctx, "result", reflect.TypeFor[receipt](), r)
 	}
 	var sent receipt
 	e := x.Step(ctx, m.step, replay.StepOptions{}, run, decoder(ctx, "result", &sent))
 	if e.Err == nil {
 		x.CheckSent(e, string(sent.To) == string(to), sent.Value, input)
+		if start != nil {
+			x.CheckSent(e, true, sent.Start, start)
+		}
 		return sent.ID, nil
 	}
 	if code, refused := strings.CutPrefix(e.Err.Type, replay.RefusedPrefix); refused {
@@ -94,7 +106,6 @@ func (m message) send(ctx context.Context) (id string, err error) {
 
 func (m message) call(ctx context.Context, timeout time.Duration, out any) error {
 	x := executionOf(ctx, "Request")
-	x.RequireUpgrade("durable.Request")
 	id, err := m.send(ctx)
 	if err != nil {
 		return err

@@ -44,7 +44,8 @@ func TestSend_HappensOnceDespiteACrash(t *testing.T) {
 		_ = durable.Send(ctx, deposit.Signal, to, 100)
 		_, _ = durable.StartDetached(ctx, pay, 10)
 		durable.Sleep(ctx, 2*time.Minute)
-		return durable.Request(ctx, deposit, to, 1, 0)
+		total, err := durable.Request(ctx, deposit, to, 1, 0)
+		return total, errors.Join(err, durable.Send(ctx, deposit.Signal, sdk.ToUnique("account", "a"), 0)) // ends its recipient
 	})
 	sdktest.Explore(t, f, 0, func() sdktest.Scenario[int] {
 		return sdktest.Scenario[int]{Options: []sdktest.Option{sdktest.Register(entity, pay)}, Check: func(total int, err error) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -152,6 +153,39 @@ func TestFirst_AWaitingEntityGetsANewKindOfRequest(t *testing.T) {
 	}
 }
 
+func TestFirst_ANewKindOfRequestOutlastsAnOldWorkerThatIsTheNewest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		older := account(durable.Define[int, int], deposit)
+		first, to := w.serve(older), sdk.OrStart(older, 0, keyA)
+		_, err := deposit.Call(w.ctx, w.Client(), to, 500)
+		w.must(errors.Join(err, first.Stop()))
+		w.serve(account(durable.Define[int, int], bonus, deposit))
+		time.Sleep(time.Second)
+		restarted := w.serve(older)
+		time.Sleep(time.Second)
+		time.AfterFunc(time.Minute, func() { _ = restarted.Stop() })
+		if total, err := bonus.Call(w.ctx, w.Client(), to, 1); total != 501 {
+			w.Errorf("the total is %d, %v", total, err)
+		}
+	})
+}
+
+func TestHold_EndsWhenFittingCodeSnoozes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		broken := strict(func(context.Context) { panic("oops") })
+		worker, job := w.serve(broken), submit(w, broken, 0)
+		time.Sleep(time.Second)
+		w.wantHeld(job.ID(), "oops")
+		w.must(worker.Stop())
+		w.serve(strict(func(ctx context.Context) {
+			_, _ = durable.Step(ctx, "poll", func(context.Context) (int, error) { return 0, sdk.Snooze(time.Hour) })
+		}))
+		if time.Sleep(time.Minute); w.journal(job.ID()).Held != "" {
+			w.Error("the job is still held")
+		}
+	})
+}
+
 func TestHold_ProtectsTheStateOfAnEntityFromOtherTypes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		older := durable.Define("f", func(ctx context.Context, run int) (int, error) {
@@ -206,8 +240,10 @@ func TestHazards_HoldAStrictFunctionAndWarnAnother(t *testing.T) {
 			},
 			"use durable.Request": func(ctx context.Context) {
 				_, _ = durable.Step(ctx, "a", func(ctx context.Context) (int, error) {
-					n, _ := deposit.Call(ctx, w.Client(), sdk.ToJobKey("none"), 1)
-					return n, nil
+					var helpers sync.WaitGroup
+					helpers.Go(func() { _, _ = deposit.Call(ctx, w.Client(), sdk.ToJobKey("none"), 1) })
+					helpers.Wait()
+					return 0, nil
 				})
 			},
 			"waits for": func(ctx context.Context) {
@@ -327,6 +363,10 @@ func TestSdktest_FindsCodeThatIsNotDeterministic(t *testing.T) {
 		},
 		"recorded with another input": func(ctx context.Context) int {
 			_, _ = durable.Call(ctx, double, time.Now().Year())
+			return 0
+		},
+		`has step "send proceed", but`: func(ctx context.Context) int {
+			_ = durable.Send(ctx, proceed, sdk.OrStart(nap, time.Now().Year(), sdk.Unique(sdk.UniqueConfig{})), 1)
 			return 0
 		},
 		"but the code returns": func(ctx context.Context) int {

@@ -91,7 +91,8 @@ func replayAll(ctx context.Context, units []sdk.Registrable, runs []finishedRun)
 				continue
 			}
 			if err := run.replay(ctx, functions[task.Kind]); err != nil {
-				return fmt.Errorf("function %s is not deterministic: %w; look for a range over a map, the clock, or a variable that a step sets", task.Kind, err)
+				return fmt.Errorf("function %s is not deterministic: %w; "+
+					"look for a range over a map, the clock, or a variable that a step sets", task.Kind, err)
 			}
 		}
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-var Survey = sdk.NewTask("survey", func(context.Context, string) (string, error) { return "asked", nil })
+var SendSurvey = sdk.NewTask("survey", func(context.Context, string) (string, error) { return "asked", nil })
 
 var FollowUp = durable.Define("follow-up", func(ctx context.Context, id string) (string, error) {
 	if durable.Changed(ctx, "survey") {
-		return durable.Call(ctx, Survey, id)
+		return durable.Call(ctx, SendSurvey, id)
 	}
 	return remindLater(ctx, id)
 })
@@ -45,7 +45,7 @@ func TestFollowUp_FitsOldJobsAndChangesNewOnes(t *testing.T) {
 		time.Sleep(time.Second)
 		checkDeploy(t, c.Client())
 	})
-	if got := sdktest.Run(t, FollowUp, "2", sdktest.Register(Survey)); got != "asked" {
+	if got := sdktest.Run(t, FollowUp, "2", sdktest.Register(SendSurvey)); got != "asked" {
 		t.Errorf("a new job returns %q", got)
 	}
 }

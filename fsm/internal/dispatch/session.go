@@ -288,11 +288,11 @@ func (d *Dispatcher) flushSessions() {
 func (s *Session) Runs(kind uint32) bool { return s.kindIDs[kind] }
 
 // NewestWorker returns the highest ID of a live session that takes a kind of task from a queue, or
-// 0, and how many sessions it has examined.
-func (d *Dispatcher) NewestWorker(queue, kind uint32) (id uint64, examined int) {
+// 0, and how many sessions it has examined. The task is pinned to version, unless that is "".
+func (d *Dispatcher) NewestWorker(queue, kind uint32, version string) (id uint64, examined int) {
 	all := d.names.Queues[queue].slotGroups
 	for _, g := range all {
-		if s := g.Session; s.ID > id && s.Live() && s.Runs(kind) {
+		if s := g.Session; s.ID > id && s.Live() && s.Runs(kind) && (version == "" || s.Version == version) {
 			id = s.ID
 		}
 	}

@@ -50,8 +50,10 @@ type Journal struct {
 	// The other fields are zero before meta.VersionHolds.
 	CallsBelow uint64
 	Strict     bool // the latest write came from a function that holds when it does not fit
-	// Seen is the newest session that has been offered the current wait.
-	Seen uint64
+	// Seen is the session that last suspended the function. Offers counts the dispatches in a row that
+	// were meant for a newer one.
+	Seen   uint64
+	Offers uint32
 	// Unexpected is set while the function is in the list OfferUnexpected.
 	Unexpected bool
 	Hold       *Hold        // set while it is in the list OfferHeld
@@ -119,7 +121,8 @@ func (h *Journal) Encode() []byte {
 	e.Uints(h.Running)
 	e.Uints(h.Awaited)
 	var flags byte
-	for bit, set := range [...]bool{h.Stopped, h.AwaitsRoom, h.Strict, h.Unexpected, h.CallsBelow|h.Seen != 0, h.Hold != nil, h.Failing != nil} {
+	hasCounts := h.CallsBelow|h.Seen|uint64(h.Offers) != 0
+	for bit, set := range [...]bool{h.Stopped, h.AwaitsRoom, h.Strict, h.Unexpected, hasCounts, h.Hold != nil, h.Failing != nil} {
 		if set {
 			flags |= 1 << bit
 		}
@@ -128,6 +131,7 @@ func (h *Journal) Encode() []byte {
 	if flags&journalWait != 0 {
 		e.Uint(h.CallsBelow)
 		e.Uint(h.Seen)
+		e.Uint(uint64(h.Offers))
 	}
 	if x := h.Hold; x != nil {
 		e.Uint(x.Entry)
@@ -157,7 +161,7 @@ func DecodeJournal(b []byte) *Journal {
 	h.Stopped, h.AwaitsRoom = flags&journalStopped != 0, flags&journalAwaitsRoom != 0
 	h.Strict, h.Unexpected = flags&journalStrict != 0, flags&journalUnexpected != 0
 	if flags&journalWait != 0 {
-		h.CallsBelow, h.Seen = d.Uint(), d.Uint()
+		h.CallsBelow, h.Seen, h.Offers = d.Uint(), d.Uint(), d.U32()
 	}
 	if flags&journalHold != 0 {
 		h.Hold = &Hold{Entry: d.Uint(), Reason: d.Str(), Worker: d.Str(), Session: d.Uint(), Offers: d.U32(), SinceMS: d.Int(), OfferedMS: d.Int()}

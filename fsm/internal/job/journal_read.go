@@ -48,13 +48,14 @@ const (
 	MaxListedValue = 64 << 10
 )
 
-// ReadExcerpt returns the excerpt for a grant of a function, or nil if it has no journal yet.
-func ReadExcerpt(r Reader, step record.TaskRef, h *Journal) *Excerpt {
+// ReadExcerpt returns the excerpt for a grant of a function, or nil if it has no journal yet. A
+// worker that has the function in memory needs only what it has waited for.
+func ReadExcerpt(r Reader, step record.TaskRef, h *Journal, inMemory bool) *Excerpt {
 	if h.ID == 0 {
 		return nil
 	}
 	x := &Excerpt{ID: h.ID, Count: h.Count, Run: h.Run, Running: h.Running}
-	whole, wanted, size := h.Count <= shortJournal, h.Awaited, 0
+	whole, wanted, size := h.Count <= shortJournal && !inMemory, h.Awaited, 0
 	if whole {
 		wanted = make([]uint64, h.Count)
 		for i := range wanted {
@@ -75,6 +76,15 @@ func ReadExcerpt(r Reader, step record.TaskRef, h *Journal) *Excerpt {
 		}
 	}
 	return x
+}
+
+// parkedMS is how long the SDK at least keeps a waiting function in memory.
+const parkedMS = 2000
+
+// LikelyInMemory reports whether a session has suspended the function a moment ago. If that is wrong,
+// the worker needs one more request.
+func (h *Journal) LikelyInMemory(r Reader, step record.TaskRef, session uint64, nowMS int64) bool {
+	return h.Seen == session && h.Count > 1 && h.Count <= shortJournal && len(h.Awaited) > 0 && nowMS-ReadEntry(r, step, h.Count).StartedMS < parkedMS
 }
 
 // Wait describes what a suspended function waits for.

@@ -20,7 +20,8 @@ import (
 // the function.
 func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
 	holds := c.HeldAt != 0 && t.Since(meta.VersionHolds)
-	if c.Step == nil && !holds || !t.Since(meta.VersionFunctions) {
+	waits := (c.Snooze || c.RateLimitedMs > 0) && !holds && t.Since(meta.VersionHolds)
+	if c.Step == nil && !holds && !waits || !t.Since(meta.VersionFunctions) {
 		return worker.FailTask(t.Core(), c)
 	}
 	ref, fence, s, l, _ := worker.FindReported(t.Core(), c.Session, c.Fence, c.Task)
@@ -28,6 +29,14 @@ func FailTask(t *kernel.Tx, c *fsmpb.FailTask) txn.Answer {
 		return worker.FailTask(t.Core(), c)
 	}
 	a := attempt{function{t, t.Job(ref.Job), ref}, s, fence, l}
+	if waits {
+		if a.j.Plan.Steps[ref.Step].Step.Function() {
+			if h := a.header(); a.unlist(h) { // the code fits, and has reached a step
+				a.save(h)
+			}
+		}
+		return worker.FailTask(t.Core(), c)
+	}
 	catch := func(e *fsmpb.Error) bool { return a.recordFailure(c.Step, e) }
 	if !t.Since(meta.VersionHolds) {
 		return worker.FailOrCatch(t.Core(), c, nil, catch)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -28,7 +29,8 @@ var holdBackoff = dag.Retry{FirstMS: 500, FactorMilli: 1500, CapMS: 5 * 60_000, 
 const (
 	// offerDelayMS lets workers that start together share one pass over a list, and lets most waits
 	// end by themselves.
-	offerDelayMS = 1000
+	offerDelayMS      = 1000
+	maxOfferDoublings = 8
 	// A pass handles offerPage functions every offerPauseMS.
 	offerPage    = 100
 	offerPauseMS = 20
@@ -72,43 +74,53 @@ func (a attempt) hold(h *job.Journal, entry uint64, reason string) {
 }
 
 // offerUnexpected returns when a waiting function should be dispatched for signals that it does not
-// wait for, or 0. Each new worker causes at most one such dispatch.
+// wait for, or 0. That repeats, with a backoff, until the newest worker has had it.
 func (f function) offerUnexpected(h *job.Journal) (due int64) {
 	if e := f.soleAwaited(h); e == nil || e.Kind != job.EntryFirst || !signals.In(f.t).HasBuffered(f.j) {
 		return 0
 	}
-	if due = meta.SeqTimeMS(f.task().Seq) + offerDelayMS; due > f.t.Now {
+	if due = meta.SeqTimeMS(f.task().Seq) + offerDelayMS<<h.Offers; due > f.t.Now {
 		return due
 	}
 	sp := &f.j.Plan.Steps[f.ref.Step]
-	newest, examined := f.t.M.NewestWorker(sp.Queue, sp.Kind)
+	newest, examined := f.t.M.NewestWorker(sp.Queue, sp.Kind, f.j.Opts.GetVersion())
 	f.t.Spend(examined / sessionsPerCost)
-	if newest <= h.Seen {
-		due = 0
+	h.Unexpected, h.Offers = true, min(h.Offers+1, maxOfferDoublings)
+	if newest == 0 || newest == h.Seen {
+		due, h.Offers = 0, 0
 	}
-	if !h.Unexpected || due != 0 {
-		h.Unexpected, h.Seen = true, max(h.Seen, newest)
-		f.t.Set(f.keyIn(job.OfferUnexpected), nil)
-		f.save(h)
-	}
+	f.t.Set(f.keyIn(job.OfferUnexpected), nil)
+	f.save(h)
 	return due
 }
 
 // OpenSession is worker.OpenSession, and also offers the listed functions to the new worker.
 func OpenSession(t *kernel.Tx, c *fsmpb.OpenSession) txn.Answer {
 	a := worker.OpenSession(t.Core(), c)
-	if a.Refusal != nil || !t.Since(meta.VersionHolds) {
-		return a
+	startPasses(t, t.M.Session(a.Session), job.OfferHeld)
+	return a
+}
+
+// CloseSession is worker.CloseSession, after which another worker may be the newest.
+func CloseSession(t *kernel.Tx, c *fsmpb.CloseSession) txn.Answer {
+	startPasses(t, t.M.Session(c.Session), job.OfferUnexpected)
+	return worker.CloseSession(t.Core(), c)
+}
+
+// startPasses starts a pass over the functions of a session, in the lists from the given one on.
+func startPasses(t *kernel.Tx, s *dispatch.Session, from byte) {
+	if s == nil || !t.Since(meta.VersionHolds) {
+		return
 	}
-	for low := []byte{record.TagOffer}; ; {
+	for low := job.KeyOffers(from, 0); ; {
 		var first []byte
 		t.Ascend(low, []byte{record.TagOffer + 1}, 1, func(k, _ []byte) { first = bytes.Clone(k) })
 		if first == nil {
-			return a
+			return
 		}
 		t.Spend(txn.KeyCost)
 		list, kind, _ := job.ParseOffer(first)
-		if t.M.Session(a.Session).Runs(kind) {
+		if s.Runs(kind) {
 			continuePass(t, (t.Now/offerDelayMS+1)*offerDelayMS, record.TaskRef{Step: kind, Shard: uint64(list)})
 		}
 		low = record.PrefixEnd(job.KeyOffers(list, kind))

@@ -142,10 +142,10 @@ func (a attempt) noteWriter(h *job.Journal, c *fsmpb.WriteJournal) {
 		a.unlist(h)
 	}
 	if len(c.Records) > 0 {
-		h.Seen = 0
+		h.Seen, h.Offers = 0, 0
 	}
 	if c.Suspend {
-		h.Seen, h.CallsBelow = max(h.Seen, a.session.ID), min(c.CallsBelow, job.MaxRunningCalls)
+		h.Seen, h.CallsBelow = a.session.ID, min(c.CallsBelow, job.MaxRunningCalls)
 	}
 }
 

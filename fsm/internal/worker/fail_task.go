@@ -143,7 +143,11 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	}
 	delay = max(delay, 1)
 	late := retry.DeadlineMS > 0 && t.Now+delay > tk.FirstLeaseMS+retry.DeadlineMS
-	if permanent || late || tk.Attempts >= retry.MaxAttempts {
+	limit := retry.MaxAttempts
+	if step := j.Plan.Steps[ref.Step].Step; step.Function() && t.Since(meta.VersionHolds) {
+		limit = job.MaxAttempts(t, ref, step) // also for a failure that does not name its step
+	}
+	if permanent || late || tk.Attempts >= limit {
 		if a.catch == nil || !a.catch(a.err) {
 			markDead(t, j, ref, tk, a.err)
 		}

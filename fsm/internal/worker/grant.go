@@ -113,7 +113,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	gr.Input = input
 	gr.Large = input == nil && created
 	if journal != nil {
-		gr.Journal = job.ReadExcerpt(t, ref, journal)
+		gr.Journal = job.ReadExcerpt(t, ref, journal, journal.LikelyInMemory(t, ref, tk.Session, t.Now))
 	}
 	if input == nil {
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)

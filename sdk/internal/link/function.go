@@ -27,8 +27,9 @@ var (
 	EncodeInput func(ctx context.Context, t reflect.Type, v any) (*replay.Input, error)
 	// StepOptions converts a []sdk.AnyOption.
 	StepOptions func(opts any) (replay.StepOptions, error)
-	// Address describes the job that an sdk.Callee leads to.
-	Address func(to any, signal string) string
+	// Address describes the job that an sdk.Callee leads to. It also returns the input of a job that
+	// the signal would start, from which a key may be derived.
+	Address func(ctx context.Context, to any, signal string) (string, *replay.Input, error)
 	// Send sends a signal or request to an sdk.Callee from a step, and returns the ID of a request. If q
 	// has no name, to is a submission, and the ID is that of its job.
 	Send func(ctx context.Context, to any, q *apiv1.SendSignalRequest) (id string, err error)

@@ -110,6 +110,9 @@ func (x *Execution) nextCompleted(calls []*Entry, left []int) (done, rest []int)
 		return true
 	})
 	if len(done) == 0 {
+		if x.cursor < x.ordered {
+			x.passOver(x.firstUnmet(), "waits for another call to finish")
+		}
 		running := len(dispatch.GetRunning())
 		for _, e := range x.entries[dispatch.GetCount():] {
 			if e.kind == kindCall {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -74,6 +75,23 @@ func (x *Execution) firstUnmet() *Entry {
 	return nil
 }
 
+// checkWait finds a wait that the recorded run did not have. Suspending there would replace what the
+// job waits for, and a rollback would not wake it.
+func (x *Execution) checkWait(numbers []uint64) {
+	if x.cursor == x.ordered || x.warned {
+		return
+	}
+	if x.dry == nil {
+		x.refresh(slices.Clone(numbers)) // they may have finished while another worker had the function
+	}
+	for _, n := range numbers {
+		if e := x.entries[n-1]; !e.finished {
+			x.passOver(x.firstUnmet(), fmt.Sprintf("waits for %s %s", e.kind, e.identity))
+			return
+		}
+	}
+}
+
 // checkReturn is called when the function has returned err, or nil to succeed or continue as new.
 func (x *Execution) checkReturn(err error) {
 	if e := x.firstUnmet(); e != nil && err != nil {
@@ -83,7 +101,8 @@ func (x *Execution) checkReturn(err error) {
 	}
 	for _, e := range x.entries {
 		if e.kind == kindCall && e.met && !e.attended && err == nil {
-			x.Hazard(fmt.Sprintf("the function returns and would cancel its call of %s: wait for it with Get, end it with Cancel, or use durable.StartDetached", e.name))
+			x.Hazard(fmt.Sprintf("the function returns and would cancel its call of %s: "+
+				"wait for it with Get, end it with Cancel, or use durable.StartDetached", e.name))
 			return
 		}
 	}

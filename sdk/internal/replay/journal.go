@@ -118,7 +118,8 @@ func (j *journal) add(e *Entry) {
 func (x *Execution) merge(all []*apiv1.JournalEntry) {
 	for _, m := range all {
 		if m.Number == x.written+1 {
-			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum, added: m.Added, copied: m.Copied, delayMS: m.DelayMs, Job: m.Job})
+			x.add(&Entry{identity: identity{m.Name, m.Occurrence}, x: x, kind: m.Kind, sum: m.Sum,
+				added: m.Added, copied: m.Copied, delayMS: m.DelayMs, Job: m.Job})
 			x.written++
 		}
 		if m.Number == 0 || m.Number > x.written {
@@ -294,6 +295,7 @@ func (x *Execution) resume(awaited []uint64) {
 
 // await returns when the given entries have finished.
 func (x *Execution) await(numbers []uint64, atLeast time.Duration) {
+	x.checkWait(numbers)
 	for numbers = x.unfinished(numbers); len(numbers) > 0; numbers = x.unfinished(numbers) {
 		x.suspend(slices.Clone(numbers[:min(len(numbers), maxAwaited)]), atLeast)
 	}

@@ -104,6 +104,7 @@ type Execution struct {
 
 	mu      sync.Mutex
 	turn    atomic.Pointer[turn] // the latest; changed under mu
+	halted  atomic.Bool          // some goroutine has ended the execution
 	busy    atomic.Bool          // an operation is in progress
 	parked  *parking             // its latest stay in the cache
 	views   deferredViews
@@ -249,6 +250,7 @@ func (*Continuation) Error() string { return "the function continues as new" }
 
 // halt ends the attempt with an outcome, and the calling goroutine.
 func (x *Execution) halt(o Outcome) {
+	x.halted.Store(true)
 	x.turn.Load().finish(o)
 	x.cancel(errEnded)
 	runtime.Goexit()

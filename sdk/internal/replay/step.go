@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"time"
@@ -119,6 +120,9 @@ func (x *Execution) tryStep(ctx context.Context, id identity, opts StepOptions, 
 	x.PublishViews()
 	step := &RunningStep{id, x.run, uint64(len(x.entries)) + 1, time.Now()}
 	doc, timedOut, err := x.runStep(ctx, step, cmp.Or(opts.TimeoutMS, timeoutMS), run)
+	if x.halted.Load() { // on a goroutine of the step, whose work is thus missing from the result
+		runtime.Goexit()
+	}
 	r := &apiv1.JournalRecord{Kind: kindStep, TookMs: max(time.Since(step.started).Milliseconds(), 1)}
 	if err == nil {
 		// The function gets the decoded result now too, so that it sees what a replay will see.

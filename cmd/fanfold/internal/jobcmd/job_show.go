@@ -171,8 +171,9 @@ func stepNote(step *apiv1.StepStatus) string {
 	if step.GetWorker() != "" {
 		notes = append(notes, "on "+step.GetWorker())
 	}
-	if step.GetProgress() != nil {
-		notes = append(notes, progressText(step.GetProgress()))
+	// A function's progress may only name its step, which the journal shows.
+	if p := step.GetProgress(); p != nil && (p.GetStep() == nil || p.GetDone()+p.GetTotal() > 0 || p.GetNote() != "") {
+		notes = append(notes, progressText(p))
 	}
 	if step.GetDueMs() != 0 {
 		what := "due in "
