@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // warned holds the warnings that the process has logged. Their subjects come from the program's
@@ -187,7 +189,7 @@ func (a *awaiter) noteReason(id, reason string, denied bool) (log bool) {
 			w.since = now
 		}
 		w.reason = reason
-		if reason != "" && !w.logged && now.Sub(w.since) >= firstDiagnosis {
+		if reason != "" && !w.logged && (now.Sub(w.since) >= firstDiagnosis || isStoreProblem(reason)) {
 			w.logged, log = true, true
 		}
 		w.schedule(now)
@@ -200,6 +202,10 @@ func (a *awaiter) noteReason(id, reason string, denied bool) (log bool) {
 	}
 	d.logged[reason] = true
 	return true
+}
+
+func isStoreProblem(reason string) bool {
+	return strings.Contains(reason, link.StoreAdvice) || strings.Contains(reason, link.CredentialsAdvice)
 }
 
 // whyStuck returns why no worker can run a job, or a job that it waits for, or "" if one can. It also
@@ -225,6 +231,10 @@ func (c *Client) whyStuck(id string) (reason string, waiters int, err error) {
 			switch r.GetCode() {
 			case "NO_WORKER", "DEADLOCK", "HELD":
 				return r.GetText(), waiters, nil
+			case "RETRY":
+				if isStoreProblem(r.GetText()) {
+					return r.GetText(), waiters, nil
+				}
 			case "WAITING", "AWAITING":
 				id = r.GetJob()
 			}

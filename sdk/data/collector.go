@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"reflect"
 	"sync"
 	"unsafe"
@@ -11,10 +12,11 @@ import (
 // collector receives the records that a mapper emits, combines them if the job has a combiner, and
 // writes them sorted.
 type collector[K comparable, V any] struct {
-	keys   *untypedCodec
-	values *untypedCodec
-	buffer *spill.Buffer
-	// table is nil if the job has no combiner.
+	keys    *untypedCodec
+	values  *untypedCodec
+	buffer  *spill.Buffer
+	combine func(a, b V) V // may be nil
+	// table combines flat values as they are emitted. Others are encoded, and the buffer combines them.
 	table   *combineTable[V]
 	tables  *sync.Pool
 	memory  spill.Grant
@@ -25,17 +27,20 @@ type collector[K comparable, V any] struct {
 	// would allocate.
 	key   K
 	value V
+	sum   V // see AddValue
 	// textKeys is set if K is a string type, which is its own encoding.
 	textKeys bool
-	// encoded is scratch space for the encoding of any other key.
+	// encoded is scratch space for the encoding of any other key, and of sum.
 	encoded []byte
 }
 
 // newCollector returns a collector, which the caller must free. combine may be nil.
 func newCollector[K comparable, V any](p *program, d spill.Partitioner, combine func(a, b V) V) *collector[K, V] {
-	c := &collector[K, V]{keys: p.keys, values: p.values, buffer: spill.NewBuffer(d), tables: p.tables}
+	c := &collector[K, V]{keys: p.keys, values: p.values, buffer: spill.NewBuffer(d), tables: p.tables, combine: combine}
 	c.textKeys = p.keys.typ.Kind() == reflect.String
-	if combine != nil {
+	if combine != nil && !isFlat(p.values.typ) {
+		c.buffer.Combiner = c
+	} else if combine != nil {
 		c.table, _ = p.tables.Get().(*combineTable[V])
 		if c.table == nil {
 			c.table = newCombineTable(combine)
@@ -108,43 +113,50 @@ func (c *collector[K, V]) finish(w *spill.Writer) (emitted int64, _ error) {
 		return 0, c.err
 	}
 	w.SetSchemas(c.keys.schema, c.values.schema)
-	if c.table == nil {
+	if c.combine == nil {
 		return c.emitted, c.buffer.Finish(w, spill.CopyRecords)
 	}
-	if err := c.emptyTable(false); err != nil {
-		return 0, err
+	if c.table != nil {
+		if err := c.emptyTable(false); err != nil {
+			return 0, err
+		}
 	}
 	return c.emitted, c.buffer.Finish(w, c.combineRecords)
 }
 
 // combineRecords writes the merger's current bucket, combining the values of each key into one.
 func (c *collector[K, V]) combineRecords(m *spill.Merger, w *spill.Writer) error {
-	var key, encoded []byte
-	for first := m.First(); first != nil; first = m.First() {
-		key = append(key[:0], first.Key...)
-		var sum V
-		for n := 0; first != nil && string(first.Key) == string(key); n, first = n+1, m.First() {
-			var v V
-			err := c.values.read(first.Value, unsafe.Pointer(&v))
-			if err == nil {
-				err = m.Next()
-			}
-			if err != nil {
+	var key []byte
+	for at := m.First(); at != nil; at = m.First() {
+		key = append(key[:0], at.Key...)
+		for first := true; at != nil && string(at.Key) == string(key); first, at = false, m.First() {
+			if err := cmp.Or(c.AddValue(at.Value, first), m.Next()); err != nil {
 				return err
 			}
-			if n == 0 {
-				sum = v
-			} else {
-				sum = c.table.combine(sum, v)
-			}
 		}
-		var err error
-		if encoded, err = c.values.append(encoded[:0], unsafe.Pointer(&sum)); err != nil {
-			return err
-		}
-		if err := w.Add(key, encoded); err != nil {
+		if err := c.WriteSum(w, key); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// AddValue implements spill.Combiner.
+func (c *collector[K, V]) AddValue(value []byte, first bool) error {
+	if first {
+		return c.values.read(value, unsafe.Pointer(&c.sum))
+	}
+	if err := c.values.read(value, unsafe.Pointer(&c.value)); err != nil {
+		return err
+	}
+	c.sum = c.combine(c.sum, c.value)
+	return nil
+}
+
+// WriteSum implements spill.Combiner.
+func (c *collector[K, V]) WriteSum(w *spill.Writer, key []byte) (err error) {
+	if c.encoded, err = c.values.append(c.encoded[:0], unsafe.Pointer(&c.sum)); err != nil {
+		return err
+	}
+	return w.Add(key, c.encoded)
 }

@@ -5,12 +5,13 @@ import (
 	"hash/maphash"
 	"math/bits"
 	"reflect"
+	"time"
 	"unsafe"
 )
 
 // combineTable is an open-addressing hash table that holds one combined value for each encoded key.
 // A Go map would need two lookups to update a value. Entries are stored in insertion order, so the
-// frequent keys, which tend to come first, share cache lines.
+// frequent keys, which tend to come first, share cache lines. V must be flat; see isFlat.
 type combineTable[V any] struct {
 	combine func(a, b V) V
 	slots   []slot
@@ -23,8 +24,6 @@ type combineTable[V any] struct {
 	// therefore wait in pending, and flush overlaps the misses of a whole batch.
 	pending     []pendingRecord[V]
 	pendingKeys []byte
-	// mayDefer is false if V has pointers, through which the mapper could change a pending value.
-	mayDefer bool
 	// prefetched keeps the compiler from removing the loads in flush.
 	prefetched uint32
 }
@@ -62,19 +61,20 @@ var (
 )
 
 func newCombineTable[V any](combine func(a, b V) V) *combineTable[V] {
-	t := &combineTable[V]{combine: combine, slots: make([]slot, 1<<12), mayDefer: isFlat(reflect.TypeFor[V]())}
+	t := &combineTable[V]{combine: combine, slots: make([]slot, 1<<12)}
 	t.reset()
 	return t
 }
 
-// isFlat reports whether a copy of a value of type t shares nothing that can change.
+// isFlat reports whether a copy of a value of type t refers to no other memory, which the mapper or
+// the combiner could change and which the table could not count. A time shares only its zone.
 func isFlat(t reflect.Type) bool {
 	switch k := t.Kind(); k {
 	case reflect.Array:
 		return isFlat(t.Elem())
 	case reflect.Struct:
 		for f := range t.Fields() {
-			if !isFlat(f.Type) {
+			if t != reflect.TypeFor[time.Time]() && !isFlat(f.Type) {
 				return false
 			}
 		}
@@ -85,8 +85,6 @@ func isFlat(t reflect.Type) bool {
 }
 
 func (t *combineTable[V]) reset() {
-	// Let the garbage collector free what the values point to.
-	clear(t.entries)
 	clear(t.slots)
 	t.entries, t.keys = t.entries[:0], t.keys[:0]
 	t.pending, t.pendingKeys = t.pending[:0], t.pendingKeys[:0]
@@ -119,7 +117,7 @@ func (t *combineTable[V]) add(key []byte, v V) {
 		sum = maphash.Bytes(seed, key)
 	}
 	hash := max(1, uint32(sum>>32))
-	if !t.mayDefer || len(t.slots) < minSlotsToDefer {
+	if len(t.slots) < minSlotsToDefer {
 		t.update(hash, head, size, key, v)
 		return
 	}

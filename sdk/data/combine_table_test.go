@@ -33,18 +33,3 @@ func TestCombineTable_MatchesAMap(t *testing.T) {
 		table.reset()
 	}
 }
-
-func TestCombineTable_CombinesAValueWithPointersAtOnce(t *testing.T) {
-	table := newCombineTable(func(a, b []int) []int { return []int{a[0] + b[0]} })
-	for i := range minSlotsToDefer {
-		table.add(fmt.Append(nil, i), []int{0})
-	}
-	reused := []int{5}
-	table.add([]byte("0"), reused)
-	reused[0] = 6
-	for key, v := range table.all {
-		if string(key) == "0" && (*v)[0] != 5 {
-			t.Errorf("the sum is %d, want 5", (*v)[0])
-		}
-	}
-}

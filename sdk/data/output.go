@@ -138,7 +138,7 @@ func (o *output) begin(ctx context.Context, t Stored, folder string) ([]partitio
 		err = o.layout.check()
 	}
 	if err != nil {
-		return nil, sdk.Permanent(err)
+		return nil, invalidStore(err)
 	}
 	if err := t.checkOutput(ctx, folder, o.layout); err != nil {
 		return nil, err

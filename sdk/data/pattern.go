@@ -139,7 +139,7 @@ func findInStore(ctx context.Context, pattern string) ([]Entry, error) {
 	address, name := splitAddress(pattern)
 	store, err := openStore(address)
 	if err != nil {
-		return nil, sdk.Permanent(err)
+		return nil, invalidStore(err)
 	}
 	found, err := glob.Bucket[Entry]{
 		List: func(prefix string) iter.Seq2[Entry, error] { return store.List(ctx, prefix) },

@@ -5,27 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"hash/crc32"
 	"math/bits"
 	"slices"
-	"strings"
 	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
-
-// workspace is passed to every task of a MapReduce. It says where the job's files are and how keys
-// are partitioned.
-type workspace struct {
-	Store   string `json:"store"`
-	Dir     string `json:"dir"`
-	Buckets int    `json:"buckets"`
-	// Bounds holds the range boundaries of a Sort.
-	Bounds  storedValue  `json:"bounds,omitzero"`
-	Bad     BadRecords   `json:"bad,omitzero"`
-	Skipped recordCounts `json:"skipped,omitzero"` // known once all splits are mapped
-}
 
 // split is the input of a map task.
 type split struct {
@@ -55,13 +40,13 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	}
 	store, err := openStore(address)
 	if err != nil {
-		return nil, sdk.Permanent(err)
+		return nil, invalidStore(err)
 	}
 	if in.Bad.Max < 0 || in.Bad.Share < 0 || in.Bad.Share > 1 {
 		return nil, sdk.Permanent(fmt.Errorf("invalid BadRecords %+v: Max must not be negative, and Share must be between 0 and 1", in.Bad))
 	}
 	c := splitter{record: p.input, stable: p.reuse != nil, combined: p.combines(), numbered: in.Bad != BadRecords{}}
-	w := workspace{Store: address, Dir: dirOf(ctx), Buckets: minBuckets, Bad: in.Bad}
+	w := workspace{Store: address, Dir: planDir(ctx), Buckets: minBuckets, Bad: in.Bad}
 	// Give every partition the same number of buckets.
 	if n := p.partitions; n > 0 {
 		w.Buckets = (minBuckets + n - 1) / n * n
@@ -118,55 +103,6 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	}
 	sdk.Log(ctx).Info("planned", "splits", len(splits), "store", address)
 	return splits, nil
-}
-
-// marker is a file that the plan task writes. Other tasks look for it to verify that they reach the
-// same store.
-const marker = "job"
-
-// dirOf returns the directory of the current MapReduce. It is a subdirectory of the job's, because
-// a workflow may contain several.
-func dirOf(ctx context.Context) string {
-	info := sdk.Info(ctx)
-	name := "only"
-	if i := strings.LastIndexByte(info.Step, '/'); i >= 0 {
-		name = fmt.Sprintf("%08x", crc32.Checksum([]byte(info.Step[:i]), castagnoli))
-	}
-	return jobsDir + info.Job + "/" + name + "/"
-}
-
-// open opens the store, and verifies that it is the one that the plan task used.
-func (w workspace) open(ctx context.Context) (Store, error) {
-	store, err := openStore(w.Store)
-	if err != nil {
-		return nil, err
-	}
-	if err := exists(ctx, store, w.temporary(marker)); err != nil {
-		return nil, fmt.Errorf("worker %s cannot find this job's data in the store %s: "+
-			"set %s on all workers to a directory or bucket that they share: %w",
-			sdk.Info(ctx).Worker, cmp.Or(w.Store, "?"), AddressVariable, err)
-	}
-	// A forked job continues with the files of the original job, and must hold them.
-	if owner, _ := ownerOf(w.Dir); owner != sdk.Info(ctx).Job {
-		err = w.hold(ctx, store)
-	}
-	return store, err
-}
-
-// temporary returns the name of a file that is deleted when the MapReduce finishes.
-func (w workspace) temporary(format string, args ...any) string {
-	return w.Dir + "tmp/" + fmt.Sprintf(format, args...)
-}
-
-// partitioner returns the job's assignment of keys to buckets.
-func (w workspace) partitioner(ctx context.Context, store Store) (spill.Partitioner, error) {
-	d := spill.Partitioner{Buckets: w.Buckets}
-	if w.Bounds.File != "" || w.Bounds.Inline != nil {
-		if err := w.Bounds.read(ctx, store, &d.Bounds); err != nil {
-			return d, err
-		}
-	}
-	return d, nil
 }
 
 // A Sort chooses its range boundaries from a sample. It reads at samplePlaces evenly spaced offsets

@@ -39,12 +39,10 @@ type piece struct {
 
 // recordType returns the type that the piece's records are read into, or nil if it is unknown.
 func (p *piece) recordType() reflect.Type {
-	if t := p.record; p.Side > 0 && t != nil && t.Kind() == reflect.Struct && t.NumField() == 2 { // an Either
-		if side := t.Field(min(p.Side, 2) - 1).Type; side.Kind() == reflect.Pointer {
-			return side.Elem()
-		}
+	if p.record == nil || p.Side == 0 {
+		return p.record
 	}
-	return p.record
+	return reflect.TypeOf(target(reflect.New(p.record).Interface(), p.Side)).Elem()
 }
 
 // withOptions is appended to the format name of an input that has ReadOptions. It makes a worker of
@@ -213,7 +211,7 @@ func openRows(ctx context.Context, p *piece) (*tableRows, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := openBucket(ctx, store, p.Part, p.Bucket)
+	c, err := extentOf(p.Part, p.Bucket, p.Bucket+1).open(ctx, store)
 	if err != nil {
 		return nil, cannotRead(ctx, err)
 	}

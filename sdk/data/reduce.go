@@ -1,7 +1,6 @@
 package data
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,28 +35,38 @@ func (p *program) reducePartition(ctx context.Context, s reduceInput) (reduceOut
 	if err != nil {
 		return reduceOutput{}, err
 	}
-	var runs []run
-	if err := s.Runs.read(ctx, store, &runs); err != nil {
+	runs, err := s.extents(ctx, store)
+	if err != nil {
 		return reduceOutput{}, err
 	}
 	losses := map[int]int{}
 	for {
 		made, err := p.reduceRuns(ctx, store, s, runs)
-		var bad *spill.FileError
-		if !errors.As(err, &bad) || ctx.Err() != nil {
+		bad, ok := errors.AsType[*spill.FileError](err)
+		if !ok || !isLost(bad) || ctx.Err() != nil {
 			return made, err
 		}
-		losses[bad.Number]++
-		if losses[bad.Number] > maxRemaps {
+		n := slices.IndexFunc(runs, func(e extent) bool { return e.Name == bad.Name })
+		if n < 0 { // a temporary file, or a table that the reducer reads
+			return made, err
+		}
+		if losses[n]++; losses[n] > maxRemaps {
 			return reduceOutput{}, fmt.Errorf("the data store keeps losing files: %w", err)
 		}
-		sdk.Log(ctx).Warn("a file of the store is lost or damaged: its split is mapped again", "split", runs[bad.Number].Split.N, "error", err.Error())
-		if err := invalidate(ctx, store, runs[bad.Number].Part.Name); err != nil {
+		lost, err := s.run(ctx, store, n)
+		if err != nil {
 			return reduceOutput{}, err
 		}
-		if runs[bad.Number].Part, err = p.remap(ctx, store, &runs[bad.Number], losses[bad.Number]); err != nil {
+		lost.Part.Name = bad.Name // it may already be a replacement
+		sdk.Log(ctx).Warn("a file of the store is lost or damaged: its split is mapped again", "split", lost.Split.N, "error", bad.Error())
+		if err := invalidate(ctx, store, bad.Name); err != nil {
 			return reduceOutput{}, err
 		}
+		part, err := p.remap(ctx, store, &lost, losses[n])
+		if err != nil {
+			return reduceOutput{}, err
+		}
+		runs[n] = extentOf(&part, s.From, s.To)
 	}
 }
 
@@ -94,13 +103,13 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 }
 
 // reduceRuns writes one partition of the result.
-func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, runs []run) (reduceOutput, error) {
+func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, runs []extent) (reduceOutput, error) {
 	ctx, meter := newMeter(ctx)
 	adapt := adapterOf(p.keys, p.values)
 	if p.stream != nil {
 		adapt = func(*spill.Cursor) {}
 	}
-	m, done, err := openRuns(ctx, store, s, runs, adapt)
+	m, done, err := mergeExtents(ctx, store, runs, adapt)
 	defer done()
 	if err != nil {
 		return reduceOutput{}, err
@@ -120,7 +129,7 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 	} else {
 		var records int64
 		for i := range runs {
-			records += runs[i].Part.Rows[s.From]
+			records += sum(runs[i].Rows)
 		}
 		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {
 			counters.BytesWritten, err = pipeline.reduce(ctx, m, records, w)
@@ -146,13 +155,7 @@ func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Mer
 		reduceBucket = p.loops.reducer(ctx, p)
 	}
 	for bucket := s.From; bucket < s.To; bucket++ {
-		if err := m.NextBucket(); err != nil {
-			return err
-		}
-		if err := reduceBucket(m, w); err != nil {
-			return err
-		}
-		if err := w.EndBucket(); err != nil {
+		if err := m.WriteBuckets(w, 1, reduceBucket); err != nil {
 			return err
 		}
 		sdk.Progress(ctx, int64(bucket-s.From+1), int64(s.To-s.From), "buckets")
@@ -249,87 +252,4 @@ func (g *group[K, V]) end() {
 	for g.at != nil && g.err == nil {
 		g.next()
 	}
-}
-
-// openRuns returns a merger over the partition's buckets in all runs. The caller must call done,
-// even after an error.
-func openRuns(ctx context.Context, store Store, s reduceInput, runs []run, adapt adapter) (m *spill.Merger, done func(), err error) {
-	var spills []*spill.File
-	m = spill.NewMerger(nil)
-	done = func() {
-		_ = m.Close()
-		for _, s := range spills {
-			s.Remove()
-		}
-	}
-	if len(runs) <= maxSplits {
-		m, err = openGroup(ctx, store, s, runs, 0)
-		return m.Adapt(adapt), done, err
-	}
-	// There are too many files to open at once, so first merge them in groups into spill files.
-	var cursors []*spill.Cursor
-	for from := 0; from < len(runs); from += maxSplits {
-		part, err := openGroup(ctx, store, s, runs[from:min(from+maxSplits, len(runs))], from)
-		part.Adapt(adapt)
-		var spilled *spill.File
-		if err == nil {
-			spilled, err = spill.NewFile(func(w *spill.Writer) error {
-				for range s.To - s.From {
-					err := part.NextBucket()
-					if err == nil {
-						err = spill.CopyRecords(part, w)
-					}
-					if err == nil {
-						err = w.EndBucket()
-					}
-					if err != nil {
-						return err
-					}
-				}
-				return nil
-			})
-		}
-		_ = part.Close()
-		if err != nil {
-			return m, done, err
-		}
-		spills = append(spills, spilled)
-		c, err := spilled.Cursor(len(cursors))
-		if err != nil {
-			return m, done, err
-		}
-		cursors = append(cursors, c)
-	}
-	m = spill.NewMerger(cursors)
-	return m, done, nil
-}
-
-// openGroup opens the partition's buckets in the given runs, which it numbers starting at first.
-func openGroup(ctx context.Context, store Store, s reduceInput, runs []run, first int) (*spill.Merger, error) {
-	var cursors []*spill.Cursor
-	for i := range runs {
-		part := &runs[i].Part
-		from, size := span(part, s.From, s.To)
-		if size == 0 {
-			cursors = append(cursors, spill.NewCursor(io.NopCloser(bytes.NewReader(nil)), spill.Part(*part), first+i, s.From))
-			continue
-		}
-		file, err := store.Read(ctx, part.Name, from, size)
-		if err != nil {
-			return spill.NewMerger(cursors), &spill.FileError{Number: first + i, Err: fmt.Errorf("open %s: %w", part.Name, err)}
-		}
-		cursors = append(cursors, spill.NewCursor(file, spill.Part(*part), first+i, s.From))
-	}
-	return spill.NewMerger(cursors), nil
-}
-
-// span returns the offset and total size of the buckets [from, to) of a file.
-func span(p *Part, from, to int) (at, size int64) {
-	for _, n := range p.Sizes[:from] {
-		at += n
-	}
-	for _, n := range p.Sizes[from:to] {
-		size += n
-	}
-	return at, size
 }

@@ -88,6 +88,9 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	to := bufio.NewWriterSize(sum, 64<<10)
 	fmt.Fprintln(to, readersVersion, d.Buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
 		p.keys.schema, p.values.schema)
+	if p.combines() && !isFlat(p.values.typ) {
+		fmt.Fprintln(to, "copied values") // release 0.4 may have cached wrong sums
+	}
 	for _, bound := range d.Bounds {
 		fmt.Fprintf(to, "%x ", bound)
 	}

@@ -2,6 +2,9 @@ package data
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"io"
 
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -87,4 +90,47 @@ func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error
 	}
 	shares[0].Mapped = mapped
 	return shares, nil
+}
+
+// eachRun decodes the runs one at a time, because thousands of them take tens of megabytes. It may
+// start over at 0.
+func eachRun[T any](ctx context.Context, store Store, runs storedValue, visit func(n int, run *T) error) error {
+	return runs.stream(ctx, store, func(from io.Reader) error {
+		list := json.NewDecoder(from)
+		_, err := list.Token()
+		for n := 0; err == nil && list.More(); n++ {
+			var run T
+			if err = list.Decode(&run); err == nil {
+				err = visit(n, &run)
+			}
+		}
+		if err == nil {
+			_, err = list.Token()
+		}
+		return err
+	})
+}
+
+// extents returns the partition's buckets in each run.
+func (s *reduceInput) extents(ctx context.Context, store Store) (all []extent, _ error) {
+	err := eachRun(ctx, store, s.Runs, func(n int, r *struct{ Part Part }) error {
+		if min(len(r.Part.Sizes), len(r.Part.Rows)) < s.To {
+			return fmt.Errorf("%s has fewer than %d buckets", r.Part.Name, s.To)
+		}
+		all = append(all[:n], extentOf(&r.Part, s.From, s.To))
+		return nil
+	})
+	return all, err
+}
+
+// run returns the whole description of one run.
+func (s *reduceInput) run(ctx context.Context, store Store, wanted int) (found run, _ error) {
+	err := eachRun(ctx, store, s.Runs, func(n int, doc *json.RawMessage) error {
+		if n != wanted {
+			return nil
+		}
+		found = run{}
+		return json.Unmarshal(*doc, &found)
+	})
+	return found, err
 }

@@ -26,7 +26,7 @@ import (
 type Source[In any] struct {
 	Inputs []Input `json:"inputs"`
 	// SplitBytes is the amount of input that one map task reads. By default it is between 1 and 32
-	// MiB (64 with a combiner), or more if there would be over 256 tasks.
+	// MiB (64 with a combiner), up to 128 MiB from 256 tasks, and more from 4,096.
 	SplitBytes int64 `json:"split_bytes,omitempty"`
 	// Bad is set by [Source.SkipBad].
 	Bad BadRecords `json:"bad_records,omitzero"`
@@ -36,7 +36,7 @@ type Source[In any] struct {
 type Input struct {
 	Format  string       `json:"format"`            // lines, csv, jsonl, files, list, table, or a registered one
 	Pattern string       `json:"pattern,omitempty"` // of files
-	Side    int          `json:"side,omitempty"`    // set by Both: 1 for Either.A, 2 for Either.B
+	Side    int          `json:"side,omitempty"`    // set by Both: 1 for A, 2 for B, plus twice the side within that
 	Items   Items        `json:"items,omitzero"`    // of a list
 	Table   *Stored      `json:"table,omitempty"`
 	Options *ReadOptions `json:"options,omitempty"` // set by Source.With
@@ -108,12 +108,12 @@ type Either[A, B any] struct {
 	B *B `json:"b,omitempty"`
 }
 
-// Both returns the union of two sources of different types, for a reduce-side join.
+// Both returns the union of two sources of different types. It can be nested.
 func Both[A, B any](a Source[A], b Source[B]) Source[Either[A, B]] {
 	both := Source[Either[A, B]]{SplitBytes: cmp.Or(a.SplitBytes, b.SplitBytes), Bad: cmp.Or(a.Bad, b.Bad)}
 	for side, inputs := range [][]Input{a.Inputs, b.Inputs} {
 		for _, in := range inputs {
-			in.Side = side + 1
+			in.Side = 2*in.Side + side + 1
 			both.Inputs = append(both.Inputs, in)
 		}
 	}
@@ -130,16 +130,21 @@ func (e *Either[A, B]) side(n int) any {
 	return e.B
 }
 
+// cutSide divides an Input.Side into the side of the outermost Either and the path within that.
+func cutSide(path int) (outer, inner int) { return (path-1)%2 + 1, (path - 1) / 2 }
+
 // target returns the pointer to decode a record into: the record itself or, for an Either, the
-// given side.
-func target[In any](in *In, side int) any {
-	if side == 0 {
-		return in
+// field at the given path.
+func target(record any, path int) any {
+	for side := 0; path > 0; {
+		either, ok := record.(interface{ side(n int) any })
+		if !ok {
+			break
+		}
+		side, path = cutSide(path)
+		record = either.side(side)
 	}
-	if e, ok := any(in).(interface{ side(n int) any }); ok {
-		return e.side(side)
-	}
-	return in
+	return record
 }
 
 // Items are the items of a List.

@@ -15,9 +15,10 @@ const (
 	minSplitBytes = 1 << 20
 	maxSplitBytes = 32 << 20
 	minBuckets    = 64
-	// maxSplits is how many files are merged at once. It also limits the number of splits, unless
-	// the user has chosen their size.
-	maxSplits = 256
+	// Reducers pay for more than maxMerged runs, so splits first grow to largeSplitBytes. Then they
+	// multiply up to maxSplits, because each reducer reads from every run.
+	largeSplitBytes = 128 << 20
+	maxSplits       = 4096
 	// maxPartitions is the number of buckets that fit in the first byte of a sortEntry's prefix.
 	maxPartitions = 256
 	// smallInputSplits is how many splits a small input gets if each file costs a process.
@@ -79,7 +80,7 @@ func splitSize(total, asked int64, combined bool) int64 {
 	if combined {
 		size *= 2
 	}
-	return max(minSplitBytes, size, total/maxSplits)
+	return max(minSplitBytes, size, min(total/maxMerged, largeSplitBytes), total/maxSplits)
 }
 
 // splitter groups the pieces of the input into splits.
@@ -160,7 +161,7 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 	for i, in := range inputs {
 		switch {
 		case in.Format == "list":
-			c.addItems(in, maxSplits)
+			c.addItems(in, maxMerged)
 		case in.Table != nil:
 			c.addTable(in)
 		default:

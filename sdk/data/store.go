@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk"
 )
 
 // AddressVariable is the environment variable that holds the store's address.
@@ -110,6 +113,15 @@ func openStore(address string) (Store, error) {
 		return nil, fmt.Errorf("the scheme %s:// is not registered: import the package that registers it, such as sdk/data/s3", scheme)
 	}
 	return open(address)
+}
+
+// invalidStore makes an error from opening a store permanent, unless it is about this worker's
+// credentials.
+func invalidStore(err error) error {
+	if errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	return sdk.Permanent(err)
 }
 
 // castagnoli is the table for the checksums of stored values and for hashes in file names.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"io/fs"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
 )
@@ -68,30 +69,57 @@ func write(ctx context.Context, store Store, name string, data []byte, durable b
 	return w.Commit(durable)
 }
 
+func (k storedValue) isSet() bool { return k.File != "" || k.Inline != nil }
+
 func (k storedValue) read(ctx context.Context, store Store, v any) error {
-	if k.File == "" {
-		return json.Unmarshal(k.Inline, v)
+	var doc []byte
+	err := k.stream(ctx, store, func(from io.Reader) (err error) {
+		doc, err = io.ReadAll(from)
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	var bad error
-	for _, name := range []string{k.File, k.File + ".copy"} {
-		doc, err := k.readFile(ctx, store, name)
-		if err == nil {
-			return json.Unmarshal(doc, v)
-		}
-		bad = errors.Join(bad, err)
-	}
-	return fmt.Errorf("the plan of this job is lost, submit it again: %w", bad)
+	return json.Unmarshal(doc, v)
 }
 
-func (k storedValue) readFile(ctx context.Context, store Store, name string) ([]byte, error) {
+// stream passes the document to consume, and does so again if the first copy turns out to be damaged.
+func (k storedValue) stream(ctx context.Context, store Store, consume func(io.Reader) error) error {
+	if k.File == "" {
+		return consume(bytes.NewReader(k.Inline))
+	}
+	first := k.streamFile(ctx, store, k.File, consume)
+	if first == nil {
+		return nil
+	}
+	second := k.streamFile(ctx, store, k.File+".copy", consume)
+	switch {
+	case second == nil:
+		return nil
+	case isLost(first) && isLost(second):
+		return fmt.Errorf("the plan of this job is lost, submit it again: %w", errors.Join(first, second))
+	}
+	return fmt.Errorf("read the plan of this job: %w", errors.Join(first, second))
+}
+
+func (k storedValue) streamFile(ctx context.Context, store Store, name string, consume func(io.Reader) error) error {
 	file, err := store.Read(ctx, name, k.From, k.Size)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer file.Close()
-	doc, err := io.ReadAll(file)
-	if err == nil && crc32.Checksum(doc, castagnoli) != k.Check {
-		err = fmt.Errorf("%w: %s", spill.ErrDamaged, name)
+	sum := crc32.New(castagnoli)
+	consumed := consume(io.TeeReader(file, sum))
+	if _, err := io.Copy(sum, file); err != nil {
+		return err
 	}
-	return doc, err
+	if sum.Sum32() != k.Check {
+		return fmt.Errorf("%w: %s", spill.ErrDamaged, name)
+	}
+	return consumed
+}
+
+// isLost reports whether a file is missing or damaged. Any other error of the store may pass.
+func isLost(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, spill.ErrDamaged)
 }

@@ -126,43 +126,28 @@ func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*spill.Cu
 			yield(nil, err)
 			return
 		}
-		var unordered []*spill.Cursor // the buckets of a hash-partitioned table, which must be merged
-		defer func() { _ = spill.NewMerger(unordered).Close() }()
+		var buckets []extent
 		for i := range t.Parts {
-			part := &t.Parts[i]
-			for bucket, size := range part.Sizes {
-				if size == 0 {
-					continue
-				}
-				c, err := openBucket(ctx, store, part, bucket)
-				if err != nil {
-					yield(nil, err)
-					return
-				}
-				adapt(c)
-				if !t.Ordered {
-					c.Number = len(unordered)
-					unordered = append(unordered, c)
-					continue
-				}
-				if !yieldAll(spill.NewMerger([]*spill.Cursor{c}), yield) {
-					return
+			for bucket, size := range t.Parts[i].Sizes {
+				if size > 0 {
+					buckets = append(buckets, extentOf(&t.Parts[i], bucket, bucket+1))
 				}
 			}
 		}
-		if !t.Ordered {
-			yieldAll(spill.NewMerger(unordered), yield)
+		together := max(1, len(buckets)) // those of a hash-partitioned table must be merged
+		if t.Ordered {
+			together = 1
+		}
+		for some := range slices.Chunk(buckets, together) {
+			m, err := openExtents(ctx, store, nil, some, adapt)
+			if err != nil {
+				yield(nil, err)
+			}
+			if err != nil || !yieldAll(m, yield) {
+				return
+			}
 		}
 	}
-}
-
-func openBucket(ctx context.Context, store Store, part *Part, bucket int) (*spill.Cursor, error) {
-	at, size := span(part, bucket, bucket+1)
-	file, err := store.Read(ctx, part.Name, at, size)
-	if err != nil {
-		return nil, err
-	}
-	return spill.NewCursor(file, spill.Part(*part), 0, bucket), nil
 }
 
 // yieldAll yields the records of the merger's next bucket and closes the merger. It reports whether
@@ -247,7 +232,7 @@ func (p *program) table(made []reduceOutput) Stored {
 		if t.Skipped > 0 {
 			t.SkippedFile = pathIn(t.Store, r.Work.Skipped.File)
 		}
-		_, size := span(&r.Part, 0, len(r.Part.Sizes))
+		size := sum(r.Part.Sizes)
 		t.Bytes += size
 		for _, rows := range r.Part.Rows {
 			t.Rows += rows

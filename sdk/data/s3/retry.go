@@ -17,6 +17,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 const (
@@ -147,7 +148,10 @@ func (s *store) do(ctx context.Context, verb, key string, request func(*s3.Clien
 			attempt, pause = attempt+1, min(2*pause, maxPause)
 		default:
 			err := fmt.Errorf("%s s3://%s/%s: %w", verb, s.bucket, key, failed)
-			if failed.denied && !failed.temporary || failed.code == "NoSuchBucket" || failed.code == "InvalidBucketName" {
+			if failed.denied && !failed.Archived() { // another worker's credentials may be right
+				return fmt.Errorf("%s: %w", link.CredentialsAdvice, err)
+			}
+			if failed.Archived() || failed.code == "NoSuchBucket" || failed.code == "InvalidBucketName" {
 				return sdk.Permanent(err)
 			}
 			return err

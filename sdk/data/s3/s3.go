@@ -13,7 +13,8 @@
 //	AWS_MAX_ATTEMPTS                           attempts per request; default 6
 //	FANFOLD_S3_PART_MIB                        the size of an upload's first 5,000 parts; default 8
 //
-// Errors that no retry can fix, such as a wrong secret or a missing bucket, are sdk.Permanent.
+// Errors that no retry can fix, such as a missing bucket, are sdk.Permanent. Wrong credentials are
+// not, because another worker may have the right ones.
 //
 // A killed worker can leave incomplete multipart uploads, which are invisible but use storage. Add
 // a lifecycle rule to the bucket that aborts them after a few days.
@@ -36,6 +37,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 func init() {
@@ -68,7 +70,7 @@ func open(address string) (*store, error) {
 	}
 	session, err := currentSession()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", address, err)
+		return nil, &requestError{denied: true, err: fmt.Errorf("%s: %s: %w", link.CredentialsAdvice, address, err)}
 	}
 	size, err := configuredPartSize()
 	if err != nil {

@@ -23,7 +23,8 @@ var errNotS3 = errors.New("the response is not from S3 (check the endpoint, and 
 const maxResponse = 64 << 20
 
 func newHTTPClient(transport *http.Transport) *http.Client {
-	transport.MaxIdleConnsPerHost = 64
+	// A reducer streams up to 256 objects, and the next one takes over its connections.
+	transport.MaxIdleConns, transport.MaxIdleConnsPerHost = 1024, 1024
 	// Read objects exactly as stored, even if they have a Content-Encoding.
 	transport.DisableCompression = true
 	return &http.Client{

@@ -30,7 +30,9 @@ const (
 // growing copies no records.
 type Buffer struct {
 	Partitioner
-	chunks [][]byte
+	// Combiner, if set, merges the records of each key whenever the buffer is written.
+	Combiner Combiner
+	chunks   [][]byte
 	// held is the total size of the chunks in bytes.
 	held    int64
 	entries []sortEntry
@@ -39,6 +41,14 @@ type Buffer struct {
 	spills  []*File
 	// prefetched keeps the compiler from removing the loads in prefetch.
 	prefetched byte
+}
+
+// Combiner merges the values of one key.
+type Combiner interface {
+	// AddValue adds an encoded value to the sum, or starts a new sum with the first value of a key.
+	AddValue(value []byte, first bool) error
+	// WriteSum writes the sum as a record.
+	WriteSum(w *Writer, key []byte) error
 }
 
 var (
@@ -59,7 +69,7 @@ func (b *Buffer) Free() {
 		s.Remove()
 	}
 	b.empty()
-	b.spills, b.Partitioner = nil, Partitioner{}
+	b.spills, b.Partitioner, b.Combiner = nil, Partitioner{}, nil
 	buffers.Put(b)
 }
 
@@ -156,7 +166,7 @@ func (b *Buffer) Add(appendKey, appendValue encoder, k, v unsafe.Pointer) error 
 	}
 	to = PutLength(to, end, len(to)-end-1)
 	if len(to) > maxRecord {
-		return fmt.Errorf("a record has %d bytes, more than %d: emit the path of a file instead", len(to), maxRecord)
+		return errTooLarge(len(to))
 	}
 	b.addRecord(to, end-keySize, keySize)
 	return nil
@@ -190,7 +200,7 @@ func (b *Buffer) addEntry(at uint32, key []byte, bucket int) {
 // writeTo sorts the records, writes them bucket by bucket, and empties the buffer.
 func (b *Buffer) writeTo(w *Writer) error {
 	b.sort()
-	bucket := 0
+	bucket, first := 0, true
 	for i, p := range b.entries {
 		if i%prefetchBatch == 0 {
 			b.prefetch(b.entries[i:min(i+prefetchBatch, len(b.entries))])
@@ -206,9 +216,18 @@ func (b *Buffer) writeTo(w *Writer) error {
 		end := at + p.keySize
 		size, n := binary.Uvarint(chunk[end:])
 		start := at - uint32(bits.Len32(p.keySize|1)+6)/7
-		if err := w.addRecord(chunk[start : end+uint32(n)+uint32(size)]); err != nil {
+		record := chunk[start : end+uint32(n)+uint32(size)]
+		last := b.Combiner == nil || !b.hasKey(i+1, p.prefix, key)
+		var err error
+		if first && last {
+			err = w.addRecord(record)
+		} else if err = b.Combiner.AddValue(record[len(record)-int(size):], first); err == nil && last {
+			err = b.Combiner.WriteSum(w, key)
+		}
+		if err != nil {
 			return err
 		}
+		first = last
 	}
 	for ; bucket < b.Buckets; bucket++ {
 		if err := w.EndBucket(); err != nil {
@@ -217,6 +236,11 @@ func (b *Buffer) writeTo(w *Writer) error {
 	}
 	b.empty()
 	return nil
+}
+
+// hasKey reports whether entry i exists and has the given key.
+func (b *Buffer) hasKey(i int, prefix uint64, key []byte) bool {
+	return i < len(b.entries) && b.entries[i].prefix == prefix && bytes.Equal(b.at(b.entries[i].key, b.entries[i].keySize), key)
 }
 
 // prefetchBatch is how many records are prefetched together.
@@ -272,19 +296,7 @@ func (b *Buffer) Finish(w *Writer, join func(*Merger, *Writer) error) error {
 		}
 		cursors = append(cursors, c)
 	}
-	m := NewMerger(cursors)
-	for range b.Buckets {
-		if err := m.NextBucket(); err != nil {
-			return err
-		}
-		if err := join(m, w); err != nil {
-			return err
-		}
-		if err := w.EndBucket(); err != nil {
-			return err
-		}
-	}
-	return nil
+	return NewMerger(cursors).WriteBuckets(w, b.Buckets, join)
 }
 
 // CopyRecords writes the rest of the merger's current bucket unchanged.

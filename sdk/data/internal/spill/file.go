@@ -1,7 +1,6 @@
 package spill
 
 import (
-	"errors"
 	"fmt"
 	"os"
 )
@@ -14,6 +13,20 @@ type File struct {
 
 // NewFile creates a spill file and calls write to fill it.
 func NewFile(write func(*Writer) error) (*File, error) {
+	s, err := createFile()
+	if err != nil {
+		return nil, err
+	}
+	w := NewWriter(s, "spill")
+	if err := write(w); err != nil {
+		s.Remove()
+		return nil, err
+	}
+	s.file = w.Part
+	return s, nil
+}
+
+func createFile() (*File, error) {
 	temp, err := os.CreateTemp("", "fanfold-spill-")
 	if err != nil {
 		return nil, err
@@ -21,11 +34,15 @@ func NewFile(write func(*Writer) error) (*File, error) {
 	// Unlink the open file, so that it disappears even if the process is killed. On systems that do
 	// not allow this, Remove deletes it.
 	_ = os.Remove(temp.Name())
-	w := NewWriter(temp, "spill")
-	if err := write(w); err != nil {
-		return nil, errors.Join(fmt.Errorf("write to the temporary directory: %w", err), temp.Close())
+	return &File{temp: temp}, nil
+}
+
+func (s *File) Write(p []byte) (int, error) {
+	n, err := s.temp.Write(p)
+	if err != nil {
+		err = fmt.Errorf("write to the temporary directory: %w", err)
 	}
-	return &File{temp, w.Part}, nil
+	return n, err
 }
 
 // Remove closes and deletes the file.

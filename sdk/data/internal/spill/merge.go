@@ -19,12 +19,20 @@ func NewMerger(cursors []*Cursor) *Merger {
 	return &Merger{cursors: cursors, losers: make([]int, max(1, len(cursors)))}
 }
 
-// Adapt calls adapt for each cursor, and returns m.
-func (m *Merger) Adapt(adapt func(*Cursor)) *Merger {
-	for _, c := range m.cursors {
-		adapt(c)
+// WriteBuckets calls write for each of the next n buckets.
+func (m *Merger) WriteBuckets(w *Writer, n int, write func(*Merger, *Writer) error) error {
+	for range n {
+		if err := m.NextBucket(); err != nil {
+			return err
+		}
+		if err := write(m, w); err != nil {
+			return err
+		}
+		if err := w.EndBucket(); err != nil {
+			return err
+		}
 	}
-	return m
+	return nil
 }
 
 // NextBucket advances every file to its next bucket. The files need not be at the same bucket

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/klauspost/compress/s2"
 )
 
@@ -77,8 +78,15 @@ func (w *Writer) SetSchemas(keys, values string) {
 
 // Add appends a record to the current bucket.
 func (w *Writer) Add(key, value []byte) error {
+	if size := len(key) + len(value); size > maxRecord {
+		return errTooLarge(size)
+	}
 	w.raw = appendRecord(w.raw, key, value)
 	return w.added()
+}
+
+func errTooLarge(size int) error {
+	return sdk.Permanent(fmt.Errorf("a record has %d bytes, more than %d: emit the path of a file instead, or several rows with data.Group", size, maxRecord))
 }
 
 // addRecord is like Add for a record that is already encoded.
@@ -137,7 +145,7 @@ func (w *Writer) EndBucket() error {
 // and next to the following record within it.
 type Cursor struct {
 	from io.ReadCloser
-	in   *bufio.Reader
+	in   io.Reader
 	Part Part
 	// Number is the file's index among those being merged. It breaks ties between equal keys.
 	Number int
@@ -170,7 +178,10 @@ type Cursor struct {
 // NewCursor returns a cursor over from, which must be positioned at the start of the given bucket
 // of f.
 func NewCursor(from io.ReadCloser, f Part, number, bucket int) *Cursor {
-	c := &Cursor{from: from, in: bufio.NewReaderSize(from, 16<<10), Part: f, Number: number, bucket: bucket - 1}
+	c := &Cursor{from: from, in: from, Part: f, Number: number, bucket: bucket - 1}
+	if _, inMemory := from.(io.ByteReader); !inMemory {
+		c.in = bufio.NewReaderSize(from, 16<<10)
+	}
 	for _, size := range f.Sizes[:bucket] {
 		c.at += size
 	}
@@ -235,6 +246,9 @@ func (c *Cursor) next() error {
 func (c *Cursor) ConvertRecord() (err error) {
 	if c.converted, err = c.Convert(c.converted[:0], c.Value); err != nil {
 		return err
+	}
+	if size := len(c.Key) + len(c.converted); size > maxRecord {
+		return errTooLarge(size)
 	}
 	c.rewritten = appendRecord(c.rewritten[:0], c.Key, c.converted)
 	c.Value, c.Record = c.converted, c.rewritten
@@ -303,10 +317,10 @@ func (c *Cursor) close() error { return c.from.Close() }
 // ErrDamaged marks a file whose content differs from what was written.
 var ErrDamaged = errors.New("damaged file")
 
-// FileError is an error in one of several merged files. Number identifies the file.
+// FileError is an error in one of several merged files.
 type FileError struct {
-	Number int
-	Err    error
+	Name string
+	Err  error
 }
 
 func (e *FileError) Error() string { return e.Err.Error() }
@@ -314,7 +328,7 @@ func (e *FileError) Unwrap() error { return e.Err }
 
 // Damaged returns an error that reports the cursor's file as damaged.
 func (c *Cursor) Damaged(format string, args ...any) error {
-	return &FileError{c.Number, fmt.Errorf("%w: %s %s", ErrDamaged, c.Part.Name, fmt.Sprintf(format, args...))}
+	return &FileError{c.Part.Name, fmt.Errorf("%w: %s %s", ErrDamaged, c.Part.Name, fmt.Sprintf(format, args...))}
 }
 
 // broken wraps a read error. An early end of file counts as damage.
@@ -322,5 +336,5 @@ func (c *Cursor) broken(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return c.Damaged("is truncated at byte %d", c.at)
 	}
-	return &FileError{c.Number, fmt.Errorf("read %s: %w", c.Part.Name, err)}
+	return &FileError{c.Part.Name, fmt.Errorf("read %s: %w", c.Part.Name, err)}
 }
