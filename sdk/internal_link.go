@@ -23,6 +23,8 @@ func init() {
 	link.Abandon = func(worker any) { worker.(*Worker).abandon() }
 	link.SetIsolated = func(worker any, isolated bool) { worker.(*Worker).isolated.Store(isolated) }
 	link.Context = detachedContext
+	link.InputSummary = func(ctx context.Context) string { return attemptOf(ctx, "Headers").msg.Headers[summaryHeader] }
+	link.IsPermanent = func(err error) bool { return errors.As(err, new(*permanentError)) }
 }
 
 func encodeDeferred(ctx context.Context, client, unit, in, opts any) (*apiv1.Job, error) {

@@ -17,6 +17,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // AwaitRaw is the untyped form of [Job.Await]: it returns the result as JSON. A client without a
@@ -33,7 +34,7 @@ func (c *Client) AwaitRaw(ctx context.Context, id string) ([]byte, error) {
 }
 
 // awaitInto waits for a job and decodes its result into out.
-func (c *Client) awaitInto(ctx context.Context, id string, out any) error {
+func (c *Client) awaitInto(ctx context.Context, id string, out any, summarized bool) error {
 	data, err := c.awaitStored(ctx, id)
 	if err != nil {
 		return err
@@ -43,6 +44,9 @@ func (c *Client) awaitInto(ctx context.Context, id string, out any) error {
 	}
 	if err := decode(data, out); err != nil {
 		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
+	}
+	if link.CheckResult != nil {
+		link.CheckResult(ctx, c, c.log, id, out, summarized)
 	}
 	return nil
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // submit implements Submit for tasks and workflows.
@@ -23,14 +25,34 @@ func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitO
 	if err != nil {
 		return nil, fmt.Errorf("sdk: submit: %w: input: %w", ErrInvalid, err)
 	}
-	id, existing, err := c.SubmitRaw(ctx, RawJob{Graph: graph, Input: input}, append(u.submitDefaults(), opts...)...)
+	opts = append(u.submitDefaults(), opts...)
+	external, summarized := hasExternal(u.inputType()), false
+	if external && link.SummarizeInputs != nil {
+		summary := link.SummarizeInputs(ctx, in)
+		opts, summarized = append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary })), summary != ""
+	}
+	id, existing, err := c.SubmitRaw(ctx, RawJob{Graph: graph, Input: input}, opts...)
 	if err != nil {
 		return nil, err
 	}
-	if hasExternal(u.inputType()) {
+	if external {
 		keepExternals(ctx, c, c.log, id, in)
 	}
-	return &jobHandle{id: id, client: c, existing: existing}, nil
+	return &jobHandle{id: id, client: c, existing: existing, summarized: summarized}, nil
+}
+
+// summaryHeader carries link.SummarizeInputs to the workers. Interceptors and handlers do not see it.
+const summaryHeader = "fanfold-inputs"
+
+// addSummary adds summaryHeader, unless the job's own headers come near their limits.
+func (s *submitSettings) addSummary() {
+	headers, size := map[string]string{summaryHeader: s.summary}, len(s.summary)
+	for name, value := range s.options().Headers {
+		headers[name], size = value, size+len(name)+len(value)
+	}
+	if len(headers) <= 16 && size <= 4<<10 {
+		s.options().Headers = headers
+	}
 }
 
 // RawJob is an untyped job, for tools and for jobs whose Go types are not available.
@@ -95,6 +117,9 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	}
 	if err != nil {
 		return nil, err
+	}
+	if s.summary != "" {
+		s.addSummary()
 	}
 	s.deriveUnique(job.Input)
 	if job.Graph, err = s.overridden(job.Graph); err != nil {

@@ -36,7 +36,8 @@ type submitSettings struct {
 	errs     []error
 	deferred bool // the job is stored and submitted later, so a large input is not uploaded yet
 
-	relativeStart bool // RunIn has set the start time
+	summary       string // see summaryHeader
+	relativeStart bool   // RunIn has set the start time
 }
 
 // options returns the job's options, allocating them on first use.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"maps"
 	"math"
 	"strconv"
 	"sync"
@@ -66,7 +67,17 @@ func ClientOf(ctx context.Context) *Client { return attemptOf(ctx, "ClientOf").s
 
 // Headers returns the job's headers, as set by [Header] or a [SubmitInterceptor]. Do not modify the
 // map. It panics outside a task.
-func Headers(ctx context.Context) map[string]string { return attemptOf(ctx, "Headers").msg.Headers }
+func Headers(ctx context.Context) map[string]string {
+	headers := attemptOf(ctx, "Headers").msg.Headers
+	if headers[summaryHeader] == "" {
+		return headers
+	} else if len(headers) == 1 {
+		return nil
+	}
+	headers = maps.Clone(headers)
+	delete(headers, summaryHeader)
+	return headers
+}
 
 // Key returns the task's idempotency key, job/step/shard, which is the same in every attempt on
 // every worker. Pass it to external systems so that a side effect is not repeated when a worker

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -57,7 +58,7 @@ func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) 
 		return fmt.Errorf("more than %d bad records: %w", s.limit.Max, r.broken(cause))
 	}
 	if s.store == nil {
-		// The plan task is only sampling. The map tasks will report the record.
+		// This task is only sampling. The map tasks will report the record.
 		return nil
 	}
 	record := skippedRecord{File: r.piece.Path, Column: bad.Column, Reason: bad.Err.Error()}
@@ -98,33 +99,27 @@ func (s *skipper) abort() {
 	}
 }
 
-// gatherSkipped concatenates the bad records of all runs into one file, and enforces the job's
-// limit.
-func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run) (all recordCounts, err error) {
+// gatherSkipped concatenates the bad records of all runs into a file with the given name, and
+// enforces the job's limit.
+func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run, name string) (all recordCounts, err error) {
+	limit := w.Bad
+	var files []string
 	for _, r := range runs {
 		all.Records += r.Tally.Records
 		all.Skipped += r.Tally.Skipped
+		if r.Tally.Skipped > 0 {
+			// A worker of release 0.2 may have dropped the limit from w.
+			limit, files = cmp.Or(limit, r.Split.Work.Bad), append(files, r.Tally.File)
+		}
 	}
 	if all.Skipped == 0 {
 		return recordCounts{}, nil
 	}
-	all.File = fmt.Sprintf("%sskipped-%x.jsonl", w.Dir, sdk.Fence(ctx))
-	to, err := store.Create(ctx, all.File)
+	all.File = name
+	if err = concatenate(ctx, store, name, files); errors.Is(err, fs.ErrNotExist) && exists(ctx, store, name) == nil {
+		err = nil // an earlier attempt has written it, and deleted the temporary files
+	}
 	if err != nil {
-		return all, err
-	}
-	defer to.Abort()
-	limit := w.Bad
-	for _, r := range runs {
-		if r.Tally.Skipped > 0 {
-			// A worker of release 0.2 may have dropped the limit from w.
-			limit = cmp.Or(limit, r.Split.Work.Bad)
-			if _, err := copyFrom(ctx, to, store, r.Tally.File); err != nil {
-				return all, err
-			}
-		}
-	}
-	if err := to.Commit(true); err != nil {
 		return all, err
 	}
 	if limit.Max > 0 && all.Skipped > limit.Max || limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share {
@@ -132,6 +127,20 @@ func gatherSkipped(ctx context.Context, store Store, w workspace, runs []run) (a
 			all.Skipped, all.Records, pathIn(w.Store, all.File)))
 	}
 	return all, nil
+}
+
+func concatenate(ctx context.Context, store Store, name string, files []string) error {
+	to, err := store.Create(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer to.Abort()
+	for _, file := range files {
+		if _, err := copyFrom(ctx, to, store, file); err != nil {
+			return err
+		}
+	}
+	return to.Commit(true)
 }
 
 func copyFrom(ctx context.Context, to io.Writer, store Store, name string) (int64, error) {

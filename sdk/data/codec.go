@@ -80,6 +80,23 @@ func newKeyCodec(t reflect.Type) *untypedCodec {
 	return compositeKeys(t)
 }
 
+// appendDelimited encodes a key so that more can follow without changing its order. Only a string
+// needs an end for that.
+func (c *untypedCodec) appendDelimited(to []byte, key unsafe.Pointer) ([]byte, error) {
+	if c.typ.Kind() == reflect.String {
+		return wire.AppendTerminated(to, *(*string)(key)), nil
+	}
+	return c.append(to, key)
+}
+
+// undelimited returns the usual encoding of a key from appendDelimited.
+func (c *untypedCodec) undelimited(key []byte) []byte {
+	if c.typ.Kind() == reflect.String {
+		return wire.ReadTerminated(key)
+	}
+	return key
+}
+
 // newValueCodec is the non-generic part of valueCodec. It leaves read unset for a composite type.
 func newValueCodec(t reflect.Type) *untypedCodec {
 	if isJSONMarshaler(t) {

@@ -105,6 +105,9 @@ type File struct {
 	// Skipped is set for _skipped.jsonl, the last output file of a job that has skipped bad
 	// records. It is their number.
 	Skipped int64 `json:"skipped,omitempty"`
+	// Machine is set for a local output file of [Reduction.Written]. It names a host that has all the
+	// files.
+	Machine string `json:"machine,omitempty"`
 }
 
 func newFile(path string, size int64) File { return File{Path: path, Size: size, Raw: rawName(path)} }

@@ -31,8 +31,8 @@ const (
 	// AsSpreadsheetCSV is like AsCSV, but puts an apostrophe before a cell that a spreadsheet would
 	// run as a formula. Numbers are unchanged.
 	AsSpreadsheetCSV Layout = "sheet.csv"
-	// AsJSONLines writes {"key":...,"value":...} on each line. Invalid UTF-8 in strings is
-	// replaced.
+	// AsJSONLines writes {"key":...,"value":...} on each line, or only the value of a row with
+	// [NoKey]. Invalid UTF-8 in strings is replaced.
 	AsJSONLines Layout = "jsonl"
 )
 
@@ -58,6 +58,9 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 	if layout == AsJSONLines {
 		documents := json.NewEncoder(to)
 		documents.SetEscapeHTML(false)
+		if row.Field(0).Type == reflect.TypeFor[NoKey]() {
+			return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Field(1).Addr().Interface()) }), nil
+		}
 		return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }), nil
 	}
 	columns := columnsOf(row)

@@ -47,7 +47,7 @@ const maxListingBytes = 1 << 30
 func withListings(ctx context.Context, inputs []Input, hashLimit int64) ([]Input, error) {
 	inputs = slices.Clone(inputs)
 	for i := range inputs {
-		if inputs[i].Pattern == "" {
+		if inputs[i].Pattern == "" || inputs[i].Pattern == tablePlaceholder {
 			continue
 		}
 		files, err := inputs[i].list(ctx)

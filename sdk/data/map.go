@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
@@ -39,6 +40,9 @@ func (p *program) mapSplit(ctx context.Context, s split) (run, error) {
 	if err != nil {
 		return run{}, err
 	}
+	if p.kind == kindMap {
+		return p.runSplit(ctx, store, s, fmt.Sprintf("%spart-%03d-%x", s.Work.Dir, s.N, sdk.Fence(ctx)))
+	}
 	if p.reuse != nil {
 		return p.reuseSplit(ctx, store, s)
 	}
@@ -59,7 +63,7 @@ func (s split) pieces(ctx context.Context, store Store, record reflect.Type) (al
 
 // runSplit maps a split into a file of the given name.
 func (p *program) runSplit(ctx context.Context, store Store, s split, name string) (run, error) {
-	ctx, meter := newMeter(ctx)
+	ctx, meter := newMeter(s.Work.withParams(ctx, store))
 	pieces, err := s.pieces(ctx, store, p.input)
 	if err != nil {
 		return run{}, err
@@ -84,7 +88,7 @@ func (p *program) runSplit(ctx context.Context, store Store, s split, name strin
 		return run{}, err
 	}
 	r.Part = Part(w.Part)
-	return r, to.commit()
+	return r, to.commit(p.kind == kindMap)
 }
 
 // mapPieces runs the mapper over the pieces of a split, and writes its output sorted.
@@ -95,7 +99,12 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 	}
 	m := &mapping{total: sizeOf(pieces)}
 	m.skipper = skipper{store: store, limit: s.Work.Bad, name: s.Work.temporary("skipped-%d-%x", s.N, sdk.Fence(ctx))}
-	out := p.loops.collect(p, m, d)
+	var out mapOutput
+	if p.kind == kindMap {
+		out = p.writeRows(m, w)
+	} else {
+		out = p.loops.collect(p, m, d)
+	}
 	defer out.free()
 	defer m.abort()
 	for i := range pieces {
@@ -108,6 +117,9 @@ func (p *program) mapPieces(ctx context.Context, store Store, s split, pieces []
 	}
 	*c = m.notices
 	c.RecordsEmitted, err = out.finish(w)
+	if p.kind == kindMap {
+		c.RecordsWritten, c.BytesWritten, c.FilesWritten = c.RecordsEmitted, w.RawBytes, min(c.RecordsEmitted, 1)
+	}
 	return m.recordCounts, err
 }
 
@@ -119,8 +131,36 @@ type mapOutput interface {
 
 func (f *userFuncs[In, K, V, Out]) collect(p *program, m *mapping, d spill.Partitioner) mapOutput {
 	c := newCollector[K](p, d, f.combine)
-	f.connect(m, c.emit, &c.err)
+	if f.order != nil {
+		c.buffer.Grouped, c.keys = true, p.runKeys()
+		c.keys.append = p.appendOrdered(f.order(&c.value))
+	}
+	m.records = f.mapper(m, c.emit, &c.err)
 	return c
+}
+
+// appendOrdered returns an encoder of grouped keys, whose second part comes from order.
+func (p *program) appendOrdered(order func() unsafe.Pointer) func([]byte, unsafe.Pointer) ([]byte, error) {
+	return func(to []byte, key unsafe.Pointer) (_ []byte, err error) {
+		start := len(to)
+		if to, err = p.keys.appendDelimited(to, key); err != nil {
+			return to, err
+		}
+		size := len(to) - start
+		to, err = p.order.appendDelimited(to, order())
+		return spill.EndGrouped(to, size), err
+	}
+}
+
+func (f *userFuncs[In, K, V, Out]) forward(m *mapping, emit func(key, value unsafe.Pointer) error) {
+	var failed error
+	var row Row[K, V]
+	m.records = f.mapper(m, func(k K, v V) {
+		if failed == nil {
+			row.Key, row.Value = k, v
+			failed = emit(unsafe.Pointer(&row.Key), unsafe.Pointer(&row.Value))
+		}
+	}, &failed)
 }
 
 // lazyFile is the file of a run. It is created by the first write, so that a worker that is killed
@@ -143,12 +183,12 @@ func (f *lazyFile) Write(b []byte) (int, error) {
 	return f.file.Write(b)
 }
 
-// commit publishes the file without syncing it. A file lost in a power failure is recomputed.
-func (f *lazyFile) commit() error {
+// commit publishes the file. A run need not be durable, because a lost one is recomputed.
+func (f *lazyFile) commit(durable bool) error {
 	if _, err := f.Write(nil); err != nil {
 		return err
 	}
-	return f.file.Commit(false)
+	return f.file.Commit(durable)
 }
 
 func (f *lazyFile) abort() {
@@ -159,8 +199,9 @@ func (f *lazyFile) abort() {
 
 // mapping feeds the records of pieces to a mapper.
 type mapping struct {
-	// records runs the mapper over the records of a reader. It is set by userFuncs.connect.
-	records func(ctx context.Context, from *reader) error
+	records recordLoop
+	// sampler, if set, chooses the records that the mapper gets.
+	sampler *sampler
 	// limit is the maximum number of records to read from each piece, or 0 for all.
 	limit       int
 	done, total int64
@@ -180,28 +221,30 @@ func (m *mapping) piece(ctx context.Context, p *piece) error {
 	if err != nil {
 		return err
 	}
-	err = from.finish(m.records(context.WithValue(ctx, pieceKey{}, p), from))
+	err = from.finish(m.records(context.WithValue(ctx, pieceKey{}, p), from, p.Side))
 	m.done += p.Size
 	m.Records += from.n
 	if from.text != nil {
 		d := &from.text.Decoder
 		m.notices.Add(Counters{LinesIgnored: d.LinesIgnored, CellsReadAsZero: d.CellsReadAsZero, RecordsUnmatched: d.RecordsUnmatched})
-		if d.HeaderWarning != "" && m.limit == 0 { // a sample is read again
+		if d.HeaderWarning != "" && m.store != nil { // a sample is read again
 			sdk.Log(ctx).Warn(d.HeaderWarning, "file", p.Path)
 		}
 	}
-	if err == nil && from.text != nil && from.text.Decoder.SawInvalidUTF8 {
+	if err == nil && m.store != nil && from.text != nil && from.text.Decoder.SawInvalidUTF8 {
 		sdk.Log(ctx).Warn("cells that are not UTF-8 keep their bytes: set ReadOptions.Encoding to convert them", "file", p.Path)
 	}
 	return err
 }
 
-// connect makes m call the mapper with emit. failed must point to the first error of emit.
+// recordLoop runs a mapper over the records of a reader. side is their path in the mapper's type.
+type recordLoop func(ctx context.Context, from *reader, side int) error
+
+// newLoop returns a loop that calls each with emit. failed must point to the first error of emit.
 //
 //go:noinline
-func (f *userFuncs[In, K, V, Out]) connect(m *mapping, emit func(K, V), failed *error) {
-	each := f.each
-	m.records = func(ctx context.Context, from *reader) error {
+func newLoop[In, Emit any](m *mapping, each func(context.Context, In, Emit) error, emit Emit, failed *error) recordLoop {
+	return func(ctx context.Context, from *reader, side int) error {
 		in := new(In)
 		for m.limit == 0 || from.n < int64(m.limit) {
 			if more, err := from.Next(); err != nil {
@@ -216,12 +259,19 @@ func (f *userFuncs[In, K, V, Out]) connect(m *mapping, emit func(K, V), failed *
 					return context.Cause(ctx)
 				}
 			}
+			wanted := m.sampler == nil || m.sampler.takes(from.n)
+			if !wanted && from.text != nil { // other formats expect every row to be read
+				continue
+			}
 			var zero In
 			*in = zero
-			if err := from.Read(target(in, from.piece.Side)); err != nil {
+			if err := from.Read(target(in, side)); err != nil {
 				if err := m.skip(ctx, from, err); err != nil {
 					return err
 				}
+				continue
+			}
+			if !wanted {
 				continue
 			}
 			err := each(ctx, *in, emit)

@@ -99,7 +99,14 @@ func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In
 //go:noinline
 func (o *output) addSteps(name string, parts sdk.Ref[[]partition], folder sdk.Ref[string]) sdk.Ref[[]File] {
 	files := sdk.Each(parts, sdk.NewTask(name+".write", o.write), sdk.StepName("write"))
-	return sdk.Then(sdk.Zip(files, folder), sdk.NewTask(name+".end", o.end), sdk.StepName("end"))
+	end := sdk.NewTask(name+".end", func(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
+		machine := machineOf(in.Second)
+		for i := range in.First {
+			in.First[i].Machine = machine
+		}
+		return o.end(ctx, in)
+	})
+	return sdk.Then(sdk.Zip(files, folder), end, sdk.StepName("end"))
 }
 
 // output exports a table to files in three steps: begin, write for each partition, and end.

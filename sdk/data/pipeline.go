@@ -108,7 +108,7 @@ func Streaming(
 		panic("data: Streaming " + name + " needs a function")
 	}
 	f := new(userFuncs[string, struct{}, struct{}, string])
-	p := f.newProgram(name)
+	p := f.newProgram(name, kindStreaming)
 	p.stream = pipeline
 	return f.declare(p, opts).Workflow
 }

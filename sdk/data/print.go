@@ -28,6 +28,8 @@ const (
 // typeName returns the name of the codec's encoding, for Stored.KeyType or ValueType.
 func (c *untypedCodec) typeName() string {
 	switch t := c.typ; {
+	case t == reflect.TypeFor[NoKey]():
+		return "none"
 	case c.schema != "":
 		return schemaType + c.schema
 	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
@@ -110,14 +112,17 @@ func rowPrinter(to *bufio.Writer, layout Layout, keys, values columnPrinter) fun
 	if layout == AsJSONLines {
 		var doc []byte
 		return func(key, value []byte) (err error) {
-			if doc, err = keys.json(append(doc[:0], `{"key":`...), key); err == nil {
+			if keys.json == nil {
+				doc, err = values.json(doc[:0], value)
+			} else if doc, err = keys.json(append(doc[:0], `{"key":`...), key); err == nil {
 				doc, err = values.json(append(doc, `,"value":`...), value)
+				doc = append(doc, '}')
 			}
 			if !utf8.Valid(doc) {
 				doc = bytes.ToValidUTF8(doc, []byte(`\ufffd`))
 			}
 			if err == nil {
-				_, err = to.Write(append(doc, "}\n"...))
+				_, err = to.Write(append(doc, '\n'))
 			}
 			return err
 		}
@@ -141,7 +146,7 @@ type columnPrinter struct {
 	schema  string
 	columns []string
 	cells   func(to []string, stored []byte) ([]string, error)
-	json    func(to, stored []byte) ([]byte, error)
+	json    func(to, stored []byte) ([]byte, error) // nil for NoKey
 }
 
 var shortForms = map[string]func(column string) columnPrinter{
@@ -162,7 +167,10 @@ func printerFor(name, column string) (columnPrinter, error) {
 	switch {
 	case shortForms[name] != nil && (column == "value" || name != "bytes" && name[0] != '['):
 		return shortForms[name](column), nil
-	case name == "none" && column == "value":
+	case name == "none" && column == "key":
+		return columnPrinter{schema: keyCodec[NoKey]().untyped.schema,
+			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) }}, nil
+	case name == "none":
 		return columnPrinter{
 			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) },
 			json:  func(to, stored []byte) ([]byte, error) { return append(to, "{}"...), checkEmpty(stored) },

@@ -31,8 +31,9 @@ type piece struct {
 	Line  int64             `json:"line,omitempty"`
 	Items []json.RawMessage `json:"items,omitempty"`
 	// Part and Bucket select the rows of a table.
-	Part   *Part `json:"part,omitempty"`
-	Bucket int   `json:"bucket,omitempty"`
+	Part   *Part     `json:"part,omitempty"`
+	Bucket int       `json:"bucket,omitempty"`
+	Scan   scanOrder `json:"scan,omitzero"`
 
 	record reflect.Type // the mapper's; see recordType
 }

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -104,8 +105,8 @@ func (p *program) remap(ctx context.Context, store Store, lost *run, loss int) (
 
 // reduceRuns writes one partition of the result.
 func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, runs []extent) (reduceOutput, error) {
-	ctx, meter := newMeter(ctx)
-	adapt := adapterOf(p.keys, p.values)
+	ctx, meter := newMeter(s.Work.withParams(ctx, store))
+	adapt := adapterOf(p.runKeys(), p.values)
 	if p.stream != nil {
 		adapt = func(*spill.Cursor) {}
 	}
@@ -151,7 +152,7 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 // reduceBuckets reduces the partition's buckets one by one. A Sort copies their records instead.
 func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Merger, w *spill.Writer) error {
 	reduceBucket := spill.CopyRecords
-	if p.reduces {
+	if p.reduces() {
 		reduceBucket = p.loops.reducer(ctx, p)
 	}
 	for bucket := s.From; bucket < s.To; bucket++ {
@@ -165,30 +166,36 @@ func (p *program) reduceBuckets(ctx context.Context, s reduceInput, m *spill.Mer
 
 //go:noinline
 func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func(*spill.Merger, *spill.Writer) error {
-	g := &group[K, V]{ctx: ctx, keys: p.keys.read, values: p.values.withArena().read}
-	values := g.all
+	g := &group[K, V]{ctx: ctx, keys: p.keys, values: p.values.withArena().read, ordered: p.order != nil}
+	reduce, values := f.reduce(), g.all
 	var encoded []byte
 	var out Out
 	return func(m *spill.Merger, w *spill.Writer) error {
 		g.from = m
+		emit := func(row Out) {
+			if g.err != nil {
+				return
+			}
+			out = row
+			if encoded, g.err = p.results.append(encoded[:0], unsafe.Pointer(&out)); g.err == nil {
+				g.err = w.Add(g.key, encoded)
+			}
+			if g.err != nil {
+				g.err = fmt.Errorf("key %v: %w", g.read.key, g.err)
+			}
+		}
 		for m.First() != nil {
 			key, err := g.begin()
 			if err != nil {
 				return err
 			}
-			out, err = f.reduce(ctx, key, values)
+			err = reduce(ctx, key, values, emit)
 			g.end()
 			if g.err != nil { // a result computed from only some of the values is invalid
 				return g.err
 			}
 			if err != nil {
 				return fmt.Errorf("key %v: %w", key, err)
-			}
-			if encoded, err = p.results.append(encoded[:0], unsafe.Pointer(&out)); err != nil {
-				return err
-			}
-			if err := w.Add(g.key, encoded); err != nil {
-				return err
 			}
 		}
 		return nil
@@ -197,15 +204,19 @@ func (f *userFuncs[In, K, V, Out]) reducer(ctx context.Context, p *program) func
 
 // group iterates over the values of one key for a reducer.
 type group[K, V any] struct {
-	ctx          context.Context
-	from         *spill.Merger
-	keys, values func(from []byte, v unsafe.Pointer) error // decoders of K and V
-	key          []byte
-	prefix       uint64
-	at           *spill.Cursor // the next record; nil at the group's end
-	n            int
-	used         bool // the reducer has begun to iterate
-	err          error
+	ctx    context.Context
+	from   *spill.Merger
+	keys   *untypedCodec
+	values func(from []byte, v unsafe.Pointer) error // the decoder of V
+	// If ordered is set, the records of a key are those whose stored keys begin with shared.
+	ordered bool
+	shared  []byte
+	key     []byte
+	prefix  uint64
+	at      *spill.Cursor // the next record; nil at the group's end
+	n       int
+	used    bool // the reducer has begun to iterate
+	err     error
 	// read holds the decoded key and value. Taking the address of local variables instead would
 	// allocate.
 	read struct {
@@ -216,14 +227,26 @@ type group[K, V any] struct {
 
 func (g *group[K, V]) begin() (K, error) {
 	g.at, g.used = g.from.First(), false
-	g.key, g.prefix = append(g.key[:0], g.at.Key...), g.at.Prefix
-	err := g.keys(g.key, unsafe.Pointer(&g.read.key))
+	if g.ordered {
+		g.shared = append(g.shared[:0], spill.GroupOf(g.at.Key)...)
+		g.key = g.keys.undelimited(g.shared)
+	} else {
+		g.key, g.prefix = append(g.key[:0], g.at.Key...), g.at.Prefix
+	}
+	err := g.keys.read(g.key, unsafe.Pointer(&g.read.key))
 	return g.read.key, err
 }
 
 // next advances to the group's next record.
 func (g *group[K, V]) next() {
-	g.at, g.err = g.from.NextOf(g.prefix, g.key)
+	if g.ordered {
+		g.err = g.from.Next()
+		if g.at = g.from.First(); g.at != nil && !bytes.HasPrefix(g.at.Key, g.shared) {
+			g.at = nil
+		}
+	} else {
+		g.at, g.err = g.from.NextOf(g.prefix, g.key)
+	}
 	g.n++
 	if g.n%checkInterval == 0 && g.err == nil {
 		g.err = context.Cause(g.ctx)

@@ -87,7 +87,14 @@ func (p *program) cacheKey(ctx context.Context, store Store, s split, pieces []p
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
 	fmt.Fprintln(to, readersVersion, d.Buckets, p.input, p.keys.typ, p.values.typ, p.combines(),
-		p.keys.schema, p.values.schema)
+		p.runKeys().schema, p.values.schema)
+	if s.Work.Params.isSet() {
+		var params json.RawMessage
+		if err := s.Work.Params.read(ctx, store, &params); err != nil {
+			return "", err
+		}
+		fmt.Fprintf(to, "%s\n", params)
+	}
 	if p.combines() && !isFlat(p.values.typ) {
 		fmt.Fprintln(to, "copied values") // release 0.4 may have cached wrong sums
 	}

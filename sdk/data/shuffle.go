@@ -39,7 +39,7 @@ func (p *program) shuffle(ctx context.Context, runs []run) ([]reduceInput, error
 	if err != nil {
 		return nil, err
 	}
-	if w.Skipped, err = gatherSkipped(ctx, store, w, runs); err != nil {
+	if w.Skipped, err = gatherSkipped(ctx, store, w, runs, fmt.Sprintf("%sskipped-%x.jsonl", w.Dir, sdk.Fence(ctx))); err != nil {
 		return nil, err
 	}
 	list := valueWriter{name: w.temporary("runs-%x", sdk.Fence(ctx))}

@@ -30,6 +30,10 @@ type Source[In any] struct {
 	SplitBytes int64 `json:"split_bytes,omitempty"`
 	// Bad is set by [Source.SkipBad].
 	Bad BadRecords `json:"bad_records,omitzero"`
+	// Params is set by [Source.Given].
+	Params []Argument `json:"params,omitempty"`
+	// Table is set by [From].
+	Table *Stored `json:"table,omitempty"`
 }
 
 // Input is one component of a [Source], as stored with the job.
@@ -88,16 +92,30 @@ func (s Source[In]) And(more Source[In]) Source[In] {
 
 // sourceSpec is a Source without its type parameter.
 type sourceSpec struct {
-	Inputs     []Input
-	SplitBytes int64
-	Bad        BadRecords
+	Inputs     []Input    `json:"inputs"`
+	SplitBytes int64      `json:"split_bytes,omitempty"`
+	Bad        BadRecords `json:"bad_records,omitzero"`
+	Params     []Argument `json:"params,omitempty"`
+	Table      *Stored    `json:"table,omitempty"`
+}
+
+// inputs returns a copy of the inputs, with Table in the place of its placeholder.
+func (s *sourceSpec) inputs() []Input {
+	all := slices.Clone(s.Inputs)
+	for i := range all {
+		if all[i].Pattern == tablePlaceholder && s.Table != nil {
+			all[i].Pattern, all[i].Table = "", s.Table
+		}
+	}
+	return all
 }
 
 // add makes s the union of itself and another source. It does not modify the array of s.Inputs.
 //
 //go:noinline
 func (s *sourceSpec) add(more *sourceSpec) {
-	s.Inputs = append(s.Inputs[:len(s.Inputs):len(s.Inputs)], more.Inputs...)
+	s.Inputs, s.Table = append(s.inputs(), more.inputs()...), nil
+	s.Params = slices.Concat(s.Params, more.Params)
 	s.SplitBytes = cmp.Or(s.SplitBytes, more.SplitBytes)
 	s.Bad = cmp.Or(s.Bad, more.Bad)
 }
@@ -110,14 +128,15 @@ type Either[A, B any] struct {
 
 // Both returns the union of two sources of different types. It can be nested.
 func Both[A, B any](a Source[A], b Source[B]) Source[Either[A, B]] {
-	both := Source[Either[A, B]]{SplitBytes: cmp.Or(a.SplitBytes, b.SplitBytes), Bad: cmp.Or(a.Bad, b.Bad)}
-	for side, inputs := range [][]Input{a.Inputs, b.Inputs} {
-		for _, in := range inputs {
-			in.Side = 2*in.Side + side + 1
-			both.Inputs = append(both.Inputs, in)
+	both := sourceSpec(a)
+	both.add((*sourceSpec)(&b))
+	for i := range both.Inputs {
+		in := &both.Inputs[i]
+		if in.Side = 2*in.Side + 1; i >= len(a.Inputs) {
+			in.Side++
 		}
 	}
-	return both
+	return Source[Either[A, B]](both)
 }
 
 // side allocates A if n is 1, and otherwise B, and returns the pointer to it.

@@ -15,6 +15,8 @@ const (
 	minSplitBytes = 1 << 20
 	maxSplitBytes = 32 << 20
 	minBuckets    = 64
+	// largeInputBytes is the size from which the input of a Group gets maxPartitions buckets.
+	largeInputBytes = 1 << 30
 	// Reducers pay for more than maxMerged runs, so splits first grow to largeSplitBytes. Then they
 	// multiply up to maxSplits, because each reducer reads from every run.
 	largeSplitBytes = 128 << 20
@@ -37,7 +39,7 @@ func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (range
 		if err != nil {
 			return nil, err
 		}
-		if r.text.Whole() || numbered || baseFormat(whole.Format) == "csv" {
+		if r.text.Whole() || needsScan(whole.Format, numbered) {
 			cutter := r.Rows.(interface {
 				Cut(size int64) ([]text.Range, error)
 			})
@@ -53,6 +55,11 @@ func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (range
 		ranges = append(ranges, text.Range{From: at, To: min(at+size, whole.Size)})
 	}
 	return ranges, nil
+}
+
+// needsScan reports whether cutFile reads a whole file.
+func needsScan(format string, numbered bool) bool {
+	return baseFormat(format) == "csv" || numbered && isText(format)
 }
 
 // cuttable reports whether a piece can be read from any offset.
@@ -99,6 +106,12 @@ type splitter struct {
 	empty          int64 // files that are in no split
 	ignored        int64 // system files
 	record         reflect.Type
+	found          [][]listedFile // for each input
+
+	// deferScans leaves whole, for a scan task, the files that must be read to be cut. cuts has the
+	// results of those tasks.
+	deferScans bool
+	cuts       map[string]fileCut
 }
 
 func (c *splitter) add(p piece, weight int64) {
@@ -149,6 +162,7 @@ func (c *splitter) cut(ctx context.Context, inputs []Input, asked int64) ([][]pi
 			total += in.Table.Bytes
 		}
 	}
+	c.found = found
 	c.size = splitSize(total, asked, c.combined && !c.stable)
 	if c.stable {
 		// Round down to a power of two, so that the size changes only when the input doubles.
@@ -192,8 +206,17 @@ func (c *splitter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp)
 		// With a fixed size, appending to a file changes only its last split.
 		size = c.size
 	}
-	ranges, err := cutFile(ctx, whole, size, c.numbered)
 	c.end()
+	if c.deferScans && needsScan(in.Format, c.numbered) {
+		whole.Scan.Cut = size
+		c.add(whole, f.Size)
+		return nil
+	}
+	var err error
+	ranges := c.cuts[whole.fileID()].rangesFor(ctx, whole)
+	if ranges == nil {
+		ranges, err = cutFile(ctx, whole, size, c.numbered)
+	}
 	for _, r := range ranges {
 		p := whole
 		p.From, p.Size = r.From, r.To-r.From

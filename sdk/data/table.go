@@ -95,6 +95,43 @@ func (t Table[K, V]) Source() Source[Row[K, V]] {
 	return Source[Row[K, V]]{Inputs: []Input{{Format: "table", Table: &t.Stored}}}
 }
 
+// From is [Table.Source] for a workflow's graph: it makes one job's table the input of the next. It
+// runs no task and copies no data.
+func From[K comparable, V any](table sdk.Ref[Table[K, V]]) sdk.Ref[Source[Row[K, V]]] {
+	return recast[Source[Row[K, V]]](sourceOf(recast[*Stored](table)))
+}
+
+// tablePlaceholder is the pattern of the input that stands for Source.Table, because a graph cannot
+// put a result into a list. It makes a worker of release 0.4 fail instead of reading nothing.
+const tablePlaceholder = "needs-release-0.5://"
+
+//go:noinline
+func sourceOf(table sdk.Ref[*Stored]) sdk.Ref[sourceSpec] {
+	return sdk.Join(sdk.Into(table, func(s *sourceSpec) **Stored { return &s.Table }),
+		sdk.Into(sdk.Const(table, []Input{{Format: "table", Pattern: tablePlaceholder}}), func(s *sourceSpec) *[]Input { return &s.Inputs }))
+}
+
+// Lookup reads a small table into a map. With [PreparedParam], that is a broadcast join. It is an
+// error if a key has several rows. As in any Go map, a key that is a time must be looked up in UTC.
+func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
+	if t.Bytes > maxLookupBytes {
+		return nil, sdk.Permanent(fmt.Errorf("a table of %d bytes is too large for a lookup: use data.Join", t.Bytes))
+	}
+	all := make(map[K]V, min(max(t.Rows, 0), 1<<20))
+	for row, err := range t.All(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		before := len(all)
+		if all[row.Key] = row.Value; len(all) == before {
+			return nil, sdk.Permanent(fmt.Errorf("the table has several rows with the key %.100q: use data.Join", fmt.Sprint(row.Key)))
+		}
+	}
+	return all, nil
+}
+
+const maxLookupBytes = 1 << 30
+
 // Remove deletes the table's files now, even if a job still needs them. Otherwise they are deleted
 // after the last job that holds the table is purged.
 func (t Table[K, V]) Remove(ctx context.Context) error { return t.remove(ctx) }
@@ -201,26 +238,33 @@ func (t Table[K, V]) Top(ctx context.Context, n int, compare func(a, b V) int) (
 }
 
 // Partial returns the partitions that a running or failed job has finished so far. Each row is
-// final; the keys of unfinished partitions are absent. The table is empty until the map phase is
-// done.
+// final; the keys of unfinished partitions are absent. Except for a [Map], the table is empty until
+// the map phase is done.
 func (r *Reduction[In, K, V, Out]) Partial(ctx context.Context, c *sdk.Client, job string) (Table[K, Out], error) {
 	t, err := r.program.partial(ctx, c, job)
 	return Table[K, Out]{t}, err
 }
 
 func (p *program) partial(ctx context.Context, c *sdk.Client, job string) (Stored, error) {
-	var doc bytes.Buffer
-	var made []reduceOutput
-	err := c.ReadPartial(ctx, job, "reduce", &doc)
-	if err == nil {
-		err = json.Unmarshal(doc.Bytes(), &made)
+	if p.kind == kindMap {
+		runs, err := readPartial[run](ctx, c, job, "map")
+		return p.table(partsOf(runs, recordCounts{})), err
 	}
+	made, err := readPartial[reduceOutput](ctx, c, job, "reduce")
 	return p.table(made), err
+}
+
+func readPartial[T any](ctx context.Context, c *sdk.Client, job, step string) (results []T, err error) {
+	var doc bytes.Buffer
+	if err = c.ReadPartial(ctx, job, step, &doc); err == nil {
+		err = json.Unmarshal(doc.Bytes(), &results)
+	}
+	return results, err
 }
 
 // table assembles the table from the results of the reduce tasks.
 func (p *program) table(made []reduceOutput) Stored {
-	t := Stored{Ordered: !p.reduces, Parts: []Part{}, KeyType: p.keys.typeName(), ValueType: p.results.typeName()}
+	t := Stored{Ordered: !p.reduces(), Parts: []Part{}, KeyType: p.keys.typeName(), ValueType: p.results.typeName()}
 	if p.stream != nil {
 		t.ValueType = lineType
 	}
@@ -264,14 +308,21 @@ func (p *program) finish(ctx context.Context, made []reduceOutput) (Stored, erro
 	if err := store.Remove(ctx, w.Dir+"tmp/"); err != nil {
 		return t, err
 	}
+	if w.Scanned {
+		if err := store.Remove(ctx, scanDir(ctx)); err != nil {
+			return t, err
+		}
+	}
 	// Delete the output of failed attempts.
+	kept := map[string]bool{w.Skipped.File: true, w.Dir + inputsFile: true}
+	for _, part := range t.Parts {
+		kept[part.Name] = true
+	}
 	for e, err := range store.List(ctx, w.Dir) {
 		if err != nil {
 			return t, err
 		}
-		mine := e.Name == w.Skipped.File || e.Name == w.Dir+inputsFile ||
-			slices.ContainsFunc(t.Parts, func(p Part) bool { return p.Name == e.Name })
-		if !mine && strings.HasPrefix(e.Name, w.Dir) {
+		if !kept[e.Name] && strings.HasPrefix(e.Name, w.Dir) {
 			if err := store.Remove(ctx, e.Name); err != nil {
 				return t, err
 			}

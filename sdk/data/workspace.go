@@ -24,7 +24,9 @@ type workspace struct {
 	// Bounds holds the range boundaries of a Sort.
 	Bounds  storedValue  `json:"bounds,omitzero"`
 	Bad     BadRecords   `json:"bad,omitzero"`
-	Skipped recordCounts `json:"skipped,omitzero"` // known once all splits are mapped
+	Skipped recordCounts `json:"skipped,omitzero"`  // known once all splits are mapped
+	Params  storedValue  `json:"params,omitzero"`   // paramValues
+	Scanned bool         `json:"scanned,omitempty"` // scanDir may have files
 }
 
 // marker is a file that the plan task writes. Other tasks look for it to verify that they reach the

@@ -69,16 +69,11 @@ var round = data.MapReduce("round",
 		return p, nil
 	})
 
-// again turns the result of a round into the input of the next.
-var again = sdk.NewTask("again", func(_ context.Context, pages data.Table[string, Page]) (data.Source[data.Row[string, Page]], error) {
-	return pages.Source(), nil
-})
-
 // PageRank runs ten rounds in one job. A MapReduce can be a step of a workflow.
 var PageRank = sdk.NewWorkflow("pagerank", func(files sdk.Ref[data.Source[data.File]]) sdk.Ref[data.Table[string, Page]] {
 	pages := sdk.Then(files, graph)
 	for range 10 {
-		pages = sdk.Then(sdk.Then(pages, again), round)
+		pages = sdk.Then(data.From(pages), round)
 	}
 	return pages
 })

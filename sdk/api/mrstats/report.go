@@ -16,7 +16,7 @@ const (
 	maxResults = 10_000
 )
 
-// MapReduce is one map-reduce in a job, which may have several.
+// MapReduce is one map-reduce in a job, which may have several. A data.Map has no Shuffle and Reduce.
 type MapReduce struct {
 	Name                               string // as declared
 	Plan, Map, Shuffle, Reduce, Finish *apiv1.StepStatus
@@ -30,16 +30,18 @@ func Find(job *apiv1.JobStatus) (found []MapReduce) {
 		if !isTask || !isStep {
 			continue
 		}
-		step := func(phase string) *apiv1.StepStatus {
+		step := func(phase, task string) *apiv1.StepStatus {
 			for _, s := range job.GetSteps() {
-				if s.GetName() == prefix+phase && s.GetTask() == name+"."+phase {
+				if s.GetName() == prefix+phase && s.GetTask() == name+"."+task {
 					return s
 				}
 			}
 			return nil
 		}
-		m := MapReduce{name, plan, step("map"), step("shuffle"), step("reduce"), step("finish")}
+		m := MapReduce{name, plan, step("map", "map"), step("shuffle", "shuffle"), step("reduce", "reduce"), step("finish", "finish")}
 		if !slices.Contains(m.steps(), nil) {
+			found = append(found, m)
+		} else if m.Map, m.Finish = step("map", "rows"), step("finish", "collect"); m.Map != nil && m.Finish != nil {
 			found = append(found, m)
 		}
 	}
@@ -74,7 +76,7 @@ type Report struct {
 // Phase is a step of a map-reduce.
 type Phase struct {
 	Name  string `json:"name"`
-	Step  string `json:"step"` // its name in the job
+	Step  string `json:"step"` // its name in the job; "" if it has none
 	State string `json:"state"`
 	Done  uint64 `json:"done"` // tasks
 	Total uint64 `json:"total"`
@@ -119,7 +121,7 @@ func (m MapReduce) Report(results Results) (Report, error) {
 	r := Report{Name: m.Name}
 	var lists [4][]item
 	for i, s := range m.steps() {
-		name := s.GetTask()[len(m.Name)+1:]
+		name := [...]string{"plan", "map", "shuffle", "reduce", "finish"}[i]
 		r.Phases = append(r.Phases, Phase{Name: name, Step: s.GetName(), State: s.GetState(), Done: s.GetSucceeded(), Total: s.GetTotal()})
 		if i == len(lists) || s.GetSucceeded() == 0 || i < 2 && m.Map.GetTotal() > maxResults {
 			continue

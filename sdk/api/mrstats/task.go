@@ -31,6 +31,7 @@ type Counters struct {
 	LinesIgnored     int64 `json:"lines_ignored,omitempty"`      // blank rows, titles, and empty lines before sum
 	CellsReadAsZero  int64 `json:"cells_read_as_zero,omitempty"` // text such as n/a in a field that cannot be nil
 	RecordsUnmatched int64 `json:"records_unmatched,omitempty"`  // JSON documents without any of the struct's fields
+	InputsDiffering  int64 `json:"inputs_differing,omitempty"`   // patterns that matched other files for the submitter
 }
 
 // Add adds other counters to c. A user's counter stops at the limits of int64; its job fails then.
@@ -47,6 +48,7 @@ func (c *Counters) Add(other Counters) {
 	c.LinesIgnored += other.LinesIgnored
 	c.CellsReadAsZero += other.CellsReadAsZero
 	c.RecordsUnmatched += other.RecordsUnmatched
+	c.InputsDiffering += other.InputsDiffering
 	if c.User == nil && len(other.User) > 0 {
 		c.User = map[string]int64{}
 	}
@@ -105,5 +107,6 @@ func (c Counters) Notices() []Counter {
 		{Name: "blank or title lines ignored", Value: c.LinesIgnored},
 		{Name: "cells such as n/a read as zero", Value: c.CellsReadAsZero},
 		{Name: "documents that match no field", Value: c.RecordsUnmatched},
+		{Name: "inputs that differ from the submitter's", Value: c.InputsDiffering},
 	}, func(counter Counter) bool { return counter.Value == 0 })
 }

@@ -168,12 +168,12 @@ func checkChange(t *testing.T, s *store) {
 	}
 }
 
-func TestJob_RetriesOnlyTransientErrors(t *testing.T) {
+func TestJob_RetriesWhatMaySucceedLaterOrElsewhere(t *testing.T) {
 	for _, c := range []struct {
 		status int
 		code   string
 		fails  bool
-	}{{403, "SignatureDoesNotMatch", true}, {404, "NoSuchBucket", true}, {503, "SlowDown", false}} {
+	}{{403, "SignatureDoesNotMatch", false}, {404, "NoSuchBucket", true}, {503, "SlowDown", false}} {
 		t.Setenv(data.AddressVariable, t.TempDir())
 		t.Setenv("AWS_MAX_ATTEMPTS", "1")
 		var refused atomic.Bool // only once, so that a second attempt of the task would succeed

@@ -1,5 +1,27 @@
 package link
 
+import (
+	"context"
+	"log/slog"
+)
+
+// Package data sets these, if the program imports it.
+var (
+	// SummarizeInputs describes the local files that a job's input names, or returns "".
+	SummarizeInputs func(ctx context.Context, input any) string
+	// CheckResult logs the warnings about a job that an *sdk.Client has awaited. result points to its
+	// result, and summarized reports that the client has submitted it with a summary.
+	CheckResult func(ctx context.Context, client any, log *slog.Logger, job string, result any, summarized bool)
+)
+
+// Package sdk sets these.
+var (
+	// InputSummary returns the result of SummarizeInputs for the running task's job.
+	InputSummary func(ctx context.Context) string
+	// IsPermanent reports whether an error wraps one from sdk.Permanent.
+	IsPermanent func(err error) bool
+)
+
 // The errors of a misconfigured data store contain one of these texts. Await logs such an error at
 // once, because the retries take minutes.
 const (

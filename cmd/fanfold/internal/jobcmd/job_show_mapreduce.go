@@ -53,9 +53,12 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	rows.Add()
 	rows.Add("map-reduce", r.Name)
 	for _, p := range r.Phases {
-		if p.Name == "map" || p.Name == "reduce" {
+		if p.Name == "map" || p.Name == "reduce" && p.Step != "" {
 			rows.Add(p.Name+" phase", phaseText(p))
 		}
+	}
+	if r.Counters.InputsDiffering > 0 {
+		rows.Add("warning", "the workers' input files differ from those that the submitter saw: `fanfold logs` has the patterns")
 	}
 	if r.Incomplete {
 		rows.Add("note", "some tasks are not counted: their results are encoded, too many, or from release 0.2")

@@ -3,6 +3,7 @@ package spill
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"math/bits"
 	"slices"
 
@@ -116,7 +117,18 @@ type Partitioner struct {
 	// Bounds holds the Buckets-1 range boundaries in ascending order. It is nil for hash
 	// partitioning.
 	Bounds [][]byte
+	// Grouped means that keys are those of EndGrouped, and only their groups are hashed.
+	Grouped bool
 }
+
+// EndGrouped completes a key for a secondary sort: a group of the given size, followed by the order
+// within it. Neither may be a prefix of another of its kind.
+func EndGrouped(key []byte, groupSize int) []byte {
+	return binary.BigEndian.AppendUint32(key, uint32(groupSize))
+}
+
+// GroupOf returns the group of a key from EndGrouped.
+func GroupOf(key []byte) []byte { return key[:binary.BigEndian.Uint32(key[len(key)-4:])] }
 
 // Hashed reports whether keys are spread over several buckets by hash. If so, the first byte of a
 // sortEntry's prefix is its bucket.
@@ -124,6 +136,9 @@ func (d *Partitioner) Hashed() bool { return d.Bounds == nil && d.Buckets > 1 }
 
 // BucketOf returns the bucket of a key under hash partitioning.
 func (d *Partitioner) BucketOf(key []byte) int {
+	if d.Grouped {
+		key = GroupOf(key)
+	}
 	bucket, _ := bits.Mul64(xxhash.Sum64(key), uint64(d.Buckets))
 	return int(bucket)
 }

@@ -58,13 +58,13 @@ func (n *Type) AppendKey(to []byte, p unsafe.Pointer) (_ []byte, err error) {
 	case kindFloat64:
 		to = binary.BigEndian.AppendUint64(to, OrderedBits(*(*float64)(p)))
 	case kindString:
-		to = appendTerminated(to, *(*string)(p))
+		to = AppendTerminated(to, *(*string)(p))
 	case kindTime:
 		t := (*time.Time)(p)
 		to = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(to, uint64(t.Unix())^1<<63), uint32(t.Nanosecond()))
 	case kindJSON, kindBinary:
 		doc, err := n.marshal(p)
-		return appendTerminated(to, doc), err
+		return AppendTerminated(to, doc), err
 	case kindPointer:
 		p = *(*unsafe.Pointer)(p)
 		if p == nil {
@@ -81,7 +81,11 @@ func (n *Type) AppendKey(to []byte, p unsafe.Pointer) (_ []byte, err error) {
 	return to, err
 }
 
-func appendTerminated[T string | []byte](to []byte, text T) []byte {
+// ReadTerminated is the inverse of AppendTerminated.
+func ReadTerminated(from []byte) []byte { return (&source{rest: from}).terminated() }
+
+// AppendTerminated encodes a string as a field of a key.
+func AppendTerminated[T string | []byte](to []byte, text T) []byte {
 	for i := range len(text) {
 		to = append(to, text[i])
 		if text[i] == 0 {

@@ -1,0 +1,77 @@
+package data
+
+import (
+	"context"
+	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/spill"
+)
+
+// NoKey is the key of plain rows, such as those of a [Map]. Output files have only their values.
+type NoKey struct{}
+
+// Map declares a job without a shuffle or a reducer, to filter or convert files. The table has the
+// emitted rows in input order, with a partition for each split that has any. Combine, Partitions
+// and Reuse do not apply to it, and panic. The other rules are those of [MapReduce].
+func Map[In, Out any](name string,
+	each func(ctx context.Context, in In, emit func(Out)) error, opts ...sdk.WorkflowOption,
+) *Reduction[In, NoKey, Out, Out] {
+	if each == nil {
+		panic("data: Map " + name + " needs a function")
+	}
+	f := &userFuncs[In, NoKey, Out, Out]{mapper: func(m *mapping, emit func(NoKey, Out), failed *error) recordLoop {
+		return newLoop(m, each, func(row Out) { emit(NoKey{}, row) }, failed)
+	}}
+	return f.declare(f.newProgram(name, kindMap), opts)
+}
+
+// writeRows connects m to the mapper, whose rows go straight to w.
+func (p *program) writeRows(m *mapping, w *spill.Writer) mapOutput {
+	w.SetSchemas(p.keys.schema, p.values.schema)
+	var encoded []byte
+	p.loops.forward(m, func(_, row unsafe.Pointer) (err error) {
+		if encoded, err = p.values.append(encoded[:0], row); err != nil {
+			return err
+		}
+		return w.Add(nil, encoded)
+	})
+	return writtenRows{}
+}
+
+// writtenRows is the mapOutput of a Map, which buffers nothing.
+type writtenRows struct{}
+
+func (writtenRows) finish(w *spill.Writer) (int64, error) {
+	err := w.EndBucket()
+	return sum(w.Part.Rows), err
+}
+
+func (writtenRows) free() {}
+
+// collectParts is the last task of a Map, whose runs are the parts of its table.
+func (p *program) collectParts(ctx context.Context, runs []run) (Stored, error) {
+	if len(runs) == 0 {
+		return p.table(nil), nil
+	}
+	// The store is not verified, because an earlier attempt may have deleted the marker.
+	w := runs[0].Split.Work
+	store, err := openStore(w.Store)
+	if err != nil {
+		return Stored{}, err
+	}
+	skipped, err := gatherSkipped(ctx, store, w, runs, w.Dir+"skipped.jsonl")
+	if err != nil {
+		return Stored{}, err
+	}
+	return p.finish(ctx, partsOf(runs, skipped))
+}
+
+func partsOf(runs []run, skipped recordCounts) []reduceOutput {
+	parts := make([]reduceOutput, len(runs))
+	for i, r := range runs {
+		parts[i] = reduceOutput{Work: r.Split.Work, Part: r.Part, Stats: r.Stats}
+		parts[i].Work.Skipped = skipped
+	}
+	return parts
+}

@@ -1,0 +1,181 @@
+package data
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
+)
+
+// Cutting a CSV file and sampling the keys of a Sort both read records, so parallel tasks do that
+// before the plan:
+//
+//	list -> scan (each) -> plan -> map (each) -> ...
+//
+// The scans leave their results in the store, and the plan treats them as a cache: it computes what
+// is missing or out of date. That keeps release 0.4 working. Its graphs have no scans, and its
+// workers, for which "list" is the plan of an empty source, order none and read none.
+
+const listStep = "list"
+
+func scanDir(ctx context.Context) string { return dirOf(ctx, "scans") }
+
+// scanOrder says what a scan task does with a piece.
+type scanOrder struct {
+	// Cut is the size of the ranges to cut the file into, or 0.
+	Cut int64 `json:"cut,omitempty"`
+	// The piece is sampled every Step bytes from the offset First, unless Step is 0.
+	First int64 `json:"first,omitempty"`
+	Step  int64 `json:"step,omitempty"`
+}
+
+// scanResult is what scan tasks have found. It is stored as JSON, followed by a checksum.
+type scanResult struct {
+	Cuts    map[string]fileCut `json:"cuts"` // by piece.fileID
+	Sampled bool               `json:"sampled"`
+	Keys    []weightedKey      `json:"keys"`
+}
+
+// fileCut is the result of cutFile for one version of a file.
+type fileCut struct {
+	Stamp  stamp        `json:"stamp"`
+	Ranges []text.Range `json:"ranges"`
+}
+
+// fileID identifies a file with everything that decides where its rows begin.
+func (p *piece) fileID() string {
+	return fmt.Sprintf("%q %s %v %#v", p.Path, p.Format, p.recordType(), p.Options.internal())
+}
+
+// rangesFor returns the ranges if the file is unchanged or has only grown, and otherwise nil.
+func (c fileCut) rangesFor(ctx context.Context, whole piece) []text.Range {
+	if len(c.Ranges) == 0 || c.Stamp == *whole.Stamp {
+		return c.Ranges
+	}
+	// Growth could change the dialect that is detected in a small file.
+	if c.Stamp.Sample == 0 || whole.Size <= c.Stamp.Size || c.Stamp.Size < minSplitBytes {
+		return nil
+	}
+	whole.Stamp = &c.Stamp
+	if in, err := openInput(ctx, &whole); err != nil || in.close() != nil {
+		return nil
+	}
+	ranges := slices.Clone(c.Ranges)
+	ranges[len(ranges)-1].To = whole.Size
+	return ranges
+}
+
+// addScans adds the steps "list" and "scan". A scan may fail: the plan or a map task then meets the
+// same error, under the job's own rules for retries and tolerated failures.
+func (p *program) addScans(in sdk.Ref[sourceSpec], plan *sdk.Task[planInput, []split]) sdk.Anchor {
+	wrapped := sdk.Join(sdk.Into(in, func(in *planInput) *sourceSpec { return &in.List }))
+	return sdk.EachSettled(sdk.Then(wrapped, plan, sdk.StepName(listStep)), sdk.NewTask(p.name+".scan", p.scan),
+		sdk.StepName("scan"), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 4, First: 250 * time.Millisecond, CrashLimit: 10}))
+}
+
+func (pl *planner) mayScan() bool {
+	return pl.kind == kindSort || slices.ContainsFunc(pl.source.Inputs, func(in Input) bool { return needsScan(in.Format, pl.splitter.numbered) })
+}
+
+// listScans returns the inputs of the scan tasks.
+func (p *program) listScans(ctx context.Context, in sourceSpec) ([]split, error) {
+	pl, err := p.newPlanner(ctx, in, scanDir(ctx))
+	if err != nil || !pl.mayScan() {
+		return nil, err
+	}
+	pl.splitter.deferScans = true
+	all, err := pl.splitter.cut(ctx, pl.source.Inputs, in.SplitBytes)
+	if err != nil {
+		return nil, err
+	}
+	if p.kind == kindSort {
+		if bounds, err := pl.cachedBounds(ctx, all); err != nil {
+			return nil, err
+		} else if bounds == nil {
+			orderSamples(all, placesPerBucket*pl.work.Buckets)
+		}
+	}
+	var scans [][]piece
+	for _, pieces := range all {
+		if pieces = slices.DeleteFunc(pieces, func(p piece) bool { return p.Scan == scanOrder{} }); len(pieces) > 0 {
+			scans = append(scans, pieces)
+		}
+	}
+	if len(scans) == 0 {
+		return nil, nil
+	}
+	return pl.writeSplits(ctx, scans)
+}
+
+// scan is the scan task.
+func (p *program) scan(ctx context.Context, s split) (none struct{}, _ error) {
+	store, err := s.Work.open(ctx)
+	if err != nil {
+		return none, err
+	}
+	pieces, err := s.pieces(ctx, store, p.input)
+	if err != nil {
+		return none, err
+	}
+	result := scanResult{Cuts: map[string]fileCut{}}
+	for _, file := range pieces {
+		result.Sampled = result.Sampled || file.Scan.Step > 0
+		if file.Scan.Cut > 0 {
+			ranges, err := cutFile(ctx, file, file.Scan.Cut, true)
+			if err != nil {
+				return none, err
+			}
+			result.Cuts[file.fileID()] = fileCut{*file.Stamp, ranges}
+		}
+	}
+	if result.Keys, err = p.sampleSplit(s.Work.withParams(ctx, store), s.N, pieces); err != nil {
+		return none, err
+	}
+	doc, err := json.Marshal(result)
+	if err != nil {
+		return none, err
+	}
+	return none, write(ctx, store, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
+}
+
+// readScans merges the results of the scan tasks, except for lost ones.
+func readScans(ctx context.Context, store Store) (all scanResult, err error) {
+	var names []string
+	for e, err := range store.List(ctx, scanDir(ctx)+"scan-") {
+		if err != nil {
+			return all, fmt.Errorf("read the store: %w", err)
+		}
+		names = append(names, e.Name)
+	}
+	results := make([]scanResult, len(names))
+	err = concurrently(len(names), func(i int) error { return results[i].read(ctx, store, names[i]) })
+	all.Cuts = map[string]fileCut{}
+	for _, r := range results {
+		maps.Copy(all.Cuts, r.Cuts)
+		all.Keys, all.Sampled = append(all.Keys, r.Keys...), all.Sampled || r.Sampled
+	}
+	return all, err
+}
+
+func (r *scanResult) read(ctx context.Context, store Store, name string) error {
+	file, err := store.Read(ctx, name, 0, -1)
+	if isLost(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer file.Close()
+	doc, err := io.ReadAll(file)
+	if end := len(doc) - 4; err == nil && end > 0 && binary.BigEndian.Uint32(doc[end:]) == crc32.Checksum(doc[:end], castagnoli) {
+		return json.Unmarshal(doc[:end], r)
+	}
+	return err
+}

@@ -1,0 +1,165 @@
+package data
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+)
+
+// Workers may have an outdated copy of a local input. Inputs that only they have must work too, so a
+// difference from the submitter's files is a warning. The submitter's summary travels in a header,
+// because in the input it would change unique keys.
+
+const (
+	maxSummaries = 16
+	// summarizedContents is of how many files a summary covers both ends, besides name and size.
+	summarizedContents = 64
+	// maxCheckedJobs is how many jobs of a family Await examines.
+	maxCheckedJobs = 16
+	// checkTimeout limits what the checks add to Submit and Await.
+	checkTimeout = 2 * time.Second
+)
+
+func init() { link.SummarizeInputs, link.CheckResult = summarizeInputs, checkResult }
+
+// summary describes the files that match a pattern.
+type summary struct {
+	Files int    `json:"files"`
+	Hash  uint64 `json:"hash"`
+	Taken int64  `json:"taken"` // Unix milliseconds
+}
+
+func summarize(files []Entry) summary {
+	sum := xxhash.New()
+	for i, f := range files {
+		fmt.Fprintf(sum, "%q %d ", f.Name, f.Size)
+		if i >= summarizedContents {
+			continue
+		}
+		if file, err := os.Open(f.Name); err == nil {
+			fmt.Fprintln(sum, sampleOf(file, f.Size))
+			_ = file.Close()
+		}
+	}
+	return summary{Files: len(files), Hash: sum.Sum64()}
+}
+
+// summarizeInputs returns the summaries of the local inputs that this machine has, by the hash of
+// their patterns, or "".
+func summarizeInputs(ctx context.Context, input any) string {
+	timeout := checkTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)/10)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	all, began := map[uint64]summary{}, time.Now()
+	jsontype.Visit(input, func(in Input) {
+		if in.Pattern == "" || in.Listing != "" || strings.Contains(in.Pattern, "://") || len(all) == maxSummaries || ctx.Err() != nil {
+			return
+		}
+		if files, err := Find(ctx, in.Pattern); err == nil {
+			s := summarize(files)
+			s.Taken = began.UnixMilli()
+			all[xxhash.Sum64String(in.Pattern)] = s
+		}
+	})
+	doc, err := json.Marshal(all)
+	if err != nil || len(all) == 0 {
+		return ""
+	}
+	return string(doc)
+}
+
+// countDiffering returns how many inputs differ from the submitter's, including those of the tables
+// that the job reads. found has this worker's files for each input.
+func countDiffering(ctx context.Context, source sourceSpec, found [][]listedFile) (n int64) {
+	jsontype.Visit(source, func(t Stored) { n = max(n, t.Counters.InputsDiffering) })
+	var submitted map[uint64]summary
+	if json.Unmarshal([]byte(link.InputSummary(ctx)), &submitted) != nil {
+		return n
+	}
+	for i, in := range source.Inputs {
+		theirs, ok := submitted[xxhash.Sum64String(in.Pattern)]
+		if !ok {
+			continue
+		}
+		files, newest := make([]Entry, len(found[i])), int64(0)
+		for j, f := range found[i] {
+			files[j], newest = Entry{Name: string(f.Name), Size: f.Stamp.Size}, max(newest, f.Stamp.Changed)
+		}
+		// Files that were written since the submission, such as logs, are not outdated. The clock
+		// of a file system may lag by a tick.
+		newer := len(files) >= theirs.Files && newest/1e6 >= theirs.Taken-10
+		if !newer && summarize(files).Hash != theirs.Hash {
+			n++
+			sdk.Log(ctx).Warn("this worker's files differ from those that the submitter saw, so the result may be partial or outdated",
+				"pattern", in.Pattern, "files", len(files), "submitted", theirs.Files, "machine", machineOf(in.Pattern))
+		}
+	}
+	return n
+}
+
+// machineOf returns the name of this machine if path is local.
+func machineOf(path string) (name string) {
+	if !strings.Contains(path, "://") {
+		name, _ = os.Hostname()
+	}
+	return name
+}
+
+// checkResult implements link.CheckResult.
+func checkResult(ctx context.Context, client any, log *slog.Logger, job string, result any, summarized bool) {
+	if files, ok := result.(*[]File); ok && len(*files) > 0 && (*files)[0].Machine != "" {
+		f := (*files)[0]
+		if _, err := os.Stat(f.name()); errors.Is(err, fs.ErrNotExist) {
+			log.Warn("the job's output is on a worker's disk, not on this machine", "job", job, "machine", f.Machine, "file", f.Path)
+		}
+	}
+	if summarized && familyDiffers(ctx, client.(*sdk.Client), job) {
+		log.Warn("the workers' input files differ from those that the submitter saw, so the result may be partial or outdated; "+
+			"`fanfold logs` has the patterns", "job", job)
+	}
+}
+
+// familyDiffers looks for a table with differing inputs in a job and its descendants. It ignores
+// errors, since the client may only be allowed to wait.
+func familyDiffers(ctx context.Context, c *sdk.Client, job string) bool {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	for jobs, i := []string{job}, 0; i < len(jobs); i++ {
+		status, err := c.Status(ctx, jobs[i])
+		if err != nil {
+			continue
+		}
+		for _, m := range mrstats.Find(status) {
+			var doc bytes.Buffer
+			var table struct{ Counters Counters }
+			if c.ReadStepResult(ctx, jobs[i], m.Finish.GetName(), &doc) == nil && json.Unmarshal(doc.Bytes(), &table) == nil &&
+				table.Counters.InputsDiffering > 0 {
+				return true
+			}
+		}
+		for child, err := range c.List(ctx, sdk.JobFilter{PartOf: jobs[i]}) {
+			if err != nil || len(jobs) == maxCheckedJobs {
+				break
+			}
+			jobs = append(jobs, child.GetId())
+		}
+	}
+	return false
+}

@@ -1,0 +1,103 @@
+package data_test
+
+import (
+	"context"
+	"io/fs"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/durable"
+	"github.com/fanfold/fanfold/sdk/sdktest"
+)
+
+// loggingClient returns a client, and a function that returns what it has logged.
+func loggingClient(t *testing.T, c *sdktest.Cluster) (*sdk.Client, func() string) {
+	log, err := os.Create(t.TempDir() + "/log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = log.Close() })
+	c.ConfigureClients(func(cfg *sdk.ClientConfig) { cfg.Logger = slog.New(slog.NewTextHandler(log, nil)) })
+	return c.NewClient("submitter"), func() string {
+		text, _ := os.ReadFile(log.Name())
+		return string(text)
+	}
+}
+
+func TestAwait_WarnsIfWorkersHaveOtherFiles(t *testing.T) {
+	store(t)
+	differing := durable.Define("differing", func(ctx context.Context, in data.Source[string]) (int64, error) {
+		if len(sdk.Headers(ctx)) > 0 {
+			t.Errorf("the task has the headers %v", sdk.Headers(ctx))
+		}
+		table, err := durable.Call(ctx, words, in)
+		return table.Counters.InputsDiffering, err
+	})
+	for name, c := range map[string]struct {
+		submitter, worker []string
+		age               time.Duration // of the worker's files
+		want              int64
+	}{
+		"a copy":          {[]string{"a", "b"}, []string{"a", "b"}, time.Hour, 0},
+		"a missing file":  {[]string{"a", "b"}, []string{"a"}, 0, 1},
+		"older content":   {[]string{"a"}, []string{"b"}, time.Hour, 1},
+		"an empty copy":   {[]string{"a"}, []string{""}, time.Hour, 1},
+		"a growing log":   {[]string{"a"}, []string{"a b", "c"}, 0, 0},
+		"only on workers": {nil, []string{"a"}, time.Hour, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			dir, cluster := t.TempDir(), sdktest.NewCluster(t, 1)
+			fill := func(contents []string, age time.Duration) {
+				_ = os.Remove(dir + "/1")
+				for i, text := range contents {
+					path := dir + "/" + "01"[i:i+1]
+					_ = os.WriteFile(path, []byte(text), 0o644)
+					_ = os.Chtimes(path, time.Time{}, time.Now().Add(-age))
+				}
+			}
+			client, logged := loggingClient(t, cluster)
+			fill(c.submitter, time.Minute)
+			job, err := differing.Submit(t.Context(), client, data.Lines(dir))
+			if err != nil {
+				t.Fatal(err)
+			}
+			fill(c.worker, c.age)
+			cluster.StartWorker(sdk.WorkerConfig{}, differing, words)
+			if got, err := job.Await(t.Context()); err != nil || got != c.want || strings.Count(logged(), "input files differ") != int(c.want) {
+				t.Errorf("%s: the counter is %d, %v, and the log has %q", name, got, err, logged())
+			}
+		})
+	}
+}
+
+func TestAwait_SaysWithinSecondsThatTheStoreIsNotShared(t *testing.T) {
+	hookStore(t, func(context.Context, string) error { return fs.ErrNotExist })
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 1)
+		c.StartWorker(sdk.WorkerConfig{}, words)
+		client, logged := loggingClient(t, c)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		job, err := words.Submit(ctx, client, data.List("a"))
+		if err == nil {
+			_, err = job.Await(ctx)
+		}
+		if !strings.Contains(logged(), "bucket that they share, and submit the job again") {
+			t.Errorf("Await returned %v, and logged %q", err, logged())
+		}
+	})
+}
+
+func TestWritten_NamesTheMachineOfLocalFiles(t *testing.T) {
+	store(t)
+	host, _ := os.Hostname()
+	if files := sdktest.Run(t, words.Written(data.AsCSV), data.List("a").To(t.TempDir())); files[0].Machine != host {
+		t.Errorf("the files are %+v", files)
+	}
+}
