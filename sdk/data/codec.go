@@ -203,6 +203,20 @@ func (c *untypedCodec) withArena() *untypedCodec {
 	return &shared
 }
 
+// borrowing returns a codec whose strings are valid only as long as the bytes that they were read
+// from. It returns c for other types, and for those whose marshalers could keep a string.
+func (c *untypedCodec) borrowing() *untypedCodec {
+	if c.typ.Kind() != reflect.String || hasMarshaler(c.typ) {
+		return c
+	}
+	borrower := *c
+	borrower.read = func(from []byte, v unsafe.Pointer) error {
+		*(*string)(v) = unsafe.String(unsafe.SliceData(from), len(from))
+		return nil
+	}
+	return &borrower
+}
+
 // textsCodec encodes a []string as its length, followed by the length and bytes of each string. A
 // nil slice is encoded as no bytes.
 func textsCodec(t reflect.Type) *untypedCodec {

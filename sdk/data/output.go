@@ -174,7 +174,7 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 		return File{}, err
 	}
 	path := pathIn(p.Folder, p.Name)
-	file, err := store.Create(ctx, p.Name)
+	file, err := createDurable(ctx, store, p.Name)
 	if err != nil {
 		return File{}, fmt.Errorf("write %s: %w", path, err)
 	}
@@ -199,10 +199,14 @@ func (o *output) write(ctx context.Context, p partition) (File, error) {
 	if err != nil {
 		return File{}, sdk.Permanent(fmt.Errorf("write %s: %w", path, err))
 	}
+	keys, values := o.keys, o.values
+	if o.layout.hasCells() { // their writers keep nothing of a row
+		keys, values = keys.borrowing(), values.borrowing()
+	}
 	t := Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}
 	for c, err := range t.records(ctx, adapterOf(o.keys, o.values)) {
 		if err == nil {
-			err = errors.Join(o.keys.read(c.Key, key), o.values.read(c.Value, value))
+			err = cmp.Or(keys.read(c.Key, key), values.read(c.Value, value))
 		}
 		if err != nil {
 			return File{}, t.unreadable(err)

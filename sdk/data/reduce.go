@@ -116,7 +116,7 @@ func (p *program) reduceRuns(ctx context.Context, store Store, s reduceInput, ru
 		return reduceOutput{}, err
 	}
 	name := fmt.Sprintf("%spart-%03d-%x", s.Work.Dir, s.From, sdk.Fence(ctx))
-	to, err := store.Create(ctx, name)
+	to, err := createDurable(ctx, store, name)
 	if err != nil {
 		return reduceOutput{}, fmt.Errorf("write to the store: %w", err)
 	}

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // dirStore is a Store in a directory. It writes each file under a hidden temporary name in the
@@ -39,6 +41,41 @@ type dirWriter struct {
 	*os.File
 	path string
 	done bool
+}
+
+// createDurable is Create for a large file that will be committed durably. A directory syncs it
+// while it is written, so that the task does not wait for the whole file at the end.
+func createDurable(ctx context.Context, store Store, name string) (Writer, error) {
+	w, err := store.Create(ctx, name)
+	if local, ok := w.(*dirWriter); ok {
+		early := &syncingWriter{Writer: w, sync: local.Sync}
+		early.syncs.SetLimit(1)
+		return early, err
+	}
+	return w, err
+}
+
+type syncingWriter struct {
+	Writer
+	sync     func() error
+	syncs    errgroup.Group
+	unsynced int
+}
+
+func (w *syncingWriter) Write(b []byte) (int, error) {
+	const interval = 4 << 20
+	if w.unsynced += len(b); w.unsynced >= interval && w.syncs.TryGo(w.sync) {
+		w.unsynced = 0
+	}
+	return w.Writer.Write(b)
+}
+
+// Commit fails if any sync has, because the system reports a lost write only once.
+func (w *syncingWriter) Commit(durable bool) error {
+	if err := w.syncs.Wait(); err != nil {
+		return err
+	}
+	return w.Writer.Commit(durable)
 }
 
 func (w *dirWriter) Commit(durable bool) error {

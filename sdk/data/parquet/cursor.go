@@ -18,6 +18,7 @@ type cursor struct {
 
 	defs, reps []byte // nil if all are zero
 	entry, end int
+	dense      int  // end if every entry of the page has a value, and otherwise 0
 	value      int  // number of values taken from the page
 	indexed    bool // whether the values are those of the dictionary
 	indexes    []int32
@@ -53,6 +54,13 @@ func (c *cursor) load() bool {
 
 // def returns the definition level of the current entry.
 func (c *cursor) def() byte {
+	if c.entry < c.dense {
+		return c.leaf.def
+	}
+	return c.storedDef()
+}
+
+func (c *cursor) storedDef() byte {
 	if c.entry == c.end && !c.load() {
 		c.fail(errors.New("it has fewer rows than its row group"))
 	}
@@ -67,7 +75,7 @@ func (c *cursor) continues(rep byte) bool { return c.more() && c.reps[c.entry] >
 
 // take consumes an entry that must have a value, and returns the index of that value.
 func (c *cursor) take() int {
-	if c.def() != c.leaf.def {
+	if c.entry >= c.dense && c.storedDef() != c.leaf.def {
 		c.fail(errors.New("its nulls contradict those of another column"))
 	}
 	i := c.value

@@ -113,7 +113,10 @@ func (p *pages) next(c *cursor) error {
 		return err
 	}
 	p.left -= int64(entries)
-	c.entry, c.end = 0, entries
+	c.entry, c.end, c.dense = 0, entries, 0
+	if bytes.Count(c.defs, []byte{p.leaf.def}) == len(c.defs) {
+		c.dense = entries
+	}
 	c.value, c.values = 0, values{}
 	c.indexed = false
 	switch {

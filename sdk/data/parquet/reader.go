@@ -145,7 +145,7 @@ func (r *reader) startGroup(record reflect.Type) (err error) {
 	for _, c := range r.cursors {
 		chunk := &r.file.Metadata().RowGroups[r.current].Columns[c.leaf.column]
 		c.pages = openPages(r.source, &chunk.MetaData, chunks[c.leaf.column].Type(), c.leaf)
-		c.entry, c.end = 0, 0
+		c.entry, c.end, c.dense = 0, 0, 0
 	}
 	r.started = true
 	return nil

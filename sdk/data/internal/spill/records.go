@@ -60,6 +60,8 @@ type Writer struct {
 	// size and rows are those of the current bucket.
 	size, rows  int64
 	raw, stored []byte
+	// After many incompressible bytes in a row, compression rests until RawBytes reaches nextTry.
+	incompressible, nextTry int64
 }
 
 // NewWriter starts a file. The name becomes part of the checksums.
@@ -116,9 +118,15 @@ func (w *Writer) flush() error {
 		w.stored = make([]byte, need)
 	}
 	block := w.stored[:cap(w.stored)]
-	stored := s2.Encode(block[blockHeader:], w.raw)
+	stored := w.raw
+	if w.incompressible < 2*blockSize || w.RawBytes >= w.nextTry {
+		stored, w.nextTry = s2.Encode(block[blockHeader:], w.raw), w.RawBytes+16*blockSize
+	}
 	if len(stored) >= len(w.raw)-len(w.raw)/16 {
 		stored = block[blockHeader : blockHeader+copy(block[blockHeader:], w.raw)]
+		w.incompressible += int64(len(w.raw))
+	} else {
+		w.incompressible = 0
 	}
 	block = block[:blockHeader+len(stored)]
 	binary.LittleEndian.PutUint32(block[4:], uint32(len(w.raw)))
