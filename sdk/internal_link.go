@@ -23,7 +23,7 @@ func init() {
 	link.Abandon = func(worker any) { worker.(*Worker).abandon() }
 	link.SetIsolated = func(worker any, isolated bool) { worker.(*Worker).isolated.Store(isolated) }
 	link.Context = detachedContext
-	link.InputSummary = func(ctx context.Context) string { return attemptOf(ctx, "Headers").msg.Headers[summaryHeader] }
+	link.InputSummary = func(ctx context.Context) string { return attemptOf(ctx, "Headers").msg.Headers[link.SummaryHeader] }
 	link.IsPermanent = func(err error) bool { return errors.As(err, new(*permanentError)) }
 }
 

@@ -55,7 +55,7 @@ type Job[Out any] struct {
 	id         string
 	client     *Client
 	existing   bool
-	summarized bool // see summaryHeader
+	summarized bool // see link.SummaryHeader
 }
 
 // jobHandle is a Job without its type parameter. A pointer to it converts to any *Job.
@@ -63,7 +63,7 @@ type jobHandle struct {
 	id         string
 	client     *Client
 	existing   bool
-	summarized bool // see summaryHeader
+	summarized bool // see link.SummaryHeader
 }
 
 // ID returns the job's ID, a ULID.

@@ -46,7 +46,7 @@ func (c *Client) awaitInto(ctx context.Context, id string, out any, summarized b
 		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
 	}
 	if link.CheckResult != nil {
-		link.CheckResult(ctx, c, c.log, id, out, summarized)
+		link.CheckResult(ctx, c, c.log, id, out, summarized || hasExternal(pointee(out)))
 	}
 	return nil
 }

@@ -27,9 +27,8 @@ func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitO
 	}
 	opts = append(u.submitDefaults(), opts...)
 	external, summarized := hasExternal(u.inputType()), false
-	if external && link.SummarizeInputs != nil {
-		summary := link.SummarizeInputs(ctx, in)
-		opts, summarized = append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary })), summary != ""
+	if external {
+		opts, summarized = withSummary(ctx, opts, in)
 	}
 	id, existing, err := c.SubmitRaw(ctx, RawJob{Graph: graph, Input: input}, opts...)
 	if err != nil {
@@ -41,12 +40,18 @@ func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitO
 	return &jobHandle{id: id, client: c, existing: existing, summarized: summarized}, nil
 }
 
-// summaryHeader carries link.SummarizeInputs to the workers. Interceptors and handlers do not see it.
-const summaryHeader = "fanfold-inputs"
+// withSummary adds the option that sends a summary of the local files in the inputs, if there are any.
+func withSummary(ctx context.Context, opts []SubmitOption, inputs any) (_ []SubmitOption, added bool) {
+	if link.SummarizeInputs == nil {
+		return opts, false
+	}
+	summary := link.SummarizeInputs(ctx, inputs)
+	return append(slices.Clip(opts), submitFunc(func(s *submitSettings) { s.summary = summary })), summary != ""
+}
 
-// addSummary adds summaryHeader, unless the job's own headers come near their limits.
+// addSummary adds link.SummaryHeader, unless the job's own headers come near their limits.
 func (s *submitSettings) addSummary() {
-	headers, size := map[string]string{summaryHeader: s.summary}, len(s.summary)
+	headers, size := map[string]string{link.SummaryHeader: s.summary}, len(s.summary)
 	for name, value := range s.options().Headers {
 		headers[name], size = value, size+len(name)+len(value)
 	}
@@ -179,11 +184,12 @@ func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, 
 	if err != nil {
 		return nil, err
 	}
+	opts, summarized := withSummary(ctx, opts, inputs)
 	ids, existing, err := submitInputs(ctx, c, u.definition(), graph, len(inputs), func(i int) any { return inputs[i] }, opts)
 	jobs := make([]*Job[Out], len(ids))
 	for i, id := range ids {
 		if id != "" {
-			jobs[i] = &Job[Out]{id: id, client: c, existing: existing[i]}
+			jobs[i] = &Job[Out]{id: id, client: c, existing: existing[i], summarized: summarized}
 		}
 	}
 	return jobs, err

@@ -36,7 +36,7 @@ type submitSettings struct {
 	errs     []error
 	deferred bool // the job is stored and submitted later, so a large input is not uploaded yet
 
-	summary       string // see summaryHeader
+	summary       string // see link.SummaryHeader
 	relativeStart bool   // RunIn has set the start time
 }
 

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
-	"maps"
 	"math"
 	"strconv"
 	"sync"
 	"time"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -68,15 +68,7 @@ func ClientOf(ctx context.Context) *Client { return attemptOf(ctx, "ClientOf").s
 // Headers returns the job's headers, as set by [Header] or a [SubmitInterceptor]. Do not modify the
 // map. It panics outside a task.
 func Headers(ctx context.Context) map[string]string {
-	headers := attemptOf(ctx, "Headers").msg.Headers
-	if headers[summaryHeader] == "" {
-		return headers
-	} else if len(headers) == 1 {
-		return nil
-	}
-	headers = maps.Clone(headers)
-	delete(headers, summaryHeader)
-	return headers
+	return link.OwnHeaders(attemptOf(ctx, "Headers").msg.Headers)
 }
 
 // Key returns the task's idempotency key, job/step/shard, which is the same in every attempt on

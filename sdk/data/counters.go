@@ -108,7 +108,7 @@ func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
 // splitStats is like stats for a map task, and also counts the files and bytes of its pieces.
 func (m *meter) splitStats(ctx context.Context, s split, pieces []piece, c Counters) (*mrstats.Task, error) {
 	c.FilesRead, c.BytesRead = s.EmptyFiles, sizeOf(pieces)
-	c.FilesIgnored, c.InputsDiffering = s.IgnoredFiles, s.Differing
+	c.FilesIgnored, c.InputsDiffering = s.IgnoredFiles, s.Work.Differing
 	for i := range pieces {
 		if p := &pieces[i]; p.Path != "" && p.Part == nil && p.From == 0 {
 			c.FilesRead++

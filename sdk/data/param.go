@@ -108,14 +108,14 @@ func valuesOf(arguments []Argument) (paramValues, error) {
 type taskParams struct {
 	ctx      context.Context
 	values   func() (paramValues, error)
-	prepared sync.Map // *param to *preparedParam
+	prepared sync.Map // *param to func() (any, error)
 	// first saves most records a lookup in prepared.
 	first atomic.Pointer[preparedParam]
 }
 
 type preparedParam struct {
-	of  *param
-	get func() (any, error)
+	of    *param
+	value any
 }
 
 type paramsKey struct{}
@@ -138,14 +138,17 @@ func (p *param) get(ctx context.Context) (any, error) {
 		return nil, sdk.Permanent(fmt.Errorf("the parameter %q needs the context of a mapper or reducer", p.name))
 	}
 	if first := task.first.Load(); first != nil && first.of == p {
-		return first.get()
+		return first.value, nil
 	}
 	known, ok := task.prepared.Load(p)
 	if !ok {
-		known, _ = task.prepared.LoadOrStore(p, &preparedParam{p, sync.OnceValues(func() (any, error) { return task.prepare(p) })})
-		task.first.CompareAndSwap(nil, known.(*preparedParam))
+		known, _ = task.prepared.LoadOrStore(p, sync.OnceValues(func() (any, error) { return task.prepare(p) }))
 	}
-	return known.(*preparedParam).get()
+	value, err := known.(func() (any, error))()
+	if err == nil && !ok {
+		task.first.CompareAndSwap(nil, &preparedParam{p, value})
+	}
+	return value, err
 }
 
 func (t *taskParams) prepare(p *param) (any, error) {

@@ -25,18 +25,22 @@ type split struct {
 	EmptyFiles int64 `json:"empty_files,omitempty"`
 	// IgnoredFiles is the same for system files.
 	IgnoredFiles int64 `json:"ignored_files,omitempty"`
-	// Differing is the same for Counters.InputsDiffering.
-	Differing int64 `json:"differing,omitempty"`
+	// Scans is the number of scan tasks, in their inputs.
+	Scans int `json:"scans,omitempty"`
 }
 
-// planInput is the input of the plan task: a Source, or in the step "list" only List.
+// planInput is the input of the plan task: a Source, a split to scan, or a Source to list.
 type planInput struct {
 	sourceSpec
+	split
 	List sourceSpec `json:"list,omitzero"`
 }
 
-// listOrPlan is the plan task.
-func (p *program) listOrPlan(ctx context.Context, in planInput) ([]split, error) {
+// prepare is the plan task, which runs the steps "list", "scan" and "plan".
+func (p *program) prepare(ctx context.Context, in planInput) ([]split, error) {
+	if in.Work.Dir != "" {
+		return nil, p.scan(ctx, in.split)
+	}
 	if path.Base(sdk.Info(ctx).Step) != listStep || in.Inputs != nil {
 		return p.plan(ctx, in.sourceSpec)
 	}
@@ -112,9 +116,9 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 	if err != nil {
 		return nil, err
 	}
-	differing := countDiffering(ctx, pl.source, c.found)
+	w.Differing = countDiffering(ctx, pl.source, c.found)
 	// A streaming job's reducers run for empty input too, and only a split can carry a counter.
-	if len(pieces) == 0 && (p.stream != nil || differing > 0) {
+	if len(pieces) == 0 && (p.stream != nil || w.Differing > 0) {
 		pieces = [][]piece{nil}
 	}
 	if p.reuse != nil {
@@ -135,7 +139,7 @@ func (p *program) plan(ctx context.Context, in sourceSpec) ([]split, error) {
 		return nil, err
 	}
 	if len(splits) > 0 {
-		splits[0].EmptyFiles, splits[0].IgnoredFiles, splits[0].Differing = c.empty, c.ignored, differing
+		splits[0].EmptyFiles, splits[0].IgnoredFiles = c.empty, c.ignored
 	}
 	sdk.Log(ctx).Info("planned", "splits", len(splits), "store", w.Store)
 	return splits, nil

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"strings"
 
@@ -104,6 +105,7 @@ func exists(ctx context.Context, store Store, name string) error {
 	if err != nil {
 		return err
 	}
+	_, _ = io.CopyN(io.Discard, file, 1<<10) // only a finished response frees its connection for reuse
 	return file.Close()
 }
 

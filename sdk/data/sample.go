@@ -2,6 +2,7 @@ package data
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,14 +12,16 @@ import (
 	"unsafe"
 )
 
-// A Sort chooses its range boundaries from a sample, which is taken at evenly spaced places of the
-// input. A piece without a place is not read, and one that cannot be seeked is read whole. Each
-// sampled key is weighted with the number of records that it stands for.
+// A Sort chooses its range boundaries from a sample, which is taken at a random place in each
+// stretch of the input. A piece without a place is not read, and one that cannot be seeked is read
+// whole. Each sampled key is weighted with the number of records that it stands for.
 const (
-	placesPerBucket = 8
-	recordsPerPlace = 4
+	placesPerPartition = 32
+	recordsPerPlace    = 4
 	// sampleBytes is how much is read at a place, unless the lines are longer.
 	sampleBytes = 2 << 10
+	// maxEffort is how many times more records are sampled if the mapper drops most of them.
+	maxEffort = 64
 	// minSeek is the distance between places from which seeking is cheaper than reading on.
 	minSeek = 256 << 10
 	// maxBoundBytes is how much of a key is sampled.
@@ -33,31 +36,31 @@ type weightedKey struct {
 	Weight float64 `json:"w"`
 }
 
-// orderSamples spreads places over the input, and marks the pieces that have one.
-func orderSamples(splits [][]piece, places int) {
-	var total, next int64 // next is an offset in the current piece
-	for _, pieces := range splits {
-		for i := range pieces {
-			total += max(1, pieces[i].Size)
-		}
-	}
-	step := max(1, total/int64(places))
-	for _, pieces := range splits {
-		for i := range pieces {
-			p := &pieces[i]
-			if next < max(1, p.Size) {
-				p.Scan.First, p.Scan.Step = next, step
-			}
-			next += p.places()*step - max(1, p.Size)
-		}
-	}
+// places returns at how many places the input is sampled.
+func (pl *planner) places(splits [][]piece) int64 {
+	partitions := cmp.Or(int64(pl.partitions), min(minBuckets, 2*totalSize(splits)/maxPartitionBytes))
+	return placesPerPartition * max(16, partitions)
 }
 
-func (p *piece) places() int64 {
-	if p.Scan.Step == 0 {
-		return 0
+// orderSamples spreads places over the input, and marks the pieces that have one.
+func orderSamples(splits [][]piece, places int64) {
+	step, random := max(1, totalSize(splits)/places), rand.New(rand.NewPCG(1, 1))
+	var passed int64 // like next, an offset in the pieces that are smaller than step
+	next := random.Int64N(step)
+	for _, pieces := range splits {
+		for i := range pieces {
+			p, size := &pieces[i], max(1, pieces[i].Size)
+			if p.Items != nil { // they have no size
+				p.Scan.Places, p.Scan.Scale = places/maxMerged, 1
+			} else if size >= step {
+				p.Scan.Places, p.Scan.Scale = (size+step/2)/step, 1
+			} else {
+				for passed += size; next < passed; next = (next/step+1)*step + random.Int64N(step) {
+					p.Scan.Places, p.Scan.Scale = 1, p.Scan.Scale+float64(step)/float64(size)
+				}
+			}
+		}
 	}
-	return (max(1, p.Size) - p.Scan.First + p.Scan.Step - 1) / p.Scan.Step
 }
 
 // window returns up to size bytes of a seekable piece, from an offset in it.
@@ -70,7 +73,8 @@ func (p piece) window(at, size int64) *piece {
 // grow with their position, and takes a random record from each.
 type sampler struct {
 	random *rand.Rand
-	quota  int64   // a block has 1/quota of the records before it
+	quota  int64   // a block has 1/quota of the keys before it
+	keys   int64   // estimated, in the current piece
 	scale  float64 // how many records of the input each one that is read stands for
 	// size and end are those of the current block, and chosen is its record.
 	size, end, chosen int64
@@ -78,8 +82,11 @@ type sampler struct {
 
 // takes reports whether record n of a piece, counted from 1, is in the sample.
 func (s *sampler) takes(n int64) bool {
+	if n == 1 {
+		s.keys = 0
+	}
 	if n == 1 || n >= s.end {
-		s.size = max(1, n/s.quota)
+		s.size = max(1, max(min(n, s.keys), n/maxEffort)/s.quota)
 		s.end, s.chosen = n+s.size, n+s.random.Int64N(s.size)
 	}
 	return n == s.chosen
@@ -117,22 +124,23 @@ func (p *program) sampling(add func(key []byte)) *mapping {
 func (p *program) sampleSplit(ctx context.Context, n int, pieces []piece) (keys []weightedKey, _ error) {
 	s, enough := &sampler{random: rand.New(rand.NewPCG(uint64(n), 0))}, 0
 	m := p.sampling(func(key []byte) {
+		s.keys += s.size
 		if keys = append(keys, weightedKey{key, s.scale * float64(s.size)}); len(keys) > 16*enough {
 			keys = quantiles(keys, 4*enough, s.random.Float64())
 		}
 	})
 	m.sampler, m.total = s, sizeOf(pieces)
 	for _, whole := range pieces {
-		if whole.Scan.Step == 0 {
+		if whole.Scan.Places == 0 {
 			continue
 		}
-		s.quota, s.scale = recordsPerPlace*whole.places(), max(1, float64(whole.Scan.Step)/float64(max(1, whole.Size)))
+		s.quota, s.scale = recordsPerPlace*whole.Scan.Places, whole.Scan.Scale
 		if formatOf(whole.Format) != nil { // its row groups may reach far beyond the piece
 			s.quota *= min(8, whole.Stamp.Size/whole.Size)
 		}
 		enough += 2 * int(s.quota)
 		read := m.piece
-		if whole.Scan.Step >= minSeek && cuttable(ctx, &whole) {
+		if whole.Size/whole.Scan.Places >= minSeek && cuttable(ctx, &whole) {
 			read = m.windows
 		}
 		if err := read(ctx, &whole); err != nil {
@@ -147,18 +155,19 @@ func (p *program) sampleSplit(ctx context.Context, n int, pieces []piece) (keys 
 
 // windows samples the lines at each place of a seekable piece.
 func (m *mapping) windows(ctx context.Context, p *piece) error {
-	size := int64(sampleBytes)
-	for at := p.Scan.First; at < p.Size; {
-		part, before := p.window(max(0, min(at, p.Size-size)), size), m.Records
-		m.sampler.quota, m.sampler.scale = recordsPerPlace, float64(p.Scan.Step)/float64(part.Size)
-		if err := m.piece(ctx, part); err != nil {
+	s, step, size := m.sampler, p.Size/p.Scan.Places, int64(sampleBytes)
+	for place := int64(0); place < p.Scan.Places; {
+		before := m.Records
+		s.quota, s.scale, s.keys = recordsPerPlace, p.Scan.Scale*float64(step)/float64(size), 0
+		if err := m.piece(ctx, p.window(place*step+s.random.Int64N(step-size+1), size)); err != nil {
 			return err
 		}
-		if m.Records > before || size == p.Scan.Step {
-			at += p.Scan.Step
+		mayGrow := size < step && (m.Records < before+recordsPerPlace || size < maxEffort*sampleBytes)
+		if s.keys > 0 || !mayGrow {
+			place++
 		}
-		if m.Records < before+recordsPerPlace {
-			size = min(8*size, p.Scan.Step)
+		if s.keys < recordsPerPlace && mayGrow {
+			size = min(8*size, step)
 		}
 	}
 	return nil
@@ -173,11 +182,11 @@ func (p *program) quickSample(ctx context.Context, splits [][]piece) (keys []wei
 	orderSamples([][]piece{pieces}, quickPlaces)
 	for _, whole := range pieces {
 		var err error
-		if whole.places() > 0 && !cuttable(ctx, &whole) {
+		if whole.Scan.Places > 0 && !cuttable(ctx, &whole) {
 			err = m.piece(ctx, &whole)
 		} else {
-			for i := int64(0); i < whole.places() && err == nil; i++ {
-				err = m.piece(ctx, whole.window(whole.Scan.First+i*whole.Scan.Step, sampleBytes))
+			for i := int64(0); i < whole.Scan.Places && err == nil; i++ {
+				err = m.piece(ctx, whole.window(whole.Size/whole.Scan.Places*i, sampleBytes))
 			}
 		}
 		if err != nil {

@@ -21,8 +21,8 @@ import (
 //	list -> scan (each) -> plan -> map (each) -> ...
 //
 // The scans leave their results in the store, and the plan treats them as a cache: it computes what
-// is missing or out of date. That keeps release 0.4 working. Its graphs have no scans, and its
-// workers, for which "list" is the plan of an empty source, order none and read none.
+// is missing or out of date. That keeps release 0.4 working. Its graphs have no scans, and for its
+// workers the first two steps are plans of an empty source.
 
 const listStep = "list"
 
@@ -32,13 +32,14 @@ func scanDir(ctx context.Context) string { return dirOf(ctx, "scans") }
 type scanOrder struct {
 	// Cut is the size of the ranges to cut the file into, or 0.
 	Cut int64 `json:"cut,omitempty"`
-	// The piece is sampled every Step bytes from the offset First, unless Step is 0.
-	First int64 `json:"first,omitempty"`
-	Step  int64 `json:"step,omitempty"`
+	// Places is at how many places the piece is sampled, and Scale for how many like it it stands.
+	Places int64   `json:"places,omitempty"`
+	Scale  float64 `json:"scale,omitempty"`
 }
 
 // scanResult is what scan tasks have found. It is stored as JSON, followed by a checksum.
 type scanResult struct {
+	Of      int                `json:"of"`   // the number of scan tasks
 	Cuts    map[string]fileCut `json:"cuts"` // by piece.fileID
 	Sampled bool               `json:"sampled"`
 	Keys    []weightedKey      `json:"keys"`
@@ -75,10 +76,10 @@ func (c fileCut) rangesFor(ctx context.Context, whole piece) []text.Range {
 
 // addScans adds the steps "list" and "scan". A scan may fail: the plan or a map task then meets the
 // same error, under the job's own rules for retries and tolerated failures.
-func (p *program) addScans(in sdk.Ref[sourceSpec], plan *sdk.Task[planInput, []split]) sdk.Anchor {
+func addScans(in sdk.Ref[sourceSpec], plan *sdk.Task[planInput, []split]) sdk.Anchor {
 	wrapped := sdk.Join(sdk.Into(in, func(in *planInput) *sourceSpec { return &in.List }))
-	return sdk.EachSettled(sdk.Then(wrapped, plan, sdk.StepName(listStep)), sdk.NewTask(p.name+".scan", p.scan),
-		sdk.StepName("scan"), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 4, First: 250 * time.Millisecond, CrashLimit: 10}))
+	return sdk.EachSettled(recast[[]planInput](sdk.Then(wrapped, plan, sdk.StepName(listStep))), plan,
+		sdk.StepName("scan"), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5, First: 250 * time.Millisecond, CrashLimit: 10}))
 }
 
 func (pl *planner) mayScan() bool {
@@ -100,7 +101,7 @@ func (p *program) listScans(ctx context.Context, in sourceSpec) ([]split, error)
 		if bounds, err := pl.cachedBounds(ctx, all); err != nil {
 			return nil, err
 		} else if bounds == nil {
-			orderSamples(all, placesPerBucket*pl.work.Buckets)
+			orderSamples(all, pl.places(all))
 		}
 	}
 	var scans [][]piece
@@ -112,38 +113,45 @@ func (p *program) listScans(ctx context.Context, in sourceSpec) ([]split, error)
 	if len(scans) == 0 {
 		return nil, nil
 	}
-	return pl.writeSplits(ctx, scans)
+	if err := pl.store.Remove(ctx, pl.work.Dir); err != nil { // an earlier run may have failed
+		return nil, fmt.Errorf("write to the store %s: %w", pl.work.Store, err)
+	}
+	splits, err := pl.writeSplits(ctx, scans)
+	for i := range splits {
+		splits[i].Scans = len(splits)
+	}
+	return splits, err
 }
 
-// scan is the scan task.
-func (p *program) scan(ctx context.Context, s split) (none struct{}, _ error) {
+// scan carries out the scan orders of a split.
+func (p *program) scan(ctx context.Context, s split) error {
 	store, err := s.Work.open(ctx)
 	if err != nil {
-		return none, err
+		return err
 	}
 	pieces, err := s.pieces(ctx, store, p.input)
 	if err != nil {
-		return none, err
+		return err
 	}
-	result := scanResult{Cuts: map[string]fileCut{}}
+	result := scanResult{Of: s.Scans, Cuts: map[string]fileCut{}}
 	for _, file := range pieces {
-		result.Sampled = result.Sampled || file.Scan.Step > 0
+		result.Sampled = result.Sampled || file.Scan.Places > 0
 		if file.Scan.Cut > 0 {
 			ranges, err := cutFile(ctx, file, file.Scan.Cut, true)
 			if err != nil {
-				return none, err
+				return err
 			}
 			result.Cuts[file.fileID()] = fileCut{*file.Stamp, ranges}
 		}
 	}
 	if result.Keys, err = p.sampleSplit(s.Work.withParams(ctx, store), s.N, pieces); err != nil {
-		return none, err
+		return err
 	}
 	doc, err := json.Marshal(result)
 	if err != nil {
-		return none, err
+		return err
 	}
-	return none, write(ctx, store, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
+	return write(ctx, store, fmt.Sprint(s.Work.Dir, "scan-", s.N), binary.BigEndian.AppendUint32(doc, crc32.Checksum(doc, castagnoli)), false)
 }
 
 // readScans merges the results of the scan tasks, except for lost ones.
@@ -161,6 +169,11 @@ func readScans(ctx context.Context, store Store) (all scanResult, err error) {
 	for _, r := range results {
 		maps.Copy(all.Cuts, r.Cuts)
 		all.Keys, all.Sampled = append(all.Keys, r.Keys...), all.Sampled || r.Sampled
+	}
+	// A partial sample of ordered input would lack whole ranges of keys.
+	if all.Sampled && slices.ContainsFunc(results, func(r scanResult) bool { return r.Of != len(results) }) {
+		sdk.Log(ctx).Warn("some scans are missing, so the plan takes a smaller sample, and partitions may be uneven")
+		all.Sampled = false
 	}
 	return all, err
 }

@@ -28,10 +28,12 @@ func skewOf(table data.Stored, partitions int) (skew float64) {
 func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) {
 	dir := store(t)
 	sorted := data.Sort("sorted", func(ctx context.Context, line string, emit func(string, int)) error {
-		if sdk.Info(ctx).Task == "sorted.plan" {
+		if sdk.Info(ctx).Step == "plan" {
 			t.Error("the plan reads records")
 		}
-		emit(line[:7], 0)
+		if len(line) >= 7 {
+			emit(line[:7]+data.InputFile(ctx).Path, 0)
+		}
 		return nil
 	}).Partitions(16)
 	lines := func(from, n, step, width int) string {
@@ -47,14 +49,19 @@ func TestSort_BalancesOrderedAndCompressedInput(t *testing.T) {
 	_ = z.Close()
 	cases := map[string]map[string]string{
 		"compressed": {"a.gz": packed.String()},
+		"filtered":   {"a": strings.ReplaceAll(lines(0, 1000, 1, 0), "\n", strings.Repeat("\n", 300))},
 		"mixed":      {"a.gz": packed.String(), "b": lines(100_000, 10_000, 7919, 100)},
 	}
 	if os.Getenv("FANFOLD_TEST_FULL") != "" {
 		cases["seeked"] = map[string]string{"a": lines(0, 1_000_000, 1, 100), "b": lines(2_000_000, 10_000, 1, 5000)}
 		cases["long lines"] = map[string]string{"a": lines(0, 5000, 1, 30_000)}
+		cases["equal files"] = map[string]string{}
+		for i, text := 0, lines(0, 300, 1, 1000); i < 512; i++ {
+			cases["equal files"][fmt.Sprint(i)] = text
+		}
 	}
 	for name, files := range cases {
-		if skew := skewOf(sdktest.Run(t, sorted, data.Lines(texts(t, files))).Stored, 16); skew < 1 || skew >= 2 {
+		if skew := skewOf(sdktest.Run(t, sorted, data.List("0000000").And(data.Lines(texts(t, files)))).Stored, 16); skew < 1 || skew >= 2 {
 			t.Errorf("%s: the skew is %.2f", name, skew)
 		}
 	}
@@ -69,7 +76,7 @@ var notes = data.MapReduce("notes", func(_ context.Context, n note, emit func(st
 
 func TestPlan_LeavesTheScanOfCSVToTasks(t *testing.T) {
 	dir := hookStore(t, func(ctx context.Context, name string) error {
-		if name == "a.csv" && sdk.Info(ctx).Task == "notes.plan" {
+		if name == "a.csv" && (sdk.Info(ctx).Step == "list" || sdk.Info(ctx).Step == "plan") {
 			t.Error("the plan reads the input")
 		}
 		return nil

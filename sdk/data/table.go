@@ -8,8 +8,10 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data/internal/spill"
@@ -114,8 +116,9 @@ func sourceOf(table sdk.Ref[*Stored]) sdk.Ref[sourceSpec] {
 // Lookup reads a small table into a map. With [PreparedParam], that is a broadcast join. It is an
 // error if a key has several rows. As in any Go map, a key that is a time must be looked up in UTC.
 func Lookup[K comparable, V any](ctx context.Context, t Table[K, V]) (map[K]V, error) {
-	if t.Bytes > maxLookupBytes {
-		return nil, sdk.Permanent(fmt.Errorf("a table of %d bytes is too large for a lookup: use data.Join", t.Bytes))
+	size := max(t.Bytes, t.Counters.BytesWritten) + t.Rows*int64(unsafe.Sizeof(Row[K, V]{}))
+	if size > min(maxLookupBytes, debug.SetMemoryLimit(-1)/3) {
+		return nil, sdk.Permanent(fmt.Errorf("the table needs %d MiB of memory in each task, too much for a lookup: use data.Join", size>>20))
 	}
 	all := make(map[K]V, min(max(t.Rows, 0), 1<<20))
 	for row, err := range t.All(ctx) {

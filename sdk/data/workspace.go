@@ -22,11 +22,12 @@ type workspace struct {
 	Dir     string `json:"dir"`
 	Buckets int    `json:"buckets"`
 	// Bounds holds the range boundaries of a Sort.
-	Bounds  storedValue  `json:"bounds,omitzero"`
-	Bad     BadRecords   `json:"bad,omitzero"`
-	Skipped recordCounts `json:"skipped,omitzero"`  // known once all splits are mapped
-	Params  storedValue  `json:"params,omitzero"`   // paramValues
-	Scanned bool         `json:"scanned,omitempty"` // scanDir may have files
+	Bounds    storedValue  `json:"bounds,omitzero"`
+	Bad       BadRecords   `json:"bad,omitzero"`
+	Skipped   recordCounts `json:"skipped,omitzero"`    // known once all splits are mapped
+	Params    storedValue  `json:"params,omitzero"`     // paramValues
+	Scanned   bool         `json:"scanned,omitempty"`   // scanDir may have files
+	Differing int64        `json:"differing,omitempty"` // Counters.InputsDiffering
 }
 
 // marker is a file that the plan task writes. Other tasks look for it to verify that they reach the

@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // recorders maps each client of NewClient to its *recorder, until its test ends.
@@ -76,7 +77,8 @@ func Enqueued[In, Out any](t testing.TB, client *sdk.Client, unit sdk.Submittabl
 		if g.Name != unit.Name() {
 			continue
 		}
-		s := Submission[In]{ID: job.GetId(), Key: job.GetKey(), Partition: job.GetOptions().GetPartition(), Headers: job.GetOptions().GetHeaders()}
+		s := Submission[In]{ID: job.GetId(), Key: job.GetKey(), Partition: job.GetOptions().GetPartition(),
+			Headers: link.OwnHeaders(job.GetOptions().GetHeaders())}
 		if len(g.Steps) > 0 {
 			s.Queue = cmp.Or(g.Steps[0].Options.Queue, "default")
 		}

@@ -48,7 +48,7 @@ func (c *Counters) Add(other Counters) {
 	c.LinesIgnored += other.LinesIgnored
 	c.CellsReadAsZero += other.CellsReadAsZero
 	c.RecordsUnmatched += other.RecordsUnmatched
-	c.InputsDiffering += other.InputsDiffering
+	c.InputsDiffering = max(c.InputsDiffering, other.InputsDiffering) // every split has the job's number
 	if c.User == nil && len(other.User) > 0 {
 		c.User = map[string]int64{}
 	}

@@ -3,6 +3,7 @@ package link
 import (
 	"context"
 	"log/slog"
+	"maps"
 )
 
 // Package data sets these, if the program imports it.
@@ -10,7 +11,7 @@ var (
 	// SummarizeInputs describes the local files that a job's input names, or returns "".
 	SummarizeInputs func(ctx context.Context, input any) string
 	// CheckResult logs the warnings about a job that an *sdk.Client has awaited. result points to its
-	// result, and summarized reports that the client has submitted it with a summary.
+	// result, and summarized reports that the job may have a summary.
 	CheckResult func(ctx context.Context, client any, log *slog.Logger, job string, result any, summarized bool)
 )
 
@@ -28,3 +29,18 @@ const (
 	StoreAdvice       = "set FANFOLD_DATA on all workers"
 	CredentialsAdvice = "check the AWS credentials and settings"
 )
+
+// SummaryHeader carries the result of SummarizeInputs to the workers.
+const SummaryHeader = "fanfold-inputs"
+
+// OwnHeaders returns the headers that the application has set.
+func OwnHeaders(headers map[string]string) map[string]string {
+	if headers[SummaryHeader] == "" {
+		return headers
+	} else if len(headers) == 1 {
+		return nil
+	}
+	headers = maps.Clone(headers)
+	delete(headers, SummaryHeader)
+	return headers
+}

@@ -70,7 +70,7 @@ func (d *Decoder) Text(b []byte) string {
 	switch {
 	case len(b) > MaxCopied:
 		return view(b)
-	case len(b) == 0 || len(b) > arenaSize/8:
+	case len(b) <= 1 || len(b) > arenaSize/8: // Go allocates nothing for one byte
 		return string(b)
 	case len(b) > len(d.arena):
 		d.arena = make([]byte, arenaSize)

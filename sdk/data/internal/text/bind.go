@@ -41,9 +41,13 @@ func (c *CSV) Read(v any) (err error) {
 	if b.asMap {
 		err = c.readMap(record)
 	} else {
+		row, bounds, plain := c.row.text, c.row.bounds, len(c.row.quoted) == 0 && !c.row.spaced
 		for i := range b.columns {
 			column := &b.columns[i]
-			text, quoted := c.row.cell(column.index)
+			text, quoted := row[bounds[column.index]+1:bounds[column.index+1]], false
+			if !plain {
+				text, quoted = c.row.cell(column.index)
+			}
 			if err := column.cell(&c.Decoder, text, quoted, column.field.In(record)); err != nil {
 				return &format.BadRecord{Column: columnName(b.names, column.index), Err: err}
 			}
