@@ -53,8 +53,12 @@ func runWorker() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	worker := sdk.NewWorker(client, sdk.WorkerConfig{Slots: 1})
-	worker.Register(countWords)
+	slots := 8
+	if os.Getenv(victimVariable) != "" {
+		slots = 1
+	}
+	worker := sdk.NewWorker(client, sdk.WorkerConfig{Slots: slots})
+	worker.Register(countWords, allToAll)
 	log.Fatal(worker.Run(context.Background()))
 }
 
@@ -133,6 +137,29 @@ func TestSeaweedFS(t *testing.T) {
 	})
 }
 
+// startNode starts a node's process, and returns a client and a source of workers' commands.
+func startNode(t *testing.T, store string) (*sdk.Client, func() *exec.Cmd) {
+	fanfold, err := exec.LookPath("fanfold")
+	if err != nil {
+		t.Skip("this test needs the fanfold command")
+	}
+	ports := freePorts(t, 2)
+	address := "127.0.0.1:" + ports[0]
+	start(t, exec.Command(fanfold, "server", "--id", "n1", "--data", t.TempDir(), "--api", address, "--raft", "127.0.0.1:"+ports[1]))
+	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{address}})
+	must(t, err)
+	t.Cleanup(func() { _ = client.Close() })
+	return client, func() *exec.Cmd {
+		cmd, dir := exec.Command(os.Args[0]), t.TempDir()
+		cmd.Path, err = os.Executable()
+		must(t, err)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), workerVariable+"="+address, data.AddressVariable+"="+store,
+			"HOME="+dir, "TMPDIR="+dir, "XDG_CACHE_HOME="+dir)
+		return cmd
+	}
+}
+
 func checkJob(t *testing.T, s *store) {
 	want := map[string]int{}
 	for file := range 4 {
@@ -145,25 +172,7 @@ func checkJob(t *testing.T, s *store) {
 		}
 		must(t, put(t, s, fmt.Sprint("in/", file, ".txt"), text))
 	}
-	fanfold, err := exec.LookPath("fanfold")
-	if err != nil {
-		t.Skip("this test needs the fanfold command")
-	}
-	ports := freePorts(t, 2)
-	address := "127.0.0.1:" + ports[0]
-	start(t, exec.Command(fanfold, "server", "--id", "n1", "--data", t.TempDir(), "--api", address, "--raft", "127.0.0.1:"+ports[1]))
-	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{address}})
-	must(t, err)
-	defer client.Close()
-	newWorker := func() *exec.Cmd {
-		cmd, dir := exec.Command(os.Args[0]), t.TempDir()
-		cmd.Path, err = os.Executable()
-		must(t, err)
-		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), workerVariable+"="+address, data.AddressVariable+"=s3://bucket/work",
-			"HOME="+dir, "TMPDIR="+dir, "XDG_CACHE_HOME="+dir)
-		return cmd
-	}
+	client, newWorker := startNode(t, "s3://bucket/work")
 	victim := newWorker()
 	victim.Env = append(victim.Env, victimVariable+"=1")
 	said, err := victim.StdoutPipe()
