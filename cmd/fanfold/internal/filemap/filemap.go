@@ -53,14 +53,16 @@ type Config struct {
 	Attempts int
 	Timeout  time.Duration // per attempt; 0 means none
 	Halt     Halt
-	Need     Amount      // how many inputs must succeed; zero means all
-	DryRun   bool        // only print the commands
-	Fresh    bool        // ignore earlier progress
-	Strict   bool        // fail if a worker lacks a variable, or {out} has no value
-	CopySlow bool        // speculative execution: run slow items twice near the end
-	Reuse    *data.Reuse // result cache settings; nil disables the cache
-	Remote   bool        // run the commands on workers that allow them
-	Env      []string    // NAME=VALUE, added to the commands' environment
+	Need     Amount // how many inputs must succeed; zero means all
+	DryRun   bool   // only print the commands
+	Fresh    bool   // ignore earlier progress
+	// KeepFinished keeps the results of an earlier run even if their dependencies have changed.
+	KeepFinished bool
+	Strict       bool        // fail if a worker lacks a variable, or {out} has no value
+	CopySlow     bool        // speculative execution: run slow items twice near the end
+	Reuse        *data.Reuse // result cache settings; nil disables the cache
+	Remote       bool        // run the commands on workers that allow them
+	Env          []string    // NAME=VALUE, added to the commands' environment
 
 	// Cluster is the address of the cluster that runs the job. If it is "", Connect starts an
 	// embedded node with its data in dir.

@@ -220,5 +220,6 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 	if m.halted {
 		err = fmt.Errorf("halted: %w, and %d more did not finish", err, len(pending)-failed)
 	}
-	return exit.With(exit.JobFailed, "run the same command line to retry only these, or add --fresh to run all", err)
+	return exit.With(exit.JobFailed, "run the same command line to retry only these, or add --fresh to run all; "+
+		"if you change a script or variable, add --keep-finished to keep what has succeeded", err)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/resume"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -13,6 +14,10 @@ import (
 // check marks an input as done if the journal has its result, its dependencies are unchanged,
 // and its output still exists.
 func (r *runner) check(ctx context.Context) error {
+	if r.KeepFinished && !r.journal.existed { // the user expects some commands not to run
+		return exit.With(exit.Usage, "repeat the command line exactly; a variable that may change belongs in single quotes, as in './run.sh {} $TOKEN'",
+			errors.New("--keep-finished: this command line has no unfinished run"))
+	}
 	if err := r.finalizeInputs(ctx, r.journal.records); err != nil {
 		return err
 	}
@@ -40,7 +45,7 @@ func (r *runner) check(ctx context.Context) error {
 			continue
 		}
 		switch size, exists := sizeOf(in.target); {
-		case r.outdated(in, done, editsInputs):
+		case !r.KeepFinished && r.outdated(in, done, editsInputs):
 			changed++
 		case in.target != "" && (!exists || size != done.Size), !r.journal.hasStdout(done):
 			lost++
@@ -49,7 +54,7 @@ func (r *runner) check(ctx context.Context) error {
 			kept++
 		}
 	}
-	if shared != nil {
+	if shared != nil && !r.KeepFinished {
 		fmt.Fprintf(r.Err, "%s changed since the last run, so %d inputs that succeeded will run again\n", resume.List(shared), changed)
 	} else if changed > 0 {
 		fmt.Fprintf(r.Err, "%d inputs have changed since they succeeded and will run again\n", changed)
@@ -58,7 +63,7 @@ func (r *runner) check(ctx context.Context) error {
 		fmt.Fprintf(r.Err, "%d outputs are missing or incomplete and will be recomputed\n", lost)
 	}
 	fmt.Fprintf(r.Err, "keeping the results of %d of %d inputs\n", kept, len(r.in.list))
-	r.nothingChanged = kept > 0 && changed == 0 && shared == nil
+	r.nothingChanged = kept > 0 && changed == 0 && shared == nil && !r.KeepFinished
 	return checkOverwrites(r.in)
 }
 

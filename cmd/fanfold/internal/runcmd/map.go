@@ -97,6 +97,9 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 			}
 			c.In, c.Out, c.Err = a.In, a.Out, a.Err
 			c.Cluster, c.Connect = selectCluster(a, config)
+			if c.Fresh && c.KeepFinished {
+				return exit.Usagef("--fresh and --keep-finished are opposites: choose one")
+			}
 			if c.Remote && !c.DryRun {
 				if !cmd.Flags().Changed("jobs") {
 					c.Parallel = 0 // limited only by the workers' slots
@@ -125,6 +128,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	flags.StringVar(&need, "need", "", "stop after this many commands have succeeded, as a count or percentage: 10, 90%")
 	flags.StringVar(&c.JobLog, "joblog", "", "append a line per run to this file, in GNU parallel's joblog format")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
+	flags.BoolVar(&c.KeepFinished, "keep-finished", false, "keep the results of an unfinished run even if files or variables have changed")
 	flags.BoolVar(&c.Strict, "strict", false, "fail instead of warning if a worker lacks a variable or {out} has no --output")
 	flags.BoolVar(&c.Remote, "remote", false,
 		"run the commands on workers started with fanfold worker exec --allow-commands")
