@@ -26,6 +26,10 @@
 // # Jobs
 //
 //   - Map-reduce and distributed sort: [MapReduce], [Sort].
+//   - Any number of rows for a key, and secondary sort: [Group], [OrderValues].
+//   - Filters and conversions, without a shuffle: [Map].
+//   - Joins: [Join], [OuterJoin], [Lookup].
+//   - Parameters (side inputs): [Param], [Source.Given].
 //   - Combiners and tuning: [Reduction.Combine], [Reduction.Partitions], [Reduction.MapWith].
 //   - Counters: [Count], [Counters].
 //   - Mappers and reducers that stream lines: [Streaming], [Pipeline].
@@ -36,8 +40,8 @@
 //
 //   - Files: [Lines], [CSV], [JSONLines], [Files]. Package data/parquet reads Parquet.
 //   - Options and bad records: [Source.With], [Source.SkipBad], [InputFile].
-//   - Values and earlier results: [List], [Table.Source].
-//   - Unions and joins: [Source.And], [Both].
+//   - Values and earlier results: [List], [Table.Source], [From].
+//   - Unions: [Source.And], [Both].
 //   - Custom formats: [RegisterFormat], [Formatted].
 //
 // # Output
