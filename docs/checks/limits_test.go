@@ -62,6 +62,8 @@ func values(t *testing.T, text string) []int64 {
 		return []int64{n << 10}
 	case "MiB":
 		return []int64{n << 20}
+	case "GiB":
+		return []int64{n << 30}
 	default:
 		if units[unit] == 0 {
 			t.Fatalf("the limit %q has an unknown unit", text)
