@@ -85,18 +85,26 @@ func (d *fullDisks) startHeldTasks() {
 	d.until("the held tasks run", func() bool { return d.starts.Load() == 2 })
 }
 
-// awaitPause waits until the disks are so full that the pause lasts.
+// awaitPause waits until the disks are so full that the pause lasts. Compactions take space for a
+// moment, and can keep a cluster paused for seconds although it still has room.
 func (d *fullDisks) awaitPause() {
 	d.t.Helper()
 	var last float64
-	same := 0
+	fullFor := make([]int, len(d.nodes))
 	d.until("the cluster is paused and at rest", func() bool {
 		done := d.metric(d.nodes[0], "jobs_succeeded_total")
-		same++
 		if done != last || slices.ContainsFunc(d.nodes, func(n *node) bool { return d.metric(n, "node_disk_paused") != 1 }) {
-			last, same = done, 0
+			last = done
+			clear(fullFor)
 		}
-		return same > 8 // two measurements of the disks
+		for i, n := range d.nodes {
+			var disk syscall.Statfs_t
+			d.check(syscall.Statfs(n.Data, &disk))
+			if fullFor[i]++; disk.Bavail > disk.Blocks/4*3/4 { // the pause ends at three quarters of the reserve
+				fullFor[i] = 0
+			}
+		}
+		return slices.Max(fullFor) > 9 // two measurements of the disks
 	})
 	d.t.Logf("%.0f of %d jobs have succeeded; %.0f MiB are free", last, len(d.jobs), d.metric(d.nodes[0], "node_disk_free_bytes")/(1<<20))
 }
@@ -112,6 +120,11 @@ func (d *fullDisks) checkOperatorsView() {
 
 // restartOnFullDisks kills all nodes, takes the rest of their disks, and starts them again.
 func (d *fullDisks) restartOnFullDisks() {
+	// If the fullest node died first, the others would resume, and leave it more to catch up on than
+	// its ballast has room for.
+	for _, n := range d.nodes {
+		d.check(n.process.Signal(syscall.SIGSTOP))
+	}
 	for _, n := range d.nodes {
 		n.kill()
 		f, err := os.Create(filepath.Join(n.Data, "filler"))
