@@ -211,6 +211,7 @@ func (i *instance) shutdown() error {
 	select {
 	case waited := <-done:
 		i.log.close()
+		i.snapshots.TakeReceived().Discard()
 		return errors.Join(err, waited)
 	case <-time.After(shutdownTimeout):
 		return fmt.Errorf("%w in %v", errShutdownHangs, shutdownTimeout)
@@ -218,18 +219,6 @@ func (i *instance) shutdown() error {
 }
 
 var errShutdownHangs = errors.New("cluster: Raft did not shut down")
-
-// logFloor returns the first log index that must be kept.
-func (i *instance) logFloor() uint64 {
-	floor := i.node.replica.Machine().Flushed().Index
-	if !i.leads() {
-		i.catchUps.Clear()
-	}
-	if needed, ok := i.catchUps.Lowest(); ok {
-		floor = min(floor, needed)
-	}
-	return floor
-}
 
 // raftFSM is the raft.FSM of an instance. It delegates to the replica, except for Restore, which
 // also concerns the log.
@@ -254,38 +243,5 @@ func (f *raftFSM) ApplyBatch(logs []*raft.Log) []any {
 
 var errDiverged = errors.New("cluster: this node has diverged")
 
-func (f *raftFSM) Snapshot() (raft.FSMSnapshot, error)      { return f.node.replica.Snapshot() }
-func (f *raftFSM) Restore(source io.ReadCloser) (err error) { return (*instance)(f).restore(source) }
-
-// unlimitedTrailingLogs is the value of TrailingLogs at or above which the log is never compacted.
-const unlimitedTrailingLogs = 1 << 30
-
-// compactLog flushes the state and compacts the log whenever the log has grown by its size limit,
-// until ctx is done.
-func (i *instance) compactLog(ctx context.Context) {
-	bytes := i.node.logs.Size
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-bytes.Full():
-		}
-		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = min(c.TrailingLogs, bytes.Trailing()) })
-		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
-			i.node.logger.Warn("cannot compact the log by size; will retry when it has grown further", "error", err)
-		}
-		i.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = i.conf.TrailingLogs })
-	}
-}
-
-// catchUpLogLimit is how many bytes of log are retained for a follower that is catching up, so that
-// a stalled one cannot fill the disk. It is the size of the state, beyond which a new snapshot is
-// cheaper, but at least catchUpLogFactor times the usual limit.
-func (n *Node) catchUpLogLimit() uint64 {
-	if n.diskLow.Load() { // the leader needs the remaining space
-		return n.cfg.LogBytes
-	}
-	return max(catchUpLogFactor*n.cfg.LogBytes, n.replica.Machine().DiskBytes())
-}
-
-const catchUpLogFactor = 16
+func (f *raftFSM) Snapshot() (raft.FSMSnapshot, error) { return f.node.replica.Snapshot() }
+func (f *raftFSM) Restore(io.ReadCloser) error         { return (*instance)(f).restore() }

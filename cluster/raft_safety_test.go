@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/replica"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -361,7 +362,7 @@ func TestRaft_ARedundantSnapshotUndoesNoChangeOfMembers(t *testing.T) {
 				w, leader, hooks := hookedWorld(t, ids...)
 				others, i := w.others(leader, ids...), leader.instance.Load()
 				follower := w.nodes[others[0]].instance.Load()
-				meta, state, err := i.snapshots.Open("")
+				meta, state, err := i.snapshots.Open("state")
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -381,6 +382,9 @@ func TestRaft_ARedundantSnapshotUndoesNoChangeOfMembers(t *testing.T) {
 				through := i.transport
 				if route == "late" {
 					through = i.transport.(*serialTransport).Transport
+					if meta.Size, err = state.(*replica.Outgoing).Start(); err != nil {
+						t.Fatal(err)
+					}
 				}
 				request := &raft.InstallSnapshotRequest{
 					RPCHeader: raft.RPCHeader{

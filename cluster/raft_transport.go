@@ -121,6 +121,9 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddr
 	})
 	if last == 0 { // a heartbeat has no log position
 		t.followers.Record(id, args.Term, err == nil)
+		if err != nil {
+			t.catchUps.Lost(id)
+		}
 	}
 	if err != nil && args.PrevLogEntry > 0 {
 		t.awaitFollower(id, args.Term)
@@ -156,12 +159,38 @@ func (t *serialTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAd
 	case probed.Success:
 		*resp = raft.InstallSnapshotResponse{RPCHeader: probed.RPCHeader, Term: probed.Term, Success: true}
 	default:
-		err = t.addresses.Call(id, target, func(at raft.ServerAddress) error {
-			return t.Transport.InstallSnapshot(id, at, args, resp, data)
-		})
+		err = t.sendSnapshot(id, target, args, resp, data)
 	}
 	if err == nil && resp.Success {
 		t.catchUps.Begin(id, args.LastLogIndex)
+	}
+	return err
+}
+
+// After a failed transfer, the leader pauses for snapshotBackoff times its duration. Otherwise a
+// follower that has no room would keep it reading its whole state.
+const (
+	snapshotBackoff    = 9
+	maxSnapshotBackoff = 10 * time.Minute
+)
+
+func (t *serialTransport) sendSnapshot(id raft.ServerID, target raft.ServerAddress,
+	args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
+	began, snapshot := time.Now(), data.(*replica.Outgoing)
+	if args.Size, err = snapshot.Start(); err != nil {
+		return err
+	}
+	err = t.addresses.Call(id, target, func(at raft.ServerAddress) error {
+		return t.Transport.InstallSnapshot(id, at, args, resp, data)
+	})
+	if err == nil || resp.Term == 0 { // without a response, the cause was not the follower's disk
+		return err
+	}
+	_ = snapshot.Close()
+	until := time.Now().Add(min(snapshotBackoff*time.Since(began), maxSnapshotBackoff))
+	// A follower that restarts may have been repaired.
+	for time.Now().Before(until) && t.leads() && args.Term == t.term() && t.followers.Reachable(id) {
+		time.Sleep(t.transferTimeout / 10)
 	}
 	return err
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/hashicorp/raft"
 
@@ -18,28 +17,29 @@ import (
 // discards the log. Raft also caches the last entry's index and term, so it must restart if the
 // discarded log reached the snapshot's index. It can do nothing in between: its main loop waits for
 // restore, and restore waits for the shutdown.
-func (i *instance) restore(source io.ReadCloser) error {
-	meta := i.snapshots.TakeReceived()
-	if meta == nil {
+func (i *instance) restore() error {
+	received := i.snapshots.TakeReceived()
+	if received == nil {
 		return errors.New("cluster: Raft restores a snapshot that was not received")
 	}
+	defer received.Discard()
 	n := i.node
-	if applied, _ := n.replica.Machine().Applied(); meta.Index < applied {
-		return fmt.Errorf("cluster: the snapshot at index %d is older than this node's state at %d", meta.Index, applied)
+	if applied, _ := n.replica.Machine().Applied(); received.Index < applied {
+		return fmt.Errorf("cluster: the snapshot at index %d is older than this node's state at %d", received.Index, applied)
 	}
 	// The log is examined first: after an error, Raft assumes that the state is unchanged.
 	last, err := n.logs.LastIndex()
 	if err != nil {
 		return err
 	}
-	continues, err := n.logContinues(meta.Index, meta.Term)
+	continues, err := n.logContinues(received.Index, received.Term)
 	if err == nil && continues {
-		err = n.checkNoLaterMembers(meta.Index, last)
+		err = n.checkNoLaterMembers(received.Index, last)
 	}
 	if err != nil {
 		return err
 	}
-	if err := n.replica.Install(source, meta.Index, meta.Term); err != nil {
+	if err := received.Activate(); err != nil {
 		n.logger.Error("snapshot rejected", "error", err)
 		return err
 	}
@@ -47,10 +47,10 @@ func (i *instance) restore(source io.ReadCloser) error {
 	if continues {
 		return nil
 	}
-	if last < meta.Index {
+	if last < received.Index {
 		return n.logs.Discard()
 	}
-	n.logger.Warn("the log conflicts with the installed state; restarting Raft", "log_until", last, "state_at", meta.Index)
+	n.logger.Warn("the log conflicts with the installed state; restarting Raft", "log_until", last, "state_at", received.Index)
 	i.conflict <- struct{}{}
 	<-i.down
 	return errRestartRaft

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path"
@@ -22,7 +22,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/raft"
-	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
 	"github.com/fanfold/fanfold/cluster/internal/diskguard"
@@ -56,7 +55,7 @@ func TestInstall_EndsReadsOfTheReplacedState(t *testing.T) {
 		<-reading
 		var snapshot bytes.Buffer
 		w, err := source.WriteSnapshot(&snapshot)
-		if err := errors.Join(err, r.Install(&snapshot, w.Index, w.Term)); err != nil {
+		if err := errors.Join(err, install(r, &snapshot, w.Index, w.Term)); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-read; !errors.Is(err, pebble.ErrClosed) {
@@ -83,7 +82,7 @@ func TestInstall_FailsALocalSnapshotInProgress(t *testing.T) {
 		synctest.Wait()
 		var snapshot bytes.Buffer
 		w, err := source.WriteSnapshot(&snapshot)
-		if err := errors.Join(err, r.Install(&snapshot, w.Index, w.Term)); err != nil || len(persisted) > 0 {
+		if err := errors.Join(err, install(r, &snapshot, w.Index, w.Term)); err != nil || len(persisted) > 0 {
 			t.Errorf("the state was not installed during the flush: %v", err)
 		}
 		if err := <-persisted; err == nil {
@@ -158,89 +157,93 @@ func TestInstall_WaitsForRoom(t *testing.T) {
 	}
 }
 
-func TestSnapshot_AReceivedFileIsRemovedOnWindows(t *testing.T) {
-	disk := vfs.NewMem()
-	disk.UseWindowsSemantics(true)
-	store := replica.NewSnapshotStore(openTestReplica(t, disk), nil, nil)
-	sink, err := store.Create(raft.SnapshotVersionMax, 1, 1, raft.Configuration{}, 1, nil)
+func install(r *replica.Replica, from io.Reader, index, term uint64) error {
+	received, err := r.Receive(from, index, term)
 	if err != nil {
+		return err
+	}
+	defer received.Discard()
+	return received.Activate()
+}
+
+// sender returns the snapshot store of a replica whose state takes several writes.
+func sender(t *testing.T, disk vfs.FS, down <-chan struct{}) (*replica.Replica, *replica.SnapshotStore) {
+	r := openTestReplica(t, disk)
+	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: raft.ServerAddress(strings.Repeat("a", 200<<10))}}}
+	if err := r.Machine().SetConfiguration(1, 1, raft.EncodeConfiguration(members)); err != nil {
 		t.Fatal(err)
 	}
-	_, err = sink.Write([]byte("state"))
-	if err := errors.Join(err, sink.Close()); err != nil {
-		t.Fatal(err)
-	}
-	received := func() bool {
-		_, err := disk.Stat("state/" + sink.ID())
-		return err == nil
-	}
-	_, source, err := store.Open(sink.ID())
-	if err != nil || store.TakeReceived() == nil || !received() {
-		t.Fatalf("the snapshot was not received: %v", err)
-	}
-	if err := source.Close(); err != nil || received() {
-		t.Errorf("the file is still there: %v", err)
-	}
+	none := func() uint64 { return 0 }
+	return r, replica.NewSnapshotStore(r, replica.NewCatchUps(none, none), down)
 }
 
-// slowSpool writes outgoing snapshots as slowly as a state of many gigabytes.
-type slowSpool struct {
-	vfs.FS
-	writing chan struct{} // a receive succeeds while a write to a spool file is in progress
-}
-
-type slowFile struct {
-	vfs.File
-	writing chan struct{}
-}
-
-func (s slowSpool) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := s.FS.Create(name, c)
-	if !strings.Contains(name, "outgoing") {
-		return f, err
-	}
-	return slowFile{f, s.writing}, err
-}
-
-func (f slowFile) Write(b []byte) (int, error) {
-	done := time.After(5 * time.Second)
-	for {
-		select {
-		case f.writing <- struct{}{}:
-		case <-done:
-			return f.File.Write(b)
-		}
-	}
-}
-
-// A leader that is spooling a snapshot stops at once, without finishing it.
-func TestSnapshot_ALeaderStopsWhileItWritesTheState(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ids := []string{"n1", "n2", "n3"}
-		w := newWorld(t, ids...)
-		writing := make(chan struct{})
-		leader, away, _ := w.lag(func(c *Config) { shortLog(c); c.FS = slowSpool{c.FS, writing} }, ids...)
-		e, _ := leader.Leading()
-		for range 20 {
-			id := fsm.JobID(ulid.Make())
-			input := fmt.Appendf(nil, "%q", strings.Repeat("a", 90_000))
-			if _, _, err := e.Submit(w.ctx, []*fsmpb.SubmitJob{{
-				Job: id[:], Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: input},
-			}}); err != nil {
-				t.Fatal(err)
+func TestSnapshot_IsStreamedWithoutAFile(t *testing.T) {
+	for _, complete := range []bool{true, false} {
+		from, to := vfs.NewMem(), vfs.NewMem()
+		to.UseWindowsSemantics(true)
+		has := func(disk vfs.FS, want ...string) {
+			t.Helper()
+			names, err := disk.List("state")
+			if slices.Sort(names); err != nil || !slices.Equal(names, append(want, "CURRENT")) {
+				t.Errorf("the directory has %v (%v), want %v", names, err, want)
 			}
 		}
-		w.heal(away)
-		select {
-		case <-writing:
-		case <-time.After(time.Minute):
-			t.Fatal("the state is not written for the follower that is back")
+		leader, sending := sender(t, from, nil)
+		follower := openTestReplica(t, to)
+		receiving := replica.NewSnapshotStore(follower, nil, nil)
+		meta, source, err := sending.Open("state")
+		if err != nil {
+			t.Fatal(err)
 		}
-		start := time.Now()
-		if err := w.stop(leader.id); err != nil {
-			t.Errorf("after %v: %v", time.Since(start), err)
+		size, err := source.(*replica.Outgoing).Start()
+		sink, sinkErr := receiving.Create(meta.Version, meta.Index, meta.Term, meta.Configuration, 1, nil)
+		_, copyErr := io.CopyN(sink, source, size-1)
+		if err := errors.Join(err, sinkErr, copyErr); err != nil {
+			t.Fatal(err)
 		}
-	})
+		has(from, "000001")
+		has(to, "000001", "000002")
+		if complete {
+			rest, err := io.Copy(sink, source)
+			if err := errors.Join(err, sink.Close()); err != nil || rest != 1 {
+				t.Fatalf("%d more bytes: %v", rest, err)
+			}
+			receiving.TakeReceived().Discard()
+		} else if err := sink.Cancel(); err != nil {
+			t.Error(err)
+		}
+		has(to, "000001")
+		if err := errors.Join(source.Close(), leader.Close(), follower.Close()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestSnapshot_TheSenderReleasesItsState(t *testing.T) {
+	for _, want := range []string{"this node is stopping", "stopped reading"} {
+		synctest.Test(t, func(t *testing.T) {
+			down := make(chan struct{})
+			leader, sending := sender(t, vfs.NewMem(), down)
+			_, source, err := sending.Open("state")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer source.Close()
+			if want == "this node is stopping" {
+				close(down)
+			}
+			if _, err = source.(*replica.Outgoing).Start(); err == nil {
+				time.Sleep(2 * time.Minute)
+				_, err = io.Copy(io.Discard, source)
+			}
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("the transfer ends with %v, want %q", err, want)
+			}
+			if err := leader.Close(); err != nil { // it waits for every reader
+				t.Error(err)
+			}
+		})
+	}
 }
 
 // A crash at any point of an installation leaves the old state or the new one.
@@ -260,7 +263,7 @@ func TestInstall_CrashLeavesOneWholeState(t *testing.T) {
 	}
 	recording := &crashingFS{FS: disk, disk: disk}
 	r := openTestReplica(t, recording)
-	if err := r.Install(strings.NewReader(snapshot.String()), want.Index, want.Term); err != nil {
+	if err := install(r, strings.NewReader(snapshot.String()), want.Index, want.Term); err != nil {
 		t.Fatal(err)
 	}
 	recording.snap()
@@ -297,7 +300,7 @@ func TestInstall_KeepsOneReplacedState(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := r.Install(&snapshot, w.Index, w.Term); err != nil {
+			if err := install(r, &snapshot, w.Index, w.Term); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -511,4 +514,13 @@ func TestCatchUps(t *testing.T) {
 	want("another node leads", 0)
 	c.Begin(a, 1)
 	want("it leads again", 1)
+	c.Lost(a)
+	want("a follower that was sent the state misses a heartbeat", 1)
+	c.Reached(a, 60, 60)
+	c.Reached(b, 70, 70)
+	want("followers that keep up", 60)
+	c.Lost(a)
+	want("one of them is down", 70)
+	c.KeepOnly([]raft.Server{{ID: a}})
+	want("the other was removed", 0)
 }

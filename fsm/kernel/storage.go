@@ -151,19 +151,34 @@ func (m *Machine) WriteBackup(w io.Writer) (Witness, error) {
 }
 
 func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (at Witness, err error) {
+	err = m.withSnapshot(func(position Witness, write func(io.Writer) error) error {
+		at = position
+		return write(w)
+	}, without...)
+	return at, err
+}
+
+// WithSnapshot pins the committed state while use runs. Each call of write streams the same bytes,
+// those of WriteSnapshot, so that a sender can count them first.
+func (m *Machine) WithSnapshot(use func(at Witness, write func(io.Writer) error) error) error {
+	return m.withSnapshot(use, record.TagConf)
+}
+
+func (m *Machine) withSnapshot(use func(Witness, func(io.Writer) error) error, without ...byte) (err error) {
 	defer record.Catch(&err)
 	m.Settle()
 	snapshot, err := m.Store.Snapshot()
 	if err != nil {
-		return at, err
+		return err
 	}
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	var at Witness
 	if b := snapshot.Get(record.KeyState()); b != nil {
 		s := meta.DecodeState(b)
 		at.Index, at.Term = s.Index, s.Term
 	}
 	at.ConfigurationIndex, at.Configuration = snapshot.Configuration()
-	return at, snapshot.WriteStream(w, at, without...)
+	return use(at, func(w io.Writer) error { return snapshot.WriteStream(w, at, without...) })
 }
 
 // StoredIndex returns the applied index of the state in dir, which must not be open. It changes

@@ -112,8 +112,6 @@ func fileKind(name string) string {
 	switch ext := path.Ext(base); {
 	case strings.HasPrefix(base, "MANIFEST"), strings.HasPrefix(base, "OPTIONS"), strings.HasPrefix(base, "marker."):
 		return " " + base[:strings.IndexAny(base, "-.")]
-	case strings.HasPrefix(base, "incoming"), strings.HasPrefix(base, "outgoing"):
-		return " snapshot"
 	case strings.HasPrefix(base, "CURRENT"):
 		return " CURRENT"
 	case strings.HasPrefix(name, logDir+"/"):

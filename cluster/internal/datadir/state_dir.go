@@ -16,7 +16,6 @@ import (
 //
 //	CURRENT     one line: the directory in use, the index at which it was installed (0 = never), a checksum
 //	000001/     Pebble's files
-//	incoming-N  a snapshot being received (outgoing-N: being sent); removed at start
 //
 // A snapshot from the leader is built in the next directory (000002), and becomes the state by an
 // atomic rename over CURRENT. A crash therefore leaves either the complete old state or the

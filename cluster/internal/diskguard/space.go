@@ -2,19 +2,18 @@ package diskguard
 
 import (
 	"fmt"
-	"io"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A received snapshot needs space for two more copies of the state, and a sent one for one. If a
-// transfer filled the disk, the node would exit, and again after each restart. So transfers stop
-// while the node still has space for its log.
+// A received snapshot needs space beside the node's own state. If a transfer filled the disk, the
+// node would exit, and again after each restart. So transfers stop while the node still has space
+// for its log.
 const (
 	keptBytes  = 512 << 20
-	keptShare  = 20       // a small disk keeps only 1/keptShare of its size free
-	checkEvery = 32 << 20 // bytes written between two checks
+	keptShare  = 20        // a small disk keeps only 1/keptShare of its size free
+	checkEvery = 256 << 10 // bytes written between two checks; far less than any disk keeps
 )
 
 // keptOf is the space that transfers leave free on a disk.
@@ -47,19 +46,4 @@ func (r *SpaceGuard) Use(bytes int) error {
 	}
 	r.left = checkEvery
 	return CheckSpace(r.fs, r.path)
-}
-
-// Reader guards a stream whose bytes will be written to the disk.
-func (r SpaceGuard) Reader(from io.Reader) io.Reader { return &guardedReader{from, r} }
-
-type guardedReader struct {
-	from  io.Reader
-	guard SpaceGuard
-}
-
-func (r *guardedReader) Read(p []byte) (int, error) {
-	if err := r.guard.Use(len(p)); err != nil {
-		return 0, err
-	}
-	return r.from.Read(p)
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/internal/datadir"
-	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/exit"
 	"github.com/fanfold/fanfold/fsm"
@@ -18,25 +17,45 @@ import (
 // memory.
 const RetireAfter = 5 * time.Second
 
-// Install builds a state from a snapshot in a new directory, and makes it the current state. After
-// an error, either nothing has changed or the process is stopping.
-func (r *Replica) Install(from io.Reader, index, term uint64) error {
+// Received is a complete and verified state from the leader. It has no effect until it is activated,
+// and a restart removes it.
+type Received struct {
+	fsm.Witness
+	replica       *Replica
+	machine       *fsm.Machine // nil once activated or discarded
+	before, after datadir.Current
+}
+
+// Receive builds a state from a snapshot, in a directory beside the current one.
+func (r *Replica) Receive(from io.Reader, index, term uint64) (*Received, error) {
 	before, err := r.dir.Current()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	after := datadir.Current{Number: before.Number + 1, Installed: index}
-	path := r.dir.Join(after.Name())
-	next, err := r.build(path, from, index, term)
+	s := &Received{replica: r, before: before, after: datadir.Current{Number: before.Number + 1, Installed: index}}
+	if err = r.dir.FS.RemoveAll(s.path()); err == nil {
+		s.machine, s.Witness, err = fsm.Restore(r.disk, s.path(), from, r.options)
+	}
 	if err == nil {
-		if err = r.dir.PrepareCurrent(after); err != nil {
-			err = errors.Join(err, next.Close())
-		}
+		err = r.verify(s.machine, s.Witness, index, term)
 	}
 	if err != nil {
-		err = fmt.Errorf("cluster: rejected the snapshot at index %d; the state is unchanged: %w", index, err)
-		return errors.Join(err, r.dir.FS.RemoveAll(path))
+		s.Discard()
+		return nil, fmt.Errorf("cluster: rejected the snapshot at index %d; the state is unchanged: %w", index, err)
 	}
+	return s, nil
+}
+
+func (s *Received) path() string { return s.replica.dir.Join(s.after.Name()) }
+
+// Activate makes s the current state. After an error, either nothing has changed or the process is
+// stopping.
+func (s *Received) Activate() error {
+	r, next := s.replica, s.machine
+	if err := r.dir.PrepareCurrent(s.after); err != nil {
+		return err
+	}
+	s.machine = nil
 	if err := r.dir.CommitCurrent(); err != nil { // it is unknown which state is current
 		r.fail(exit.StateStore, fmt.Sprintf("activate the received state: %v", err))
 		return errors.Join(err, next.Close())
@@ -45,23 +64,20 @@ func (r *Replica) Install(from io.Reader, index, term uint64) error {
 	old := r.current
 	r.current = next
 	r.mu.Unlock()
-	r.retire(old, r.dir.Join(before.Name()))
-	r.logger.Info("the leader's state is installed", "index", index, "term", term)
+	r.retire(old, r.dir.Join(s.before.Name()))
+	r.logger.Info("the leader's state is installed", "index", s.Index, "term", s.Term)
 	return nil
 }
 
-func (r *Replica) build(path string, from io.Reader, index, term uint64) (*fsm.Machine, error) {
-	if err := r.dir.FS.RemoveAll(path); err != nil {
-		return nil, err
+// Discard removes the state, unless it was activated. s may be nil.
+func (s *Received) Discard() {
+	if s == nil || s.machine == nil {
+		return
 	}
-	next, w, err := fsm.Restore(r.disk, path, diskguard.NewSpaceGuard(r.dir.FS, r.dir.Path).Reader(from), r.options)
-	if err != nil {
-		return nil, err
+	if err := errors.Join(s.machine.Close(), s.replica.dir.FS.RemoveAll(s.path())); err != nil {
+		s.replica.logger.Warn("cannot remove the received state; will retry at the next start", "error", err)
 	}
-	if err := r.verify(next, w, index, term); err != nil {
-		return nil, errors.Join(err, next.Close())
-	}
-	return next, nil
+	s.machine = nil
 }
 
 func (r *Replica) verify(next *fsm.Machine, w fsm.Witness, index, term uint64) error {

@@ -3,7 +3,7 @@
 //
 // Replica owns the fsm.Machine, and replaces it when a snapshot from the leader is installed.
 // SnapshotStore presents the state on disk to Raft as the only snapshot. CatchUps retains the log
-// for followers that are installing one.
+// for followers that are behind.
 //
 // After a failed write nothing more is applied, and the process stops. A crash during an
 // installation leaves either the old state or the new one.
@@ -32,8 +32,8 @@ import (
 )
 
 // Replica is a node's copy of the state. It implements the applying and snapshotting of
-// raft.BatchingFSM over an fsm.Machine. Raft calls ApplyBatch, Snapshot and Install from one
-// goroutine; the other methods are safe for concurrent use.
+// raft.BatchingFSM over an fsm.Machine. Raft calls ApplyBatch, Snapshot and Received.Activate from
+// one goroutine; the other methods are safe for concurrent use.
 //
 // Raft's configuration entries arrive in ApplyBatch too, and are stored with their index, so that
 // the flushed state is a complete snapshot. raft.ConfigurationStore, which lacks the term, is not
