@@ -159,6 +159,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Exit ends the process after a fatal error; os.Exit. It may be called from any goroutine.
 	Exit func(code int)
+	// OnFatal, if not nil, receives that error first. The goroutines that ran into it wait for it.
+	OnFatal func(*ExitError)
 	// Acknowledged is called with the IDs of submitted jobs just before the node acknowledges them,
 	// so that a fault-injection run can check that none is lost. It may be called concurrently.
 	Acknowledged func(ids []string)

@@ -87,6 +87,9 @@ func (n *Node) fail(code int, reason string) {
 	defer close(n.exited)
 	// Logging may block, because whatever reads the output may be stuck on the stalled disk.
 	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) })
+	if n.cfg.OnFatal != nil {
+		n.cfg.OnFatal(failure)
+	}
 	n.cfg.Exit(code)
 	n.stop(failure) // reached only in tests, where Exit returns
 }

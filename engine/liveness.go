@@ -227,6 +227,20 @@ func (m *detach) deliver(e *Engine) {
 
 func (m *detach) refuse(error) {}
 
+// Expire closes a session as lost, without waiting for its TTL. The caller must know that the
+// worker's process has ended.
+func (e *Engine) Expire(session uint64) { e.inbox.post(expiry(session)) }
+
+type expiry uint64
+
+func (m expiry) deliver(e *Engine) {
+	if sess := e.sessions.byID[uint64(m)]; sess != nil && !sess.closing {
+		e.closeSession(sess, true)
+	}
+}
+
+func (expiry) refuse(error) {}
+
 // PollWait returns how long a poll that asks for wait may wait in a session with this TTL.
 func PollWait(wait, ttl time.Duration) time.Duration { return min(wait, ttl*2/3) }
 

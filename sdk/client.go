@@ -23,6 +23,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
 // ClientConfig configures a [Client]. The zero value of each field selects its default.
@@ -93,6 +94,7 @@ type Client struct {
 	awaits    *awaiter
 	// forWorkers carries cfg.WorkerToken, if that differs from cfg.Token. Otherwise it is nil.
 	forWorkers *Client
+	supervisor link.Supervisor // nil unless the client is that of an embedded node
 
 	life        context.Context // canceled by Close
 	end         context.CancelCauseFunc

@@ -20,6 +20,8 @@ func init() {
 	link.Submit = submitDeferred
 	link.Describe = describeSubmission
 	link.Tasks = listTasks
+	link.Supervise = func(client any, s link.Supervisor) { client.(*Client).supervisor = s }
+	link.DefaultLogger = warnings
 	link.Abandon = func(worker any) { worker.(*Worker).abandon() }
 	link.SetIsolated = func(worker any, isolated bool) { worker.(*Worker).isolated.Store(isolated) }
 	link.Context = detachedContext

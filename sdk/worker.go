@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/link"
 	"github.com/fanfold/fanfold/sdk/internal/replay"
 )
 
@@ -101,6 +102,11 @@ func NewWorker(client *Client, cfg WorkerConfig) *Worker {
 	w.local = cfg.Logger
 	if w.local == nil {
 		w.local = slog.New(slog.DiscardHandler)
+	}
+	if client != nil && client.supervisor != nil {
+		labels := map[string]string{link.EmbeddedLabel: "true"}
+		maps.Copy(labels, cfg.Labels)
+		cfg.Labels, cfg.Logger = labels, cmp.Or(cfg.Logger, client.log)
 	}
 	w.cfg, w.errs = cfg.withDefaults()
 	return w
@@ -232,6 +238,13 @@ func (w *Worker) Run(ctx context.Context) error {
 		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, err)
 	}
 	w.checkQueues()
+	if w.app.supervisor != nil {
+		return w.app.supervisor(ctx, w, w.serve)
+	}
+	return w.serve(ctx)
+}
+
+func (w *Worker) serve(ctx context.Context) error {
 	s := newSession(ctx, w)
 	w.session.Store(s)
 	defer w.startChores(ctx)()

@@ -32,7 +32,8 @@ const layers = `
 	sdk/api/mrstats                     <  sdk
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
-	sdk, cluster                        <  sdk/sdktest
+	sdk, cluster, sdk/sdktest/pipenet   <  sdk/sdktest
+	sdk, cluster, sdk/sdktest/pipenet   <  sdk/embedded
 	fsm, dag/fuzz                       <  fsm/golden
 	fsm, cluster                        <  fsm/fsmtest
 	sdk                                 <  docs/examples
@@ -77,6 +78,7 @@ var bans = []ban{
 	{layer: "engine", what: fsmParts, why: whyNoFSMParts},
 	{layer: "cluster", what: fsmParts, why: whyNoFSMParts},
 	{layer: "sdk/sdktest", what: fsmParts, why: whyNoFSMParts},
+	{layer: "sdk/embedded", what: fsmParts, why: whyNoFSMParts},
 	{layer: "jepsen-lite", what: fsmParts, why: whyNoFSMParts},
 	{layer: "cmd/fanfold", what: fsmParts, why: whyNoFSMParts},
 	{layer: "engine", what: []string{"net/...", "os", "connectrpc.com/...", "github.com/hashicorp/..."}, why: "the engine runs over its Log interface, so that tests run it without Raft and without ports"},

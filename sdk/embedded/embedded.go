@@ -1,0 +1,185 @@
+// Package embedded runs a Fanfold node inside a Go application, with no server beside it:
+//
+//	node, err := embedded.Open("data", embedded.Config{})
+//	...
+//	defer node.Close()
+//	worker := sdk.NewWorker(node.Client(), sdk.WorkerConfig{})
+//
+// The node opens no port unless asked, never exits the process, and leaves signals and the Go
+// runtime's settings alone. `fanfold server --id n1` can open the same directory later, and more
+// nodes can then join it.
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+)
+
+// Config configures a [Node]. The zero value of each field selects its default.
+type Config struct {
+	// Logger receives the log of the node, and by default that of its client and workers. Default:
+	// slog.Default, for warnings and errors only.
+	Logger *slog.Logger
+	// Listen is a host:port on which the node serves its API, without TLS, to the command line,
+	// other processes and incoming webhooks. Default: no port.
+	Listen string
+	// Client configures the node's client. Its addresses and transport are ignored. It needs a token
+	// once the node has any.
+	Client sdk.ClientConfig
+	// MemoryBytes is the memory to which the node sizes its caches and queues, at least 128 MiB.
+	// Default: as for a server without a memory limit.
+	MemoryBytes int64
+	// WebhookAllow lists the private networks to which webhooks may be delivered. Default: none.
+	WebhookAllow []netip.Prefix
+	// FinishUpgrade enables this release's features in a directory that an older one has created.
+	// That release can then no longer open it.
+	FinishUpgrade bool
+}
+
+// Node is a single-node cluster in this process. Its methods are safe for concurrent use.
+type Node struct {
+	node      *cluster.Node
+	client    *sdk.Client
+	dashboard *dashboard
+	network   *network
+
+	life context.Context // ends when the node has failed, or is to stop
+	end  context.CancelCauseFunc
+	// halted is closed after a fatal error. The node then never stops; see halt.
+	halted chan struct{}
+	close  func() error
+
+	mu       sync.Mutex      // orders the start of a worker and the end of working
+	working  context.Context // ends when the workers are to stop
+	stopWork context.CancelCauseFunc
+	workers  sync.WaitGroup
+}
+
+// Open starts a node that keeps its data in dir, and returns when it is ready. It creates the
+// directory if necessary. Only one process can have a directory open.
+//
+// Tasks that were running when the previous process died are requeued at once.
+func Open(dir string, cfg Config) (*Node, error) {
+	cfg.Logger = cmp.Or(cfg.Logger, link.DefaultLogger())
+	n := &Node{halted: make(chan struct{})}
+	n.life, n.end = context.WithCancelCause(context.Background())
+	n.working, n.stopWork = context.WithCancelCause(n.life)
+	n.close = sync.OnceValue(n.shutDown)
+	if err := n.unlessHalted(func() error { return n.start(dir, cfg) }); err != nil {
+		n.end(err)
+		return nil, fmt.Errorf("embedded: %w", err)
+	}
+	return n, nil
+}
+
+// Client returns the node's client, which [Node.Close] closes.
+func (n *Node) Client() *sdk.Client { return n.client }
+
+// Dashboard returns the dashboard, which works under any path that ends in a slash:
+//
+//	mux.Handle("/fanfold/", requireAdmin(node.Dashboard()))
+//
+// Whoever reaches it can read and change every job, unless the node has tokens.
+func (n *Node) Dashboard() http.Handler { return n.dashboard }
+
+// Backup writes a consistent backup for `fanfold restore`, while jobs keep running. It is not
+// encrypted.
+func (n *Node) Backup(w io.Writer) error {
+	if err := n.Err(); err != nil {
+		return err
+	}
+	status := n.node.Status()
+	file, err := backup.NewWriter(w, backup.Header{Cluster: status.ClusterID, Node: nodeID, Index: status.AppliedIndex, Taken: time.Now().UTC()}, nil)
+	if err != nil {
+		return err
+	}
+	if _, err := n.node.Machine().WriteBackup(file); err != nil {
+		return err
+	}
+	return file.Close()
+}
+
+// Err returns nil while the node is running, and [sdk.ErrClosed] after Close. Any other error, such
+// as a failed write to the disk, has stopped the node, its client and its workers until the process
+// restarts. Use it in a health check.
+func (n *Node) Err() error { return context.Cause(n.life) }
+
+// Close shuts down the workers of the node's client as [sdk.Worker.Run] describes, waits for them to
+// report their results, and then stops the node. It may be called more than once.
+func (n *Node) Close() error { return n.close() }
+
+func (n *Node) shutDown() error {
+	n.mu.Lock()
+	n.stopWork(sdk.ErrClosed)
+	n.mu.Unlock()
+	n.workers.Wait()
+	n.end(sdk.ErrClosed)
+	n.disconnect()
+	err := n.unlessHalted(n.node.Close)
+	return cmp.Or(n.failure(), err)
+}
+
+func (n *Node) disconnect() {
+	_ = n.client.Close()
+	n.network.close()
+}
+
+// failure is Err, except that a closed node has not failed.
+func (n *Node) failure() error {
+	if err := n.Err(); !errors.Is(err, sdk.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// supervise implements link.Supervisor.
+func (n *Node) supervise(ctx context.Context, worker any, run func(context.Context) error) error {
+	n.mu.Lock()
+	if n.working.Err() != nil {
+		n.mu.Unlock()
+		return n.failure()
+	}
+	n.workers.Add(1)
+	n.mu.Unlock()
+	defer n.workers.Done()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(n.working, cancel)()
+	// A handler that outlasts Run keeps its lease only for as long as there is a node.
+	context.AfterFunc(n.life, func() { link.Abandon(worker) })
+	err := run(ctx)
+	return cmp.Or(n.failure(), err)
+}
+
+// halt takes the place of exiting after a fatal error. It never returns: its callers cannot continue
+// safely, and some would panic. The directory stays locked, because a write may still be in flight.
+func (n *Node) halt(err *cluster.ExitError) {
+	n.end(fmt.Errorf("the node has stopped: %w", err))
+	close(n.halted)
+	select {}
+}
+
+// unlessHalted calls f, but does not wait for it beyond a fatal error.
+func (n *Node) unlessHalted(f func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- f() }()
+	select {
+	case err := <-done:
+		return err
+	case <-n.halted:
+		return n.Err()
+	}
+}

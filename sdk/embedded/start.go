@@ -1,0 +1,123 @@
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+)
+
+const (
+	// nodeID is that of `fanfold dev` too, so each opens the other's directory.
+	nodeID = "n1"
+	// electionDelay is how long the node waits before it elects itself.
+	electionDelay = 100 * time.Millisecond
+	// stallTimeout is long, because no other node would take over from one with a slow disk.
+	stallTimeout = 10 * time.Minute
+	minMemory    = 128 << 20
+)
+
+// start opens and runs the node. After an error, it leaves nothing open.
+func (n *Node) start(dir string, cfg Config) (err error) {
+	if cfg.MemoryBytes != 0 && cfg.MemoryBytes < minMemory {
+		return fmt.Errorf("MemoryBytes %d is less than 128 MiB", cfg.MemoryBytes)
+	}
+	if n.network, err = listen(cfg.Listen, cfg.Logger); err != nil {
+		return err
+	}
+	if n.node, err = cluster.Open(n.nodeConfig(dir, cfg)); err != nil {
+		_ = n.network.listener.Close()
+		if errors.Is(err, cluster.ErrInUse) {
+			return fmt.Errorf("%s is already open: stop the other process, or connect to it through Config.Listen: %w", dir, cluster.ErrInUse)
+		}
+		return err
+	}
+	go func() { n.end(n.node.Run(n.life)) }()
+	if err = n.takeOver(dir, cfg); err == nil {
+		err = n.connect(cfg)
+	}
+	if err != nil {
+		n.network.close()
+		return errors.Join(err, n.node.Close())
+	}
+	return nil
+}
+
+func (n *Node) nodeConfig(dir string, cfg Config) cluster.Config {
+	address := n.network.address
+	return cluster.Config{
+		NodeID: nodeID, DataDir: dir, Logger: cfg.Logger, MemoryBytes: cfg.MemoryBytes, WebhookAllow: cfg.WebhookAllow,
+		HeartbeatTimeout: electionDelay, StallTimeout: stallTimeout, Ballast: true, OnFatal: n.halt, Version: "embedded",
+		APIListener: n.network.listener, APIAdvertise: address, RaftAdvertise: noAddress, BrowserHosts: []string{"localhost"},
+		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
+			return n.network.dial(ctx, "tcp", address)
+		},
+		RaftTransport: func() (raft.Transport, error) {
+			_, transport := raft.NewInmemTransport(cluster.ServerAddress(noAddress, address))
+			return transport, nil
+		},
+	}
+}
+
+// takeOver waits until the node leads, and deals with what its previous process has left.
+func (n *Node) takeOver(dir string, cfg Config) error {
+	leader, err := n.awaitLeadership(dir)
+	if err != nil {
+		return err
+	}
+	if version := n.node.Machine().Version(); version < fsm.Version {
+		if !cfg.FinishUpgrade {
+			cfg.Logger.Warn("this release's new features are off: set embedded.Config.FinishUpgrade once you need no rollback", "version", version)
+		} else if _, err := n.node.FinishUpgrade(n.life, leader); err != nil {
+			return err
+		}
+	}
+	// The directory's lock proves that the workers of that process are gone. Others may be alive.
+	view := n.node.Machine().View()
+	defer view.Close()
+	sessions, err := view.Sessions()
+	for _, s := range sessions {
+		if s.Labels[link.EmbeddedLabel] != "" {
+			leader.Expire(s.ID)
+		}
+	}
+	return err
+}
+
+func (n *Node) awaitLeadership(dir string) (*engine.Engine, error) {
+	for ; n.Err() == nil; time.Sleep(5 * time.Millisecond) {
+		status := n.node.Status()
+		if len(status.Nodes) > 1 {
+			return nil, fmt.Errorf("%s belongs to a cluster of %d nodes: run it with `fanfold server`, and connect with sdk.NewClient", dir, len(status.Nodes))
+		}
+		// The node corrects its address if that has changed. Until then, it would name the old one to
+		// its client.
+		if leader, ok := n.node.Leading(); ok && status.LeaderAddress == n.network.address {
+			return leader, nil
+		}
+	}
+	return nil, n.Err()
+}
+
+func (n *Node) connect(cfg Config) (err error) {
+	c := cfg.Client
+	c.Addresses, c.Dialer, c.Certificates, c.HTTPClient = []string{n.network.address}, n.network.dial, "", nil
+	c.Logger = cmp.Or(c.Logger, cfg.Logger)
+	if n.client, err = sdk.NewClient(c); err != nil {
+		return err
+	}
+	link.Supervise(n.client, n.supervise)
+	n.dashboard = newDashboard(n.network, cfg.Logger)
+	context.AfterFunc(n.life, n.disconnect)
+	return nil
+}
